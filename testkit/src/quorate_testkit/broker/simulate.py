@@ -44,11 +44,11 @@ def main(arguments: list[str]) -> int:
     chosen = parser.parse_args(arguments)
     if chosen.replay is not None:
         return _replay(chosen.layer, chosen.replay)
-    seeds = range(chosen.first, chosen.first + chosen.seeds)
+    seeds = layers.LAYERS[chosen.layer].seeds(chosen.first, chosen.seeds)
     return _run(chosen.layer, seeds, chosen.jobs, chosen.twice)
 
 
-def _run(layer: str, seeds: range, jobs: int, twice: int) -> int:
+def _run(layer: str, seeds: list[int], jobs: int, twice: int) -> int:
     commit = repository.commit()
     batch = Batch()
     kept = _KEPT / f"{layer}-{commit}.jsonl"

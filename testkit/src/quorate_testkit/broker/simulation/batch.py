@@ -7,6 +7,7 @@ processes can compute it and a file can store it. Next: `simulate`, the command.
 
 from __future__ import annotations
 
+import itertools
 import time
 import traceback
 from collections import Counter
@@ -168,6 +169,11 @@ class Layer:
     run: Callable[[int, LineWriter | None], Outcome]
     troubles: Mapping[int, Iterable[str]]
     """Faults that this many seeds must meet."""
+    includes: Callable[[int], bool] = lambda _: True
+
+    def seeds(self, first: int, count: int) -> list[int]:
+        """So many of its seeds, from `first` on."""
+        return list(itertools.islice(filter(self.includes, itertools.count(first)), count))
 
 
 CORE = Layer(run_core, TROUBLES)

@@ -11,7 +11,7 @@ import gc
 from quorate_testkit.broker.simulation import batch
 from quorate_testkit.broker.simulation.batch import Layer, Outcome, attempt
 from quorate_testkit.broker.simulation.report import LineWriter
-from quorate_testkit.broker.simulation.whole import faults
+from quorate_testkit.broker.simulation.whole import faults, options
 from quorate_testkit.broker.simulation.whole.run import WholeSimulation
 
 TROUBLES = {
@@ -70,5 +70,15 @@ def run_whole(seed: int, write_line: LineWriter | None = None) -> Outcome:
         gc.unfreeze()
 
 
+def has_transactions(seed: int) -> bool:
+    return options.of_seed(seed).transactional > 0
+
+
 WHOLE = Layer(run_whole, TROUBLES)
-LAYERS = {"core": batch.CORE, "whole": WHOLE}
+TRANSACTIONS = Layer(
+    run_whole,
+    {seeds: [kind for kind in kinds if kind != "short_disk"] for seeds, kinds in TROUBLES.items()},
+    has_transactions,
+)
+"""The seeds of whole brokers that have transactions. None of them drops the oldest records."""
+LAYERS = {"core": batch.CORE, "whole": WHOLE, "transactions": TRANSACTIONS}

@@ -74,6 +74,11 @@ class Options:
         return " ".join(f"{field.name}={getattr(self, field.name)}" for field in fields(self))
 
 
+def of_seed(seed: int) -> Options:
+    """The options that a run of this seed draws."""
+    return draw(random.Random(seed), random.Random(~seed))
+
+
 def draw(dice: random.Random, younger: random.Random) -> Options:
     """Draws the options of a run; see `simulation.options` for `younger`."""
     delay_low = dice.choice((100, 500))
