@@ -17,7 +17,7 @@ help: ## What can be made
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | \
 		awk -F ':.*## ' '{ printf "  make %-18s %s\n", $$1, $$2 }'
 
-setup: ## uv and the Python environment (every target does this by itself)
+setup: ## uv, the Python environment, the native extension (every target does this by itself)
 	@testbed/setup
 
 demo: ## A cluster on a real Kubernetes: produce, consume, kill the leader

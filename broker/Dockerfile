@@ -1,6 +1,6 @@
 # The broker. Its build context is made by `quorate-testbed context broker DIRECTORY`:
 #   dependencies/  the locked third-party packages, for the image's Python
-#   package/       our own wheel, unpacked; the only layer that changes from day to day
+#   package/       our own wheel, unpacked, and the native extension; the only layer that changes daily
 #   bin/           the console script
 # Any base with Python 3.13 will do.
 ARG BASE=python:3.13-slim

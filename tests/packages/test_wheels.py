@@ -15,7 +15,7 @@ import zipfile
 
 import pytest
 
-from quorate_testbed import binaries, paths
+from quorate_testbed import binaries, native, paths
 from quorate_testkit.broker.processes import options_on_free_ports
 
 pytestmark = pytest.mark.process
@@ -122,6 +122,20 @@ def test_a_wheel_works_alone_and_holds_only_the_product(
 def test_a_package_installs_from_the_git_repository(tmp_path: pathlib.Path, package: str) -> None:
     url = f"{package} @ git+{paths.REPOSITORY.as_uri()}#subdirectory={MEMBERS[package]}"
     CHECKS[package](install(tmp_path, url), tmp_path)
+
+
+def test_a_broker_uses_the_native_extension_once_its_wheel_is_installed(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    program = "from quorate_broker import native; print(native.describe(True))"
+    python = install(tmp_path, build("broker", tmp_path)) / "python"
+    assert "is not installed" in run(python, "-c", program, folder=tmp_path)
+    monkeypatch.setenv("CARGO_TARGET_DIR", str(tmp_path / "target"))
+    wheel = build(native.SOURCES.name, tmp_path)
+    assert "-cp311-abi3-" in wheel.name
+    run(binaries.uv(), "pip", "install", "-q", "--python", python, wheel, folder=tmp_path)
+    assert run(python, "-c", program, folder=tmp_path).startswith("native")
+    check_broker(python.parent, tmp_path)
 
 
 ASYNC_TESTS = """

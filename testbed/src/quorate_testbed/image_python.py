@@ -9,7 +9,7 @@ import os
 import tempfile
 from pathlib import Path
 
-from quorate_testbed import base, binaries, cluster, images, paths
+from quorate_testbed import base, binaries, cluster, images, native, paths
 from quorate_testbed.progress import BedError
 from quorate_testbed.shell import run
 
@@ -37,6 +37,7 @@ def _environment(name: str, *options: str) -> Path:
     command = [binaries.uv(), "sync", "--frozen", "-q", "--python", _wanted(), *options]
     variables = {**os.environ, "UV_PROJECT_ENVIRONMENT": str(directory)}
     run(command, environment=variables, directory=paths.REPOSITORY)
+    native.install(directory / "lib" / f"python{images.PYTHON}" / "site-packages")
     return directory / "bin"
 
 

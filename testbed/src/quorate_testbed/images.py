@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate_testbed import base, binaries, charts, cluster, oci, paths
+from quorate_testbed import base, binaries, charts, cluster, native, oci, paths
 from quorate_testbed.progress import step
 from quorate_testbed.shell import run
 
@@ -48,6 +48,8 @@ class Image:
     program: str = ""
     """One of `programs.toml`, which it is made for. Only the tests that use it build such an
     image."""
+    has_extension: bool = False
+    """The broker's native extension is in it, if this machine can build that."""
 
     @property
     def short(self) -> str:
@@ -61,7 +63,9 @@ class Image:
 IMAGES = {
     image.name: image
     for image in (
-        Image("broker", "broker/Dockerfile", "quorate-broker", "quorate_broker"),
+        Image(
+            "broker", "broker/Dockerfile", "quorate-broker", "quorate_broker", has_extension=True
+        ),
         Image("older", "testbed/older/Dockerfile", "", "", "quorate-broker:older", on="broker"),
         Image("operator", "operator/Dockerfile", "quorate-operator", "quorate_operator"),
         Image("client", "testbed/client/Dockerfile", "quorate-testbed", ""),
@@ -152,6 +156,8 @@ def make_context(image: Image, directory: Path) -> Path:
         script.parent.mkdir()
         script.write_text(SCRIPT.format(package=image.package))
         script.chmod(0o755)
+    if image.has_extension:
+        native.install(directory / "package")
     for path in [directory, *directory.rglob("*")]:
         os.utime(path, (EPOCH_S, EPOCH_S), follow_symlinks=False)
     return directory
@@ -189,7 +195,8 @@ def _key(image: Image, root: str) -> str:
     if image.program:
         return paths.hash_files(files, paths.REPOSITORY, root, binaries.program(image.program).name)
     recipe = (SCRIPT, PYTHON, PLATFORM, root, _requirements(image))
-    return paths.hash_files(files, paths.REPOSITORY, *recipe)
+    extension = [native.identify()] if image.has_extension else []
+    return paths.hash_files(files, paths.REPOSITORY, *recipe, *extension)
 
 
 def _sources(member: Path) -> Iterator[Path]:

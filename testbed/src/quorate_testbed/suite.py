@@ -36,6 +36,7 @@ from quorate_testbed import (
     golang,
     image_python,
     images,
+    native,
     nodejs,
     paths,
     report,
@@ -128,15 +129,23 @@ PARTS = (
         "chaos",
         "faults of every kind under real clients",
         (_pytest(CHAOS, "-m", "process and not full"),),
-        needs=(CLIENTS,),
+        needs=(CLIENTS, native.require),
         brokers_on_images_python=True,
     ),
-    Part("unit", "unit and property tests", (UNIT,), Track.FIRST, on_images_python=True),
+    Part(
+        "unit",
+        "unit and property tests",
+        (UNIT,),
+        Track.FIRST,
+        needs=(native.require,),
+        on_images_python=True,
+    ),
     Part(
         "fuzzing",
         "readers of foreign bytes",
         (_pytest("tests/fuzz", "-m", "process and not full"),),
         Track.FIRST,
+        needs=(native.require,),
     ),
     Part(
         "lint",
@@ -146,9 +155,15 @@ PARTS = (
             ("ruff", "format", "--check"),
             ("mypy",),
             ("lint-imports",),
-            _pytest("tests/test_tidy.py", "tests/test_words.py", "tests/test_stored_names.py"),
+            _pytest(
+                "tests/test_tidy.py",
+                "tests/test_words.py",
+                "tests/test_stored_names.py",
+                "tests/test_rust.py",
+            ),
         ),
         Track.FIRST,
+        needs=(native.require,),
     ),
     Part(
         "charts",
@@ -171,7 +186,8 @@ PARTS = (
         "kubernetes",
         "the product on a real Kubernetes",
         (ON_KUBERNETES,),
-        needs=(HELM, images.build_all),  # here, so that no test's time limit has to allow for it
+        # Here, so that no test's time limit has to allow for it.
+        needs=(HELM, native.require, images.build_all),
     ),
     Part(
         "processes",
@@ -187,7 +203,7 @@ PARTS = (
                 *SHOW_LEAKS,
             ),
         ),
-        needs=(CLIENTS, ISSUER, GATEWAY),
+        needs=(CLIENTS, ISSUER, GATEWAY, native.require),
         brokers_on_images_python=True,
     ),
     Part(
@@ -217,12 +233,18 @@ PARTS = (
         quick=False,
         kubernetes=versions.OLDEST,
     ),
-    Part("unit-here", "unit on the Python that runs here", (UNIT,), quick=False),
+    Part(
+        "unit-here",
+        "unit on the Python that runs here",
+        (UNIT,),
+        needs=(native.require,),
+        quick=False,
+    ),
     Part(
         "long",
         "long seeds, chaos",
         (_pytest("tests", "-m", "full and not kube"),),
-        needs=(CLIENTS,),
+        needs=(CLIENTS, native.require),
         quick=False,
     ),
 )

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
+from collections.abc import Callable
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate_broker import native
 from quorate_broker.wire import records, walker
 from quorate_broker.wire.records import Record
+from quorate_testkit.broker.fuzzing.targets import summarize_walk
 
 sizes = st.sampled_from([0, 1, 63, 64, 100, 8191, 8192, 9000])
 fields = st.none() | st.binary(max_size=5) | sizes.map(bytes)
@@ -23,15 +27,33 @@ record_lists = st.lists(
 )
 
 
+Walker = Callable[..., walker.Walk]
+
+
+@pytest.fixture(scope="module", params=["python", "native"])
+def walk(request: pytest.FixtureRequest) -> Walker:
+    return functools.partial(walker.walk, natively=request.param == "native")
+
+
 def cut(payload: bytes, places: list[int]) -> list[bytes]:
     ends = sorted({place % (len(payload) + 1) for place in places} | {0, len(payload)})
     return [payload[begin:end] for begin, end in itertools.pairwise(ends)]
 
 
+def damage(some: list[Record], data: st.DataObject) -> tuple[bytearray, int]:
+    """Their bytes with a few changed, and about their number."""
+    payload = records.encode(some)
+    for _ in range(data.draw(st.integers(1, 3))):
+        payload[data.draw(st.integers(0, len(payload) - 1))] = data.draw(st.integers(0, 255))
+    return payload, data.draw(st.sampled_from([len(some), len(some) - 1, len(some) + 1]))
+
+
 @given(record_lists, st.lists(st.integers(0, 2**20), max_size=5))
-def test_it_sees_the_same_however_the_bytes_are_cut(some: list[Record], places: list[int]) -> None:
+def test_it_sees_the_same_however_the_bytes_are_cut(
+    walk: Walker, some: list[Record], places: list[int]
+) -> None:
     payload = bytes(records.encode(some))
-    seen = walker.walk(cut(payload, places), len(some))
+    seen = walk(cut(payload, places), len(some))
     deltas = [record.timestamp_delta for record in some]
     assert seen.greatest_delta == max(deltas)
     assert seen.least_delta <= min(deltas)
@@ -42,13 +64,12 @@ def test_it_sees_the_same_however_the_bytes_are_cut(some: list[Record], places: 
 
 
 @given(record_lists, st.data())
-def test_what_it_lets_through_can_be_read(some: list[Record], data: st.DataObject) -> None:
-    payload = records.encode(some)
-    for _ in range(data.draw(st.integers(1, 3))):
-        payload[data.draw(st.integers(0, len(payload) - 1))] = data.draw(st.integers(0, 255))
-    count = data.draw(st.sampled_from([len(some), len(some) - 1, len(some) + 1]))
+def test_what_it_lets_through_can_be_read(
+    walk: Walker, some: list[Record], data: st.DataObject
+) -> None:
+    payload, count = damage(some, data)
     try:
-        seen = walker.walk([payload], count)
+        seen = walk([payload], count)
     except records.RecordError:
         with pytest.raises(records.RecordError):
             list(walker.each_record([payload], count))
@@ -61,17 +82,17 @@ def test_what_it_lets_through_can_be_read(some: list[Record], data: st.DataObjec
 
 
 @pytest.mark.parametrize("count", [1, 63, 64, 65, 8_191, 8_192, 8_193, 20_000])
-def test_offsets_of_every_length_are_followed(count: int) -> None:
+def test_offsets_of_every_length_are_followed(walk: Walker, count: int) -> None:
     payload = records.encode([Record(b"k", b"v")] * count)
-    assert walker.walk([payload], count).in_order
+    assert walk([payload], count).in_order
     moved = records.encode_in_place([Record(b"k", b"v", offset_delta=i // 2) for i in range(count)])
-    assert walker.walk([moved], count).in_order == (count == 1)
+    assert walk([moved], count).in_order == (count == 1)
 
 
-def test_more_than_a_million_records_are_followed() -> None:
+def test_more_than_a_million_records_are_followed(walk: Walker) -> None:
     count = (1 << 20) + 3
     payload = records.encode([Record(None, None)] * count)
-    assert walker.walk([payload], count).in_order
+    assert walk([payload], count).in_order
 
 
 @pytest.mark.parametrize(
@@ -87,22 +108,38 @@ def test_more_than_a_million_records_are_followed() -> None:
         (b"\x82\x80\x80\x80\x80\0" + bytes(9), 1, 0),  # a length of six bytes
     ],
 )
-def test_the_record_at_fault_is_named(payload: bytes, count: int, index: int) -> None:
+def test_the_record_at_fault_is_named(walk: Walker, payload: bytes, count: int, index: int) -> None:
     with pytest.raises(walker.InvalidRecordError) as refusal:
-        walker.walk([payload], count)
+        walk([payload], count)
     assert refusal.value.index == index
 
 
-def test_bytes_behind_the_last_record_are_refused() -> None:
+def test_bytes_behind_the_last_record_are_refused(walk: Walker) -> None:
     payload = bytes(records.encode([Record(b"k", b"v")] * 3))
     for chunks in ([payload], [payload, b"", b"x"], [payload + b"x"]):
         with pytest.raises(records.RecordError):
-            walker.walk(chunks, 2 if len(chunks) == 1 else 3)
+            walk(chunks, 2 if len(chunks) == 1 else 3)
 
 
-def test_a_long_walk_pauses() -> None:
+def test_a_long_walk_pauses(walk: Walker) -> None:
     pauses: list[None] = []
     count = 3 * walker.STEP
     payload = records.encode([Record(b"k", b"v")] * count)
-    walker.walk([payload], count, pause=lambda: pauses.append(None))
+    walk([payload], count, pause=lambda: pauses.append(None))
     assert len(pauses) == 3
+
+
+@given(record_lists, st.data())
+def test_the_native_walk_and_its_reference_agree_on_damaged_records(
+    some: list[Record], data: st.DataObject
+) -> None:
+    payload, count = damage(some, data)
+    assert summarize_walk(payload, count, True) == summarize_walk(payload, count, False)
+
+
+@given(record_lists)
+def test_the_native_walk_leaves_no_valid_record_to_python(some: list[Record]) -> None:
+    payload = records.encode(some)
+    at, index, least, *_ = native.extension.skip_records(payload, 0, 0, len(some))
+    assert (at, index) == (len(payload), len(some))
+    assert least == min(record.timestamp_delta for record in some)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from quorate_broker import config
+from quorate_broker import config, native
 
 PRODUCER = "producer"
 """A compression type: batches stay as their producer compressed them."""
@@ -34,6 +34,8 @@ class AppendRules:
     """producer, uncompressed, gzip, snappy, lz4 or zstd."""
     compression_level: int
     """For that codec; -1: its own default."""
+    checks_natively: bool = False
+    """The native extension walks over the records; the result is the same."""
 
 
 def append_rules(settings: config.Settings, own: Mapping[str, str]) -> AppendRules:
@@ -54,6 +56,7 @@ def append_rules(settings: config.Settings, own: Mapping[str, str]) -> AppendRul
         ),
         compression=codec,
         compression_level=_level(codec, settings, own),
+        checks_natively=native.is_used(settings.native_enable),
     )
 
 

@@ -57,6 +57,13 @@ class NodeSettings:
         "Directory with files that may change while the broker runs: `rack`, and `advertised`, a "
         "line with listener=host:port separated by commas. Empty: none",
     )
+    native_enable: bool = row(
+        "native.enable",
+        Kind.BOOLEAN,
+        True,
+        "Check, write and sync records with the native extension, where it is installed; false: in "
+        "Python, with the same results and more CPU time",
+    )
     log_level: str = string(
         "log.level",
         "info",

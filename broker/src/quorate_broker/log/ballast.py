@@ -75,7 +75,8 @@ class BallastDisk(DiskLayer):
         """Call `wrote` after so many bytes, roughly: threads do not wait for each other here."""
         self._unreported_bytes = size
 
-    def _count(self, size: int) -> None:
+    def count_written(self, size: int) -> None:
+        """Also of writes that do not go through this disk."""
         self._unreported_bytes -= size
         if self._unreported_bytes <= 0:
             self._unreported_bytes = _UNLIMITED
@@ -194,7 +195,7 @@ class BallastDisk(DiskLayer):
 
     def pwrite(self, handle: int, buffers: Sequence[Buffer], at: int) -> None:
         size = sum(map(len, buffers))
-        self._count(size)
+        self.count_written(size)
         try:
             self.inner.pwrite(handle, buffers, at)
         except OSError as error:
@@ -222,15 +223,19 @@ class BallastDisk(DiskLayer):
         try:
             yield
         except OSError as error:
-            if error.errno in FULL:
-                self.met_end()
-                self._give(1, 0)
+            self.sync_failed(error)
             raise
+
+    def sync_failed(self, error: OSError) -> None:
+        """If the disk was full, make room for what comes after the sync. Blocking."""
+        if error.errno in FULL:
+            self.met_end()
+            self._give(1, 0)
 
     def preallocate(self, handle: int, at: int, size: int) -> None:
         if self._has_given:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        self._count(size)
+        self.count_written(size)
         self.inner.preallocate(handle, at, size)
 
     def truncate(self, handle: int, size: int) -> None:

@@ -128,9 +128,28 @@ class Job:
         try:
             self._run()
         except OSError as error:
-            self.error = error
+            self.end(error)
             raise
-        self.done = True
+        self.end(None)
+
+    @property
+    def plain_write(self) -> SegmentWrite | None:
+        """Its write, if all that `run` would do is one `pwrite` and one `sync` of an open file."""
+        if len(self.writes) != 1 or self._has_more_than_writes:
+            return None
+        write = self.writes[0]
+        return None if write.seal or write.handle is None or write.end > write.allocated else write
+
+    @property
+    def _has_more_than_writes(self) -> bool:
+        single = (self.state, self.reset, self.truncation, self.swapping, self.checkpoint)
+        return single.count(None) < len(single) or bool(
+            self.indexes or self.removals or self.strays
+        )
+
+    def end(self, error: OSError | None) -> None:
+        """Record the outcome: of `run`, or of a `plain_write` that was carried out elsewhere."""
+        self.error, self.done = error, error is None
 
     def handles_left(self) -> list[int]:
         """Files of what was cut off that a failed job has not closed any more."""

@@ -37,6 +37,8 @@ class SyncTimer(DiskLayer):
         self._running: dict[int, tuple[int, str]] = {}
         """By thread: since when, and what."""
         self._slow: list[tuple[int, str]] = []
+        self.list_other_syncs: Callable[[], list[tuple[int, int]]] = list
+        """Handle and milliseconds so far of syncs that do not go through this disk."""
 
     def open(self, path: str, create: bool = False) -> int:
         handle = self.inner.open(path, create)
@@ -72,10 +74,16 @@ class SyncTimer(DiskLayer):
             if took_ms >= SLOW_MS:
                 self._slow.append((took_ms, path))
 
+    def record_other_sync(self, handle: int, took_ms: int) -> None:
+        """A sync has ended that did not go through this disk."""
+        if took_ms >= SLOW_MS:
+            self._slow.append((took_ms, self._paths.get(handle, "")))
+
     def take_slow(self) -> SlowSync | None:
         """What was slow since this was asked last, or is at it for too long; None: nothing."""
         now_ms = self._now_ms()
         running = [(now_ms - since_ms, path) for since_ms, path in [*self._running.values()]]
+        running += [(ms, self._paths.get(handle, "")) for handle, ms in self.list_other_syncs()]
         late = [each for each in running if each[0] >= SLOW_MS]
         if not self._slow and not late:
             return None

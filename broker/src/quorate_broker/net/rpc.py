@@ -131,7 +131,7 @@ class FrameReader:
                     self._grow(at, size)
                     return frames
                 break
-            frames.append(_parse(memoryview(bytes(self._scratch[at : at + size]))))
+            frames.append(_parse(memoryview(bytes(memoryview(self._scratch)[at : at + size]))))
             at += size
         rest = self._have - at
         if at and rest:

@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Callable, Set
 from typing import Protocol, TypeVar, cast
 
+from quorate_broker.log.jobs import Job
 from quorate_broker.log.journal import JournalJob, StateJournal, Vote
 from quorate_broker.node.workers import Workers, WorkQueue
 from quorate_broker.raft.messages import HardState, Peer
@@ -21,9 +22,27 @@ T = TypeVar("T")
 
 AGAIN_S = 0.5
 
+Done = Callable[[OSError | None], None]
+"""Called on the event loop when a job has ended, with its error."""
+
 
 class RunsBlocking(Protocol):
-    def run(self) -> None: ...
+    @property
+    def run(self) -> Callable[[], None]: ...
+
+
+class Appends(Protocol):
+    """A cheaper way than `Workers` for some jobs of logs."""
+
+    def try_start(self, job: Job, done: Done) -> bool:
+        """False for a job that it does not take."""
+        ...
+
+    def resize(self, threads: int) -> None: ...
+
+    def close(self) -> None:
+        """Finish what was started; blocking."""
+        ...
 
 
 class Disks:
@@ -33,6 +52,7 @@ class Disks:
         self._loop = asyncio.get_running_loop()
         self._workers = workers
         self._failed = failed
+        self.appends: Appends | None = None
         self.journal_lost = False
         self._journal: StateJournal | None = None
         self._waiting: list[Callable[[], None]] = []
@@ -72,6 +92,8 @@ class Disks:
     def resize(self, logs: int) -> None:
         """So many threads for the logs from now on."""
         self._workers.resize(logs)
+        if self.appends is not None:
+            self.appends.resize(logs)
 
     def use_journal(self, journal: StateJournal) -> None:
         self._journal = journal
@@ -92,13 +114,17 @@ class Disks:
         for group in sorted(self._journal.states.keys() - living):
             self._journal.remove(group)
 
-    def run(self, job: RunsBlocking, done: Callable[[OSError | None], None]) -> None:
-        """Run a job in a thread, then `done` on the loop with its error, if any."""
+    def run(self, job: RunsBlocking, done: Done) -> None:
+        """Run a job outside the event loop, then `done` on the loop with its error, if any."""
+        appends = self.appends
+        if not (appends is not None and isinstance(job, Job) and appends.try_start(job, done)):
+            self.run_in_thread(job, done)
+
+    def run_in_thread(self, job: RunsBlocking, done: Done) -> None:
+        """The same, always in one of the `workers`."""
         self._enqueue(WorkQueue.LOGS, job, done)
 
-    def _enqueue(
-        self, way: WorkQueue, job: RunsBlocking, done: Callable[[OSError | None], None]
-    ) -> None:
+    def _enqueue(self, way: WorkQueue, job: RunsBlocking, done: Done) -> None:
         def work() -> None:
             try:
                 job.run()
@@ -170,6 +196,9 @@ class Disks:
 
     def close(self) -> None:
         """Blocking: finish what runs, close the journal."""
+        appends, self.appends = self.appends, None
+        if appends is not None:
+            appends.close()
         self._workers.close()
         if self._journal is not None:
             self._journal.close()

@@ -17,7 +17,7 @@ import logging
 import random
 from collections.abc import AsyncIterator, Iterator
 
-from quorate_broker import config
+from quorate_broker import config, native
 from quorate_broker.admin import app as admin_app
 from quorate_broker.admin import metrics_port
 from quorate_broker.admin import serve as http
@@ -42,6 +42,7 @@ from quorate_broker.node.environment import Environment, system_environment
 from quorate_broker.node.http_sign_in import make_sign_in
 from quorate_broker.node.membership import registration
 from quorate_broker.node.membership.formation import Formation
+from quorate_broker.node.native_appends import NativeAppends
 from quorate_broker.node.peer_requests import PeerRequests
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP
 from quorate_broker.node.security_status import SecurityState
@@ -72,6 +73,7 @@ async def run(
     disk: Disk | None = None,
 ) -> int:
     """Run one broker until `stop` is set; the process's exit code."""
+    log.info("Data path: %s", native.describe(dynamic_config.file.native_enable))
     while True:
         environment = system_environment(dynamic_config.file, clock, source, disk or OsDisk())
         node = Node(dynamic_config.file, environment, stop, dynamic_config.pinned)
@@ -133,6 +135,11 @@ class Node:
         self._random = environment.random
         self._stop = stop
         self._disks = Disks(environment.workers(), self._journal_failed)
+        # Any other disk, such as one that injects faults, has to see every write.
+        if type(environment.disk) is OsDisk and native.is_used(settings.native_enable):
+            self._disks.appends = NativeAppends(
+                settings.disk_threads, self._disks, self._disk, self._timer
+            )
         version = registration.advertised_version(
             settings, importlib.metadata.version("quorate-broker")
         )

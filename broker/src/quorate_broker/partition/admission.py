@@ -100,7 +100,7 @@ def admit(
     """
     header = batch.validate_produced(buf)
     _check_attributes(header)
-    seen = _walk(buf, header, most_bytes, pause)
+    seen = _walk(buf, header, most_bytes, pause, rules.checks_natively)
     _check_records(buf, header, rules, seen, now_ms)
     codec = _CODECS.get(rules.compression, header.codec)
     if codec != header.codec or not seen.in_order:
@@ -143,12 +143,16 @@ def _chunks(buf: bytearray, header: BatchHeader, most_bytes: int) -> Iterator[by
 
 
 def _walk(
-    buf: bytearray, header: BatchHeader, most_bytes: int, pause: Callable[[], object] | None
+    buf: bytearray,
+    header: BatchHeader,
+    most_bytes: int,
+    pause: Callable[[], object] | None,
+    natively: bool,
 ) -> walker.Walk:
     try:
         if header.codec == Codec.NONE:
-            return walker.walk((buf,), header.count, HEADER_SIZE, pause)
-        return walker.walk(_chunks(buf, header, most_bytes), header.count, pause=pause)
+            return walker.walk((buf,), header.count, HEADER_SIZE, pause, natively)
+        return walker.walk(_chunks(buf, header, most_bytes), header.count, 0, pause, natively)
     except compression.TooLongError as error:
         if most_bytes < LIMITS.decompressed_bytes:
             raise ExpensiveError from error

@@ -4,6 +4,7 @@ This runs for every record that is produced, so it is written for speed. `_skip_
 records of the shape that nearly all have, in one loop over the bytes, and stops in front of any
 other. `_read_record` takes that one by the letter of the format, also where the border of two
 chunks runs through it, and alone knows what is wrong with a record.
+With the native extension, `_skip_natively` takes the place of `_skip_usual`.
 
 One chunk is in memory at a time: keys, values and headers are skipped by their length.
 Next: `partition.admission`, which decides what may be written.
@@ -15,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
+from quorate_broker import native
 from quorate_broker.wire.records import RecordError
 
 INT_BYTES, LONG_BYTES = 5, 10
@@ -73,10 +75,12 @@ class Walk:
             self.buf = chunk
         return True
 
-    def skipped(self, at: int, index: int, greatest_delta: int, has_keyless: bool) -> None:
-        """Some records were stepped over, up to `at`; none of them was before the batch's time."""
+    def skipped(
+        self, at: int, index: int, least_delta: int, greatest_delta: int, has_keyless: bool
+    ) -> None:
+        """Some records were stepped over, up to `at`; their deltas are within these two."""
         self.at, self.index = at, index
-        self.least_delta = min(self.least_delta, 0)
+        self.least_delta = min(self.least_delta, least_delta)
         self.greatest_delta = max(self.greatest_delta, greatest_delta)
         self.has_keyless = self.has_keyless or has_keyless
 
@@ -86,6 +90,7 @@ def walk(
     count: int,
     begin: int = 0,
     pause: Callable[[], object] | None = None,
+    natively: bool = False,
 ) -> Walk:
     """Over exactly `count` records, with nothing behind them; raises RecordError.
 
@@ -93,10 +98,11 @@ def walk(
     called now and then, so that a thread can let others have the interpreter.
     """
     seen = Walk(chunks, begin)
+    skip = _skip_natively if natively else _skip_usual
     while seen.index < count:
         until = min(count, seen.index + STEP)
         while seen.index < until:
-            _skip_usual(seen, until)
+            skip(seen, until)
             if seen.index < until:
                 _read_record(seen)
         if pause is not None:
@@ -119,6 +125,11 @@ def _end(seen: Walk) -> None:
 
 
 # ------------------------------------------------------------------------------ the usual records
+
+
+def _skip_natively(seen: Walk, until: int) -> None:
+    """Step over records up to number `until`, as long as they lie in this chunk and are valid."""
+    seen.skipped(*native.extension.skip_records(seen.buf, seen.at, seen.index, until))
 
 
 def _skip_usual(seen: Walk, until: int) -> None:  # noqa: C901 - each call would cost as much again
@@ -190,7 +201,7 @@ def _skip_usual(seen: Walk, until: int) -> None:  # noqa: C901 - each call would
     except IndexError:
         pass  # the record goes on in the next chunk, or is none
     if at > seen.at:
-        seen.skipped(at, offset >> 1, greatest >> 1, keyless)
+        seen.skipped(at, offset >> 1, 0, greatest >> 1, keyless)
 
 
 _MOST_USUAL = 1 << 20

@@ -25,7 +25,7 @@ from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.raft import encoding, membership
 from quorate_broker.security import jwks, oauth
 from quorate_broker.security.sasl import AuthenticationFailed
-from quorate_broker.wire import apis, batch, codec, compression, frames, records
+from quorate_broker.wire import apis, batch, codec, compression, frames, records, walker
 from quorate_broker.wire.messages import consumer_protocol, group_records
 from quorate_testkit.broker.fuzzing import disks, strangers
 
@@ -100,6 +100,22 @@ def produced(data: bytes) -> None:
         found = batch.records(taken)
         assert [record.offset_delta for record in found] == list(range(header.count))
         assert all(record.key is not None for record in found)
+
+
+def walks(data: bytes) -> None:
+    """The native walk over records and its reference agree, also on what is wrong."""
+    if data:
+        assert summarize_walk(data[1:], data[0], True) == summarize_walk(data[1:], data[0], False)
+
+
+def summarize_walk(payload: bytes, count: int, natively: bool) -> object:
+    """What `partition.admission` uses of a walk, or its error."""
+    try:
+        seen = walker.walk([payload], count, natively=natively)
+    except records.RecordError as error:
+        return str(error)
+    # The reference does not look for the least delta above 0.
+    return min(seen.least_delta, 0), seen.greatest_delta, seen.has_keyless, seen.in_order
 
 
 def with_crc(data: bytes) -> bytes:
@@ -216,4 +232,5 @@ TARGETS: dict[str, Target] = {
     "state": disks.state,
     "telemetry": telemetry,
     "tokens": tokens,
+    "walks": walks,
 }

@@ -1,0 +1,51 @@
+"""Loads the native extension (the package `quorate-native`), where it is installed.
+
+The extension only moves bytes, and each of its functions has a reference in Python that runs where
+it is missing. Next: `wire.walker` and `node.native_appends`, which use it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+INTERFACE = 1
+"""The version of the extension's functions that this broker calls."""
+
+
+def _find_problem() -> str:
+    try:
+        import quorate_native
+    except ModuleNotFoundError:
+        return "the package quorate-native is not installed"
+    except ImportError as error:
+        return f"quorate-native cannot be loaded ({error}); build it again on this system"
+    found = getattr(quorate_native, "INTERFACE", None)
+    if found != INTERFACE:
+        return (
+            f"quorate-native has interface {found} and this broker needs {INTERFACE}; install both "
+            "from the same release"
+        )
+    return ""
+
+
+PROBLEM = _find_problem()
+"""Why the extension cannot be used; empty if it can."""
+
+if TYPE_CHECKING or not PROBLEM:
+    import quorate_native as extension
+else:
+    extension = None
+
+__all__ = ["PROBLEM", "describe", "extension", "is_used"]
+
+
+def is_used(is_enabled: bool) -> bool:
+    """`is_enabled`: the setting `native.enable`."""
+    return is_enabled and not PROBLEM
+
+
+def describe(is_enabled: bool) -> str:
+    """Which code moves the records, and why."""
+    if is_used(is_enabled):
+        return "native (quorate-native is installed)"
+    return f"Python ({PROBLEM if is_enabled else 'native.enable is false'})"

@@ -1,0 +1,116 @@
+"""The broker's native extension: built with cargo, and put into environments and images.
+
+`testbed/setup` runs this module. Without a cargo that builds it, everything works in pure Python.
+The library is kept in the cache under a hash of its sources. It is copied as a single file, which
+`uv sync` leaves alone.
+"""
+
+import fcntl
+import filecmp
+import os
+import platform
+import shutil
+import sys
+import sysconfig
+from pathlib import Path
+
+from quorate_testbed import debian, paths
+from quorate_testbed.progress import BedError
+from quorate_testbed.shell import CommandError, run
+
+SOURCES = paths.REPOSITORY / "native"
+FILE = "quorate_native.abi3.so"
+HOW_TO_GET = (
+    "it needs Rust 1.85 or newer: https://rustup.rs, or Debian's package cargo (Debian 12: "
+    "cargo-web)"
+)
+TOOLS = {"cargo": "cargo", "rustfmt": "cargo-fmt", "rust-clippy": "cargo-clippy"}
+TOOLS_OF_DEBIAN_12 = dict(
+    zip(("cargo-web", "rustfmt-web", "rust-web-clippy"), TOOLS.values(), strict=True)
+)
+
+
+def cargo_variables() -> dict[str, str]:
+    """The environment of cargo: it builds in the cache, and needs no Python."""
+    return {
+        "CARGO_TARGET_DIR": str(paths.cache() / "native" / "target"),
+        "PYO3_BUILD_EXTENSION_MODULE": "1",
+        "PYO3_NO_PYTHON": "1",
+    }
+
+
+def build() -> Path:
+    """The library for this machine. Raises BedError with the reason."""
+    files = [SOURCES / "Cargo.toml", SOURCES / "Cargo.lock", *SOURCES.glob("src/*.rs")]
+    library = paths.cache() / "native" / paths.hash_files(files, SOURCES) / FILE
+    library.parent.mkdir(parents=True, exist_ok=True)
+    with (library.parent.parent / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # all checkouts share cargo's folder
+        if not library.exists():
+            _replace(_compile(), library)
+    return library
+
+
+def _compile() -> Path:
+    if shutil.which("cargo") is None:
+        raise BedError(f"cargo is missing; {HOW_TO_GET}")
+    _say("the native extension, with cargo (once)")
+    variables = cargo_variables()
+    environment = {**os.environ, **variables}
+    try:
+        # Cargo goes by modification times, which say nothing about another checkout's files.
+        clean = ["cargo", "clean", "--release", "--locked", "--package", "quorate-native"]
+        for command in (clean, ["cargo", "build", "--release", "--locked"]):
+            run(command, environment=environment, directory=SOURCES)
+    except CommandError as error:
+        raise BedError(f"cargo failed; {HOW_TO_GET}\n{error}") from error
+    return Path(variables["CARGO_TARGET_DIR"]) / "release" / "libquorate_native.so"
+
+
+def install(site_packages: Path) -> str:
+    """Put the library into this folder. Returns why it is missing, or nothing."""
+    target = site_packages / FILE
+    try:
+        library = build()
+    except BedError as error:
+        target.unlink(missing_ok=True)  # of other sources
+        return str(error)
+    if not (target.exists() and filecmp.cmp(library, target, shallow=False)):
+        _replace(library, target)
+    return ""
+
+
+def identify() -> str:
+    """A key for caches of what contains the library; empty where it cannot be built."""
+    try:
+        return build().parent.name
+    except BedError:
+        return ""
+
+
+def require() -> None:
+    """For its tests: bring Rust where it is missing, and install the library here."""
+    is_debian_12 = platform.freedesktop_os_release().get("VERSION_CODENAME") == "bookworm"
+    debian.install(TOOLS_OF_DEBIAN_12 if is_debian_12 else TOOLS)
+    if problem := _install_here():
+        raise BedError(f"the native extension cannot be built: {problem}")
+
+
+def _install_here() -> str:
+    return install(Path(sysconfig.get_path("platlib")))
+
+
+def _replace(source: Path, target: Path) -> None:
+    """By a new file: a running broker has mapped the old one."""
+    temporary = target.with_name(f"{target.name}.{os.getpid()}")
+    shutil.copy(source, temporary)
+    temporary.rename(target)
+
+
+def _say(text: str) -> None:
+    print(f"setup: {text}", file=sys.stderr)
+
+
+if __name__ == "__main__":
+    if _problem := _install_here():
+        _say(f"brokers run without their native extension, and need more CPU time: {_problem}")

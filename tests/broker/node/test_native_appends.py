@@ -1,0 +1,230 @@
+"""A log's jobs leave the same files and meet errors alike, in native threads and in Python's."""
+
+import asyncio
+import contextlib
+import errno
+import os
+import random
+import time
+
+import pytest
+
+from quorate_broker import native
+from quorate_broker.log.ballast import BallastDisk
+from quorate_broker.log.disk import OsDisk
+from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.log.sync_timer import SyncTimer
+from quorate_broker.node.disks import Disks
+from quorate_broker.node.native_appends import NativeAppends
+from quorate_broker.node.workers import ThreadWorkers
+from quorate_broker.wire import batch
+
+both = pytest.mark.parametrize("natively", [False, True], ids=["python", "native"])
+
+
+class CountedWorkers(ThreadWorkers):
+    submitted = 0
+
+    def submit(self, way, work):
+        self.submitted += 1
+        super().submit(way, work)
+
+
+class Broker:
+    """The disk of a broker, with its layers."""
+
+    def __init__(self, folder, natively):
+        folder.mkdir(exist_ok=True)
+        self.folder = folder
+        self.timer = SyncTimer(OsDisk(), lambda: time.monotonic_ns() // 1_000_000)
+        self.ballast = BallastDisk(self.timer, str(folder), 1 << 20)
+        self.ballast.refill()
+        self.workers = CountedWorkers(2)
+        self.disks = Disks(self.workers, pytest.fail)
+        if natively:
+            self.disks.appends = NativeAppends(2, self.disks, self.ballast, self.timer)
+        self.logs = []
+
+    async def open_log(self, segment_bytes=1 << 20):
+        """With a first batch, so that its segment is open and has room."""
+        path = f"{self.folder}/log-{len(self.logs)}"
+        log = Log.open(self.ballast, path, LogSettings(segment_bytes), 0, founding=b"")
+        self.logs.append(log)
+        append(log)
+        assert await self.flush(log) is None
+        return log
+
+    async def flush(self, log):
+        """Runs the next job; its error."""
+        job, ended = log.take_job(), asyncio.get_running_loop().create_future()
+        self.disks.run(job, ended.set_result)
+        if (error := await ended) is None:
+            log.job_done(job)
+        return error
+
+    def close(self):
+        self.disks.close()
+        for log in self.logs:
+            log.close()
+        self.ballast.let_go()
+
+
+def run(folder, natively, test):
+    async def main():
+        with contextlib.closing(Broker(folder, natively)) as broker:
+            async with asyncio.timeout(120):
+                await test(broker)
+        return broker
+
+    return asyncio.run(main())
+
+
+def append(log, value=b"v"):
+    data = batch.build([batch.Record(None, value)], timestamp_ms=1)
+    batch.stamp(data, log.next_offset, 1)
+    log.append(data)
+
+
+def redirect(log, path, flags=os.O_RDWR):
+    """The log's active segment is this file from now on."""
+    other = os.open(path, flags)
+    os.dup2(other, log.segments[-1].handle)
+    os.close(other)
+
+
+def test_the_same_script_leaves_the_same_files(tmp_path):
+    async def write(broker, log, seed):
+        dice = random.Random(seed)
+        for _ in range(60):
+            for _ in range(dice.randint(1, 5)):
+                append(log, dice.randbytes(dice.choice((0, 10, 3_000))))
+            if dice.random() < 0.05:
+                log.truncate_after(log.last_index - 1)
+                append(log)
+            if dice.random() < 0.05:
+                log.checkpoint(log.synced_index, b"")
+            if dice.random() < 0.1:
+                broker.disks.resize(dice.randint(1, 4))
+            assert await broker.flush(log) is None
+            assert log.synced_index == log.last_index
+
+    async def script(broker):
+        logs = [await broker.open_log(segment_bytes=100_000) for _ in range(5)]
+        await asyncio.gather(*(write(broker, log, seed) for seed, log in enumerate(logs)))
+
+    def read_files(broker):
+        files = broker.folder.glob("log-*/*")
+        return {file.relative_to(broker.folder): file.read_bytes() for file in files}
+
+    reference = run(tmp_path / "python", False, script)
+    natively = run(tmp_path / "native", True, script)
+    assert len(read_files(reference)) > 15
+    assert read_files(natively) == read_files(reference)
+    assert natively.workers.submitted < reference.workers.submitted / 3
+
+
+@both
+def test_more_batches_than_one_system_call_takes_are_all_written(tmp_path, natively):
+    async def test(broker):
+        log = await broker.open_log()
+        append(log, bytes(200_000))  # as much is preallocated
+        await broker.flush(log)
+        submitted = broker.workers.submitted
+        for _ in range(2_500):
+            append(log)
+        assert await broker.flush(log) is None
+        assert broker.workers.submitted == submitted + (not natively)
+        segment = log.segments[-1]
+        written = os.pread(segment.handle, segment.size, 0)
+        assert written == b"".join(log.read(0, 1 << 20, log.next_offset))
+
+    run(tmp_path, natively, test)
+
+
+@both
+@pytest.mark.parametrize(
+    ("path", "flags", "number"),
+    [
+        ("/dev/null", os.O_RDONLY, errno.EBADF),  # the write fails
+        ("/dev/null", os.O_RDWR, errno.EINVAL),  # the sync fails
+        ("/dev/full", os.O_RDWR, errno.ENOSPC),
+    ],
+)
+def test_an_error_ends_the_log_and_nothing_counts_as_synced(
+    tmp_path, natively, path, flags, number
+):
+    async def test(broker):
+        log = await broker.open_log()
+        redirect(log, path, flags)
+        append(log)
+        error = await broker.flush(log)
+        assert error.errno == number
+        assert log.failed is error
+        assert log.synced_index == 0
+        append(log)
+        assert log.take_job() is None
+
+    run(tmp_path, natively, test)
+
+
+@both
+def test_a_write_to_a_full_disk_gets_reserved_space_and_is_tried_again(tmp_path, natively):
+    async def test(broker):
+        log = await broker.open_log()
+        segment = log.segments[-1]
+        file = f"{log.path}/{segment.name}"
+        redirect(log, "/dev/full")
+        broker.ballast.met_end = lambda: redirect(log, file)
+        append(log, b"second")
+        assert await broker.flush(log) is None
+        assert broker.ballast.ballast_bytes < 1 << 20
+        assert b"second" in os.pread(segment.handle, segment.size, 0)
+
+    run(tmp_path, natively, test)
+
+
+@both
+def test_written_bytes_lead_to_a_check_of_the_free_space(tmp_path, natively):
+    async def test(broker):
+        log, reports = await broker.open_log(), []
+        broker.ballast.wrote = lambda: reports.append(log.last_index)
+        broker.ballast.report_after(1_500)
+        for _ in range(2):
+            append(log, bytes(1_000))
+            await broker.flush(log)
+        assert reports == [2]
+
+    run(tmp_path, natively, test)
+
+
+@both
+def test_a_slow_sync_is_reported_with_its_file(tmp_path, natively, monkeypatch):
+    async def test(broker):
+        log = await broker.open_log()
+        monkeypatch.setattr("quorate_broker.log.sync_timer.SLOW_MS", 0)
+        append(log)
+        await broker.flush(log)
+        slow = broker.timer.take_slow()
+        assert (slow.path, slow.count) == (f"{log.path}/{log.segments[-1].name}", 1)
+
+    run(tmp_path, natively, test)
+
+
+def test_closing_waits_for_all_appends(tmp_path):
+    appender = native.extension.Appender(2)
+    with (tmp_path / "file").open("wb+") as file:
+        for number in range(50):
+            appender.start(number, file.fileno(), [b"", bytes([number])], number)
+        appender.close()
+        assert file.read() == bytes(range(50))
+        with pytest.raises(ValueError, match="closed"):
+            appender.start(50, file.fileno(), [b"x"], 0)
+
+
+def test_the_extension_refuses_what_it_cannot_read_safely():
+    with contextlib.closing(native.extension.Appender(1)) as appender:
+        with pytest.raises(ValueError, match="not contiguous"):
+            appender.start(1, 99, [memoryview(b"abcd")[::2]], 0)
+        with pytest.raises(ValueError, match="no open file"):
+            appender.start(1, -1, [b"x"], 0)
+    assert native.extension.skip_records(b"abc", 7, 0, 1)[:2] == (7, 0)

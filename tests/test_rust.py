@@ -1,0 +1,22 @@
+"""The sources of the native extension pass Rust's own checks."""
+
+import os
+
+import pytest
+
+from quorate_testbed import native
+from quorate_testbed.shell import run
+
+
+@pytest.mark.parametrize("folder", [".", "fuzz"])
+def test_the_sources_are_formatted(folder):
+    assert run(["cargo", "fmt", "--check"], directory=native.SOURCES / folder) == ""
+
+
+def test_clippy_has_no_warning():
+    run(
+        ["cargo", "clippy", "--release", "--locked", "--", "--deny", "warnings"],
+        environment=os.environ | native.cargo_variables(),
+        directory=native.SOURCES,
+        timeout_s=590,
+    )
