@@ -100,6 +100,17 @@ class StorageSettings(SecuritySettings):
         minimum=0,
         maximum=1 << 30,
     )
+    log_cache_bytes: int = broker(
+        "log.cache.bytes",
+        Kind.INTEGER,
+        32 * 1024 * 1024,
+        "Memory for the newest batches of all partitions together (at most 4 MiB of each), from "
+        "which followers and consumers are served; older ones are read from the files",
+        unit="bytes",
+        minimum=1 << 20,
+        maximum=1 << 40,
+        needs_restart=False,
+    )
     disk_threads: int = broker(
         "disk.threads",
         Kind.INTEGER,

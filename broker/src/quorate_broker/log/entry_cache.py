@@ -52,6 +52,11 @@ class EntryCache:
     def __len__(self) -> int:
         return len(self._entries)
 
+    @property
+    def pending_entries(self) -> int:
+        """So many were not yet handed to a job."""
+        return len(self._entries) - self._handed
+
     def append(self, entry: Entry) -> None:
         self._entries.append(entry)
         self._last_indexes.append(entry.last_index)
@@ -148,6 +153,10 @@ class EntryCache:
     def drop_below(self, offset: int, written_index: int) -> None:
         """Drop written entries up to `offset`, when compaction has changed what lies there."""
         self._evict(min(self._written(written_index), bisect_right(self._next_offsets, offset)))
+
+    def drop_written(self, index: int) -> None:
+        """Drop the entries up to `index`, which is written."""
+        self._evict(self._written(index))
 
     def _written(self, index: int) -> int:
         """How many of the oldest entries are no job's any more."""

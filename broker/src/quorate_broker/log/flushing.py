@@ -13,6 +13,7 @@ from msgspec import structs
 
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log import recovery, statefile
+from quorate_broker.log.cache_budget import CacheBudget
 from quorate_broker.log.disk import Buffer, Disk, close_quietly
 from quorate_broker.log.entry_cache import Entry
 from quorate_broker.log.jobs import IndexWrite, Job, Reserve, Reset, SegmentWrite, Truncation
@@ -42,6 +43,7 @@ class FlushedLog(LogView):
         files = OpenFiles(disk, path, recovered.layout)
         super().__init__(path, recovered.layout, files, recovered.report.corrupt)
         self.settings = settings
+        self.cache_budget: CacheBudget | None = None
         self._disk = disk
         self._unsealed: list[Segment] = self._layout.segments[-1:]
         self._synced_index = self._layout.next_index - 1
@@ -233,8 +235,19 @@ class FlushedLog(LogView):
         synced = job.last_index if cut is None else min(job.last_index, cut.index)
         assert synced >= self._synced_index, "what is synced stays synced"
         self._synced_index = synced
-        self._cache.evict(self.settings.cache_bytes, synced)
+        self._limit_cache(job)
         self._trim_front()
+
+    def _limit_cache(self, job: Job) -> None:
+        self._cache.evict(self.settings.cache_bytes, self._synced_index)
+        if self.cache_budget is not None and job.writes:
+            entries = sum(len(write.buffers) for write in job.writes)
+            size = sum(write.end - write.at for write in job.writes)
+            self.cache_budget.add(self, self._synced_index, entries, size)
+
+    def drop_cached(self, index: int) -> None:
+        """See `cache_budget`. The log may have been truncated since it had `index` on disk."""
+        self._cache.drop_written(min(index, self._synced_index))
 
     def _take_handles(self, job: Job) -> None:
         """Files that the job opened are the segments' now, or those of a reset to be closed."""

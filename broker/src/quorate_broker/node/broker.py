@@ -24,6 +24,7 @@ from quorate_broker.cluster.credentials import Credentials
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
 from quorate_broker.log.ballast import BallastDisk
+from quorate_broker.log.cache_budget import CacheBudget
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.disk import FULL
 from quorate_broker.log.errors import DataDirError
@@ -116,6 +117,7 @@ class Broker:
             self._clock,
             resources.environment.random,
             Throttle(lambda: dynamic_config.current.leader_replication_throttled_rate),
+            CacheBudget(lambda: dynamic_config.current.log_cache_bytes),
         )
         self._replica_manager = ReplicaManager(replica_resources, self)
         self._leaders = Leaders()

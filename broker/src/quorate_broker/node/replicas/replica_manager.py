@@ -22,6 +22,7 @@ from typing import Protocol
 from quorate_broker.clock import Clock
 from quorate_broker.cluster.records import Member
 from quorate_broker.log.batched_sync import Steps, run_all_steps, run_steps
+from quorate_broker.log.cache_budget import CacheBudget
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.disk import Disk
 from quorate_broker.log.errors import CorruptLogError
@@ -78,6 +79,7 @@ class ReplicaResources:
     clock: Clock
     random: random.Random
     throttle: Throttle = field(default_factory=Throttle)
+    cache_budget: CacheBudget | None = None
 
 
 class ReplicaListener(Protocol):
@@ -214,6 +216,7 @@ class ReplicaManager:
     def _build_replica(self, group: str, wanted: ReplicaSpec, opened: Log) -> Replica:
         """Reads what is behind the checkpoint. Raises OSError, and CorruptLogError once."""
         parts = self._parts
+        opened.cache_budget = parts.cache_budget
         member = GroupMember(group, parts.me, parts.throttle)
         return Replica(member, opened, parts.disks.hard_state(group), wanted.raft, parts.random)
 

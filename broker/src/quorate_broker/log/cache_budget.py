@@ -1,0 +1,52 @@
+"""One limit for the caches of all logs of a broker.
+
+Each log keeps its newest batches in memory (`entry_cache`), and only its own writes push them out.
+Without a common limit, a thousand partitions would keep gigabytes. Here the batches that were
+written first leave first, whichever log has them. Readers find them in the kernel's page cache.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections import deque
+from collections.abc import Callable
+from typing import Protocol
+
+from quorate_broker.log.entry_cache import ENTRY_BYTES
+
+_SLACK_PARTS = 8
+"""This part of the budget is freed at once, so that most writes free nothing."""
+
+
+class CachingLog(Protocol):
+    def drop_cached(self, index: int) -> None:
+        """Release the written entries up to `index`."""
+        ...
+
+
+class CacheBudget:
+    """Counts what was written, so also what a log has released by itself."""
+
+    def __init__(self, most_bytes: Callable[[], int]) -> None:
+        self._most_bytes = most_bytes
+        self._bytes = 0
+        self._writes: deque[tuple[weakref.ref[CachingLog], int, int]] = deque()
+        """Log, last index and cost of each, the oldest first."""
+
+    def add(self, log: CachingLog, last_index: int, entries: int, size: int) -> None:
+        """So many entries and bytes of this log were written."""
+        cost = size + entries * ENTRY_BYTES
+        self._writes.append((weakref.ref(log), last_index, cost))
+        self._bytes += cost
+        if self._bytes > (most_bytes := self._most_bytes()):
+            self._shrink(most_bytes - most_bytes // _SLACK_PARTS)
+
+    def _shrink(self, wanted_bytes: int) -> None:
+        ends: dict[CachingLog, int] = {}
+        while self._bytes > wanted_bytes:
+            reference, last_index, cost = self._writes.popleft()
+            self._bytes -= cost
+            if (log := reference()) is not None:
+                ends[log] = last_index
+        for log, last_index in ends.items():
+            log.drop_cached(last_index)
