@@ -143,8 +143,9 @@ class PartitionView(Protocol):
 
         `batch` must own its bytes, since offsets and timestamps are written into it. The future is
         done at once for acks 0, once the batch is synced on this broker's disk for acks 1, and at
-        commit for acks -1. Raises KafkaError, at once or when awaited: NOT_LEADER_OR_FOLLOWER,
-        OUT_OF_ORDER_SEQUENCE_NUMBER, REQUEST_TIMED_OUT after `timeout_ms`, and so on.
+        commit for acks -1; with write caching, memory counts as disk. Raises KafkaError, at once or
+        when awaited: NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER, REQUEST_TIMED_OUT after
+        `timeout_ms`, and so on.
         """
         ...
 

@@ -64,7 +64,7 @@ class Accepted:
 
 _KINDS = {bool: Kind.BOOLEAN, int: Kind.INTEGER, str: Kind.STRING}
 
-_SYNCED = "Accepted without effect: every write is synced before it is acknowledged"
+_SYNCED = "Accepted without effect: syncs do not depend on the number of records"
 _LOCAL = "Accepted without effect: all records are kept on the brokers' own disks"
 _THROTTLED = (
     "Accepted without effect: leader.replication.throttled.rate limits what is sent to all "
@@ -75,7 +75,6 @@ _ONE_FOLDER = "Accepted without effect: a broker has one data directory"
 
 _ACCEPTED = (
     Accepted("flush.messages", "log.flush.interval.messages", MAX_INT64, _SYNCED, minimum=1),
-    Accepted("flush.ms", "log.flush.interval.ms", MAX_INT64, _SYNCED),
     Accepted(
         "segment.jitter.ms",
         "log.roll.jitter.ms",

@@ -91,6 +91,16 @@ class StorageSettings(SecuritySettings):
         minimum=0,
         maximum=(1 << 31) - 1,
     )
+    log_flush_interval_ms: int = shared(
+        "log.flush.interval.ms",
+        MAX_INT64,
+        "Only for topics with write.caching=true: how long a record waits in memory until its sync "
+        "begins; more than 100 counts as 100",
+        topic_name="flush.ms",
+        unit="ms",
+        minimum=0,
+        maximum=MAX_INT64,
+    )
     log_preallocate_bytes: int = broker(
         "log.preallocate.bytes",
         Kind.INTEGER,

@@ -1,7 +1,8 @@
 """Validates the settings of topics: all those of Kafka 4.3.
 
 Most are in the registry's `TOPIC_SETTINGS`, which also hold their defaults; the others are accepted
-without effect. Read next: `accepted`; `api.configs`, which lists them for clients.
+without effect. `TOPIC_ONLY` has those that Kafka lacks.
+Read next: `accepted`; `api.configs`, which lists them for clients.
 """
 
 from __future__ import annotations
@@ -10,7 +11,30 @@ from collections.abc import Iterable, Mapping
 
 from quorate_broker.config import accepted
 from quorate_broker.config.dynamic_config import text_of
+from quorate_broker.config.setting import MAX_INT64, Kind, Scope, Setting
 from quorate_broker.config.settings import TOPIC_SETTINGS
+
+_TOPIC_ONLY = (
+    Setting(
+        name="write.caching",
+        kind=Kind.BOOLEAN,
+        default=False,
+        doc="Acknowledge records when a majority of the replicas has them in memory, and sync them "
+        "later; a crash may lose the last ones",
+        scope=Scope.TOPIC,
+    ),
+    Setting(
+        name="flush.bytes",
+        kind=Kind.INTEGER,
+        default=MAX_INT64,
+        doc="Only with write.caching=true: how many bytes wait in memory until their sync begins; "
+        "more than 1 MiB counts as 1 MiB",
+        scope=Scope.TOPIC,
+        minimum=0,
+    ),
+)
+TOPIC_ONLY = {row.name: row for row in _TOPIC_ONLY}
+"""Named as in Redpanda. They have no default for the cluster: each topic chooses its durability."""
 
 
 class BadTopicSetting(ValueError):
@@ -56,8 +80,8 @@ def _normalize(name: str, text: str) -> str:
     try:
         if name in accepted.BY_TOPICS:
             return text_of(accepted.BY_TOPICS[name].parse(text))
-        if name in TOPIC_SETTINGS:
-            return text_of(TOPIC_SETTINGS[name].parse(text))
+        if (row := TOPIC_SETTINGS.get(name) or TOPIC_ONLY.get(name)) is not None:
+            return text_of(row.parse(text))
     except ValueError as error:
         raise BadTopicSetting(f"Invalid value {text} for configuration {name}: {error}") from error
     raise BadTopicSetting(f"Unknown topic config name: {name}")

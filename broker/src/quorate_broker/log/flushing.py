@@ -64,6 +64,7 @@ class FlushedLog(LogView):
         self._extra = known.extra if known else b""
         self._state = recovered.state
         self._has_new_state = False
+        self._has_urgent_entry = False  # a pending one is Raft's own, or of a transaction
         self._wants_checkpoint = False
         self._bytes_since_checkpoint = recovered.report.copied_bytes
         self._ends_recovery = False
@@ -85,6 +86,18 @@ class FlushedLog(LogView):
         return self._cache.pending_bytes
 
     @property
+    def pending_entries(self) -> int:
+        """The number of those."""
+        return self._cache.pending_entries
+
+    @property
+    def has_urgent_work(self) -> bool:
+        """The next job has more to do than to write records outside of transactions."""
+        return bool(
+            self._has_urgent_entry or self._cut or self._wants_checkpoint or self._has_light_work
+        )
+
+    @property
     def swapping(self) -> bool:
         """Files of a cleaning are being renamed or removed: plan no further one meanwhile."""
         waiting = self._swaps or self._strays
@@ -102,6 +115,7 @@ class FlushedLog(LogView):
         if self._job is not None or self.corrupt is not None:
             return None
         pending = self._cache.take_pending()
+        self._has_urgent_entry = False
         if not (pending or self._cut or self._wants_checkpoint or self._has_light_work):
             return None
         job = Job(self._disk, self._path, self.last_index)

@@ -125,6 +125,8 @@ class Log(FlushedLog):
             )
         )
         self._bytes_since_checkpoint += header.size
+        if header.attributes & (batch.CONTROL | batch.TRANSACTIONAL):
+            self._has_urgent_entry = True
 
     def truncate_after(self, index: int) -> None:
         """Remove everything behind `index`: the last index of an entry, or first_index - 1."""

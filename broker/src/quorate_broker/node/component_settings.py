@@ -13,6 +13,7 @@ from quorate_broker import config
 from quorate_broker.groups.group_settings import ConsumerSettings, GroupSettings, ShareSettings
 from quorate_broker.log.cleaner import CleanerPolicy
 from quorate_broker.log.log import LogSettings
+from quorate_broker.partition import write_caching
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.transactions.transaction_settings import TransactionSettings
 from quorate_broker.wire import batch
@@ -33,6 +34,19 @@ def topic_log(settings: config.Settings, topic: Mapping[str, str]) -> LogSetting
         index_interval_bytes=_index_interval(topic.get("index.interval.bytes"), settings),
         preallocate_bytes=settings.log_preallocate_bytes,
         segment_ms=int(topic.get("segment.ms", settings.log_roll_ms)),
+    )
+
+
+def topic_write_caching(
+    settings: config.Settings, topic: Mapping[str, str]
+) -> write_caching.WriteCaching | None:
+    """None unless the topic asks for it: `flush.ms` and `flush.bytes` alone change nothing."""
+    if topic.get("write.caching") != "true":
+        return None
+    flush_ms = int(topic.get("flush.ms", settings.log_flush_interval_ms))
+    flush_bytes = int(topic.get("flush.bytes", write_caching.MOST_BYTES))
+    return write_caching.WriteCaching(
+        min(flush_ms, write_caching.MOST_MS), min(flush_bytes, write_caching.MOST_BYTES)
     )
 
 

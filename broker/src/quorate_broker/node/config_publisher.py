@@ -31,6 +31,7 @@ from quorate_broker.node.component_settings import (
     GROUP_SETTINGS,
     TRANSACTION_SETTINGS,
     metadata_log,
+    topic_write_caching,
 )
 from quorate_broker.node.context import BrokerComponents, NodeContext
 from quorate_broker.node.disks import Disks
@@ -133,7 +134,19 @@ class ConfigPublisher:
         self._parts.dynamic_config.update(said)
         if added := self._parts.dynamic_config.without_effect - before:
             kafka_settings.warn(sorted(added))
+        self._set_write_caching(image)
         self._wakeup.set()
+
+    def _set_write_caching(self, image: Image) -> None:
+        """At once: a topic that has turned it off gets no further acknowledgement from memory."""
+        settings = self._parts.settings
+        self._parts.replica_manager.set_write_caching(
+            {
+                topic.id: caching
+                for topic in image.topics.values()
+                if (caching := topic_write_caching(settings, topic.config)) and not topic.internal
+            }
+        )
 
     def allow_restart(self) -> None:
         """The start is complete with the present settings: from now on a restart may be

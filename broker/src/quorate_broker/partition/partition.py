@@ -8,8 +8,9 @@ arrived in one turn shares one append to each follower and one sync: that is the
     to the journal, one disk job to a thread, waiters woken
 
 A waiter is resolved when its record is committed (acks=all) or on this disk (acks=1), when the
-leader that appended it loses leadership, or on a timeout. An unexpected exception leaves this one
-replica in an unknown state: it goes offline, as after a disk error.
+leader that appended it loses leadership, or on a timeout; with `write_caching` when the record is
+in memory instead. An unexpected exception leaves this one replica in an unknown state: it goes
+offline, as after a disk error.
 Read next: `hosted`.
 """
 
@@ -107,6 +108,7 @@ class Partition:
         self._reported_failure: Exception | None = None
         self._committed = Waiters()
         self._synced = Waiters()
+        self._received = Waiters()
         self._rounds = Waiters()
         self._round_due: list[Waiter] = []
         self._watchers: dict[Callable[[], None], None] = {}
@@ -202,14 +204,22 @@ class Partition:
         traffic.produced_records += header.count
         start_offset = self.replica.log.start_offset
         appended = AppendResult(written.base_offset, start_offset, header.append_time_ms)
-        reached = self.replica.log.synced_index if acks == 1 else self.replica.commit_index
+        waiters, reached = self._choose_waiters(acks, header)
         if acks == 0 or written.last_index <= reached:  # a duplicate may be committed already
             future.set_result(appended)
         else:
-            waiters = self._synced if acks == 1 else self._committed
             waiters.add(written.last_index, Waiter(future, appended, now_ms + timeout_ms))
         self.kick()
         return future
+
+    def _choose_waiters(self, acks: int, header: batches.BatchHeader) -> tuple[Waiters, int]:
+        """Where a batch waits for its acknowledgement, and the index up to which none has to."""
+        replica = self.replica
+        if replica.write_caching is not None and not header.is_transactional:
+            return self._received, replica.log.last_index if acks == 1 else replica.visible_index
+        if acks == 1:
+            return self._synced, replica.log.synced_index
+        return self._committed, replica.commit_index
 
     def begin_verification(self, producer: ProducerIdAndEpoch) -> Verification | None:
         """See `api.context.PartitionView.begin_verification`."""
@@ -390,12 +400,15 @@ class Partition:
     def deadline_ms(self) -> int:
         """When `tick` must be called at the latest."""
         waiting_ms = min(
-            self._committed.deadline_ms, self._synced.deadline_ms, self._rounds.deadline_ms
+            self._committed.deadline_ms,
+            self._synced.deadline_ms,
+            self._received.deadline_ms,
+            self._rounds.deadline_ms,
         )
         return waiting_ms if self._closed else min(self.replica.deadline_ms, waiting_ms)
 
     def _all_waiters(self) -> tuple[Waiters, ...]:
-        return self._committed, self._synced, self._rounds
+        return self._committed, self._synced, self._received, self._rounds
 
     def tick(self, now_ms: int) -> None:
         """Time passed; harmless at any time."""
@@ -470,6 +483,7 @@ class Partition:
         """Another replica takes the place of one that failed: its log was opened anew."""
         assert self.replica.error is not None, "one that takes part is not replaced"
         replica.paused = self.replica.paused
+        replica.write_caching = self.replica.write_caching
         self.replica = replica
         self._believed_term = replica.term
         self._in_sync = frozenset()
@@ -557,7 +571,10 @@ class Partition:
         elif self.replica.serving and self.replica.in_sync != self._in_sync:
             self._in_sync = self.replica.in_sync
             self._ports.in_sync_changed(self)
-        if effects.committed is not None or effects.leader is not None or effects.began_anew:
+        if self._received.waiting:  # after `_lose`: all that are left wait in this term
+            self._received.reached(self.replica.visible_index)
+        has_more = effects.committed is not None or effects.received is not None
+        if has_more or effects.leader is not None or effects.began_anew:
             self._notify_watchers()
 
     def _notify_watchers(self) -> None:

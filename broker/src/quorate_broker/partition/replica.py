@@ -32,6 +32,7 @@ from quorate_broker.partition.first_batches import FirstBatches
 from quorate_broker.partition.producers import SequenceGapError, UnknownProducerError, Written
 from quorate_broker.partition.replicated_log import ReplicatedLog, is_of_producer
 from quorate_broker.partition.transaction_table import AbortedTransaction
+from quorate_broker.partition.write_caching import FlushDelay, WriteCaching
 from quorate_broker.raft import membership
 from quorate_broker.raft.core import NEVER_MS, Raft, Role
 from quorate_broker.raft.core import GroupMember as GroupMember
@@ -89,6 +90,9 @@ class Effects(NamedTuple):
     began_anew: bool = False
     """A snapshot was taken: the log begins elsewhere. What was built from its records has to be
     built again, from `log.state` if it is a hosted one, and from `log.start_offset`."""
+    received: int | None = None
+    """With write caching: the index that a majority has in memory, when it moved. It is of the
+    present term, also where `leader` has changed."""
 
 
 class Replica:
@@ -124,6 +128,8 @@ class Replica:
         self._raft = Raft(member, self._followed, hard_state, settings, random)
         self._raft.restore_commit(log.checkpoint_index)
         self._committed = self._raft.commit_index
+        self._received = -1
+        self._flush_delay = FlushDelay(settings.inflight_messages)
         self._believed: tuple[int, Peer | None, bool] = (hard_state.term, None, False)
         self._withhold_commit = False
         self._settled_ms = NEVER_MS
@@ -300,14 +306,25 @@ class Replica:
             committed = self._committed = self._raft.commit_index
             self._derived.settle(min(committed, self.log.synced_index))
             self._move_start()
-        job = None
-        if self.error is None and self._raft.may_write:
-            job = self.log.take_job()
+        job = self._take_job(now_ms)
         began_anew, self._followed.has_begun_anew = self._followed.has_begun_anew, False
         if began_anew:
             self._checkpoint_index = self.log.checkpoint_index
         reads = self._followed.ahead.take()
-        return Effects(ready.messages, ready.hard_state, job, reads, committed, change, began_anew)
+        before, self._received = self._received, self._raft.received_index
+        received = self._received if self._received > before else None
+        return Effects(
+            ready.messages, ready.hard_state, job, reads, committed, change, began_anew, received
+        )
+
+    def _take_job(self, now_ms: int) -> Job | None:
+        is_due = self._flush_delay.is_due(self.log, now_ms)
+        if not is_due or self.error is not None or not self._raft.may_write:
+            return None
+        job = self.log.take_job()
+        if job is not None:
+            self._flush_delay.reset()
+        return job
 
     def _take_change(self) -> LeaderChange | None:
         """The change of leadership since the last drain.
@@ -364,9 +381,24 @@ class Replica:
         return self._raft.commit_index
 
     @property
+    def visible_index(self) -> int:
+        """Consumers read up to here: the commit index, or further with write caching."""
+        return max(self._raft.commit_index, self._raft.received_index)
+
+    @property
     def high_watermark(self) -> int:
-        """The offset behind the last committed record."""
-        return self.log.high_watermark(self._raft.commit_index)
+        """The offset behind the last record that consumers may read."""
+        return self.log.high_watermark(self.visible_index)
+
+    @property
+    def write_caching(self) -> WriteCaching | None:
+        """None: records are synced at once, and acknowledged afterwards."""
+        return self._flush_delay.caching
+
+    @write_caching.setter
+    def write_caching(self, caching: WriteCaching | None) -> None:
+        self._flush_delay.caching = caching
+        self._raft.cache_writes(caching is not None)
 
     @property
     def last_stable_offset(self) -> int:
@@ -494,10 +526,10 @@ class Replica:
         """When `tick` must be called next, at the latest."""
         if self._withhold_commit:
             return NEVER_MS
+        due_ms = min(self._raft.deadline_ms, self._flush_delay.deadline_ms)
         if min(self._raft.commit_index, self.log.synced_index) <= self._checkpoint_index:
-            return self._raft.deadline_ms
-        due_ms = self._checkpoint_ms + self._settings.checkpoint_ms
-        return min(self._raft.deadline_ms, due_ms)
+            return due_ms
+        return min(due_ms, self._checkpoint_ms + self._settings.checkpoint_ms)
 
     # ---------------------------------------------------------------------------------- private
 

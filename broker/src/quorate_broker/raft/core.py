@@ -264,6 +264,8 @@ class Raft:
         self._advance_membership()
         if state.leading is not None:
             leading.replicate(state, state.leading)
+            if state.caches_writes:
+                leading.advance_received(state, state.leading)
         hard = None
         if state.hard is not state.announced:
             hard = state.announced = state.hard
@@ -289,6 +291,17 @@ class Raft:
     @accepts_uncommitted.setter
     def accepts_uncommitted(self, accepts: bool) -> None:
         self._state.accepts_uncommitted = accepts
+
+    def cache_writes(self, is_caching: bool) -> None:
+        """Whether to keep `received_index` up to date, and to help a leader to."""
+        self._state.caches_writes = is_caching
+
+    @property
+    def received_index(self) -> int:
+        """As leader with write caching: a majority has had the log in memory up to here, as of the
+        last `ready`. Else -1, or an older value."""
+        leader = self._state.leading
+        return -1 if leader is None else leader.received_index
 
     @property
     def role(self) -> Role:

@@ -3,7 +3,8 @@
 - Entries are appended when the one before them is the same here, by (index, term); conflicting
   entries are truncated first, and never below the commit index.
 - An acknowledgement says how far the log is on disk *and* equal to this leader's. It is written
-  when the log's sync is done, one for all appends that came meanwhile.
+  when the log's sync is done, one for all appends that came meanwhile. With write caching another
+  one says at once how far the log is in memory.
 - A batch is checked before it is kept: contiguous, terms that neither fall nor exceed the leader's,
   a valid checksum. The first invalid one ends the append; the leader will send it again.
 - An empty recovering log accepts no entries before a snapshot: only the snapshot has the founding
@@ -42,9 +43,10 @@ def on_append(state: State, sender: Peer, message: Append) -> None:
     state.matched = max(state.matched, last)
     state.leader_commit = max(message.commit, state.leader_commit or 0)
     _update_commit(state, message.commit)
-    if state.log.synced_index >= last:
+    is_synced = state.log.synced_index >= last
+    if is_synced or state.caches_writes:
         _acknowledge(state, sender)
-    else:
+    if not is_synced:
         state.ack_due = True
 
 

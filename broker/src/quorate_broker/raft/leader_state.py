@@ -17,6 +17,8 @@ class LeaderState:
         self.followers = {peer: Progress(last_index, now_ms) for peer in peers}
         self.term_start = last_index + 1
         """Index of the internal entry that begins this term."""
+        self.received_index = -1
+        """With write caching: a majority has had the log in memory up to here."""
         self.heartbeat_ms = now_ms
         self.last_activity_ms = now_ms
         """The group quiesces some time after this."""

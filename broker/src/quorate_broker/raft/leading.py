@@ -359,6 +359,14 @@ def advance(state: State, leading: LeaderState) -> None:
         leading.last_activity_ms = state.now_ms
 
 
+def advance_received(state: State, leading: LeaderState) -> None:
+    """Find the entries that a majority has in memory. As long as no member loses its memory, every
+    later leader has them, by the same argument as for a commit."""
+    index = _quorum_value(state, leading, lambda follower: follower.received, state.log.last_index)
+    if index > leading.received_index and state.commit_index >= leading.term_start:
+        leading.received_index = index
+
+
 def _may_commit(leading: LeaderState, index: int) -> bool:
     return index >= leading.term_start
 

@@ -133,6 +133,8 @@ class State:
         self.accepts_uncommitted = False
         """Although paused: entries that the leader appended and did not commit yet are accepted.
         Set while the leader's disk is full, too."""
+        self.caches_writes = False
+        """Followers also reply before their sync, and a leader counts those replies."""
         self.leading: LeaderState | None = None
         self._outbox: deque[tuple[HardState, Peer, Message]] = deque()
 

@@ -15,7 +15,7 @@ import functools
 import logging
 import random
 import uuid
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -37,6 +37,7 @@ from quorate_broker.node.replicas.group_names import METADATA_TOPIC as METADATA_
 from quorate_broker.node.replicas.group_names import GroupNames
 from quorate_broker.partition.partition import Partition, Traffic
 from quorate_broker.partition.replica import Replica
+from quorate_broker.partition.write_caching import WriteCaching
 from quorate_broker.raft import membership
 from quorate_broker.raft.core import GroupMember
 from quorate_broker.raft.messages import HardState, Message, Peer
@@ -118,6 +119,7 @@ class ReplicaManager:
         self._partitions: dict[str, Partition] = {}
         self._by_place: dict[tuple[uuid.UUID, int], Partition] = {}
         self._wanted: dict[str, ReplicaSpec] = {}
+        self._write_caching: Mapping[uuid.UUID, WriteCaching] = {}
         self._folders = asyncio.Lock()
         """Held while a folder is taken away, or opened a second time."""
         self.unopened: set[str] = set()
@@ -153,6 +155,16 @@ class ReplicaManager:
         """Those that rest, leading or not."""
         return [each for each in self._partitions.values() if each.quiesced]
 
+    def set_write_caching(self, topics: Mapping[uuid.UUID, WriteCaching]) -> None:
+        """These topics cache writes from now on, and no others."""
+        if topics == self._write_caching:
+            return
+        self._write_caching = topics
+        for (topic_id, _), partition in self._by_place.items():
+            if partition.replica.write_caching != (wanted := topics.get(topic_id)):
+                partition.replica.write_caching = wanted
+                partition.kick()
+
     # -- opening and removing
 
     async def open(self, wanted: ReplicaSpec) -> Partition:
@@ -182,6 +194,7 @@ class ReplicaManager:
     def _add_partition(self, wanted: ReplicaSpec, replica: Replica) -> Partition:
         group = replica.group
         self._wanted[group] = wanted
+        replica.write_caching = self._write_caching.get(wanted.topic_id)
         partition = self._partitions[group] = Partition(replica, self, self.names)
         self._by_place[wanted.topic_id, wanted.index] = partition
         self._drop_old_messages()

@@ -176,7 +176,13 @@ class Layer:
         return list(itertools.islice(filter(self.includes, itertools.count(first)), count))
 
 
+def run_caching(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of the core layer with `write.caching=true`."""
+    return attempt(seed, Simulation(seed, write_line, flush_ms=(0, 10, 100)[seed % 3]))
+
+
 CORE = Layer(run_core, TROUBLES)
+CACHING = Layer(run_caching, {20: ("ahead of the commit", "elected with cached entries")})
 
 
 def run_twice(layer: Layer, seed: int) -> Outcome:

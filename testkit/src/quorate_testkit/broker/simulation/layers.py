@@ -81,4 +81,9 @@ TRANSACTIONS = Layer(
     has_transactions,
 )
 """The seeds of whole brokers that have transactions. None of them drops the oldest records."""
-LAYERS = {"core": batch.CORE, "whole": WHOLE, "transactions": TRANSACTIONS}
+LAYERS = {
+    "core": batch.CORE,
+    "caching": batch.CACHING,
+    "whole": WHOLE,
+    "transactions": TRANSACTIONS,
+}

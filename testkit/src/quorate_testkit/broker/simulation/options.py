@@ -87,6 +87,8 @@ class Options:
     """At the end a majority of the disks is lost, and a survivor continues."""
     short: float = 0.0
     """Probability that a batch is rejected before the replica, for too few in-sync replicas."""
+    flush_ms: int = -1
+    """Not negative: most processes cache writes, for so long."""
 
     def describe(self) -> str:
         """All options in one line, since a seed alone has another meaning after the next change."""

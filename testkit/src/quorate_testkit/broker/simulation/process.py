@@ -27,6 +27,7 @@ from quorate_broker.partition.replica import (
     ProposeResult,
     Replica,
 )
+from quorate_broker.partition.write_caching import WriteCaching
 from quorate_broker.raft import quorum
 from quorate_broker.raft.core import Role
 from quorate_broker.raft.membership import Membership
@@ -80,6 +81,9 @@ class Process:
         )
         seat = GroupMember(GROUP, host.peer)
         self.replica = Replica(seat, log, hard, settings, world.dice)
+        # Brokers learn of the setting at different times, and older versions never.
+        if options.flush_ms >= 0 and world.dice.random() < 0.9:
+            self.replica.write_caching = WriteCaching(options.flush_ms, 4_000)
         self._term = hard.term
         self._served_term = -1
         self._is_resting = False
@@ -121,6 +125,7 @@ class Process:
 
     def end(self) -> None:
         self.is_over = True
+        self._world.cached_writes.process_ended()
         self._fail_waiters()
 
     # -------------------------------------------------------------------------------------- inputs
@@ -214,7 +219,7 @@ class Process:
         replica, log = self.replica, self.log
         if not replica.serving:
             return
-        end = replica.high_watermark
+        end = log.high_watermark(replica.commit_index)
         offset = dice.randint(min(log.start_offset, end), end)
         try:
             data = log.read(offset, dice.choice((1, 1_000, 1 << 20)), end)
@@ -248,6 +253,11 @@ class Process:
     def drive(self) -> None:
         effects = self.replica.drain(self._host.clock.monotonic_ms())
         self._check()
+        if effects.received is not None and effects.received > self.replica.commit_index:
+            self._world.seen["ahead of the commit"] += 1
+            replica = self.replica
+            voter_sets = replica.members.voter_sets
+            self._world.cached_writes.acknowledged(effects.received, replica.term, voter_sets)
         for to, message in effects.messages:
             self._world.checkers.said(self._host.peer, to, message, self.log)
             self._world.seen[type(message).__name__] += 1
@@ -361,7 +371,10 @@ class Process:
     # -------------------------------------------------------------------------------------- checks
 
     def _appended(self, first_index: int, before_term: int, header: BatchHeader) -> None:
-        self._world.checkers.appended(self._node, known(first_index, before_term, header))
+        entry = known(first_index, before_term, header)
+        self._world.checkers.appended(self._node, entry)
+        if self._world.options.flush_ms >= 0:
+            self._world.cached_writes.appended(self._node, entry.last_index, entry.term)
 
     def _check(self) -> None:
         checkers, replica, log = self._world.checkers, self.replica, self.log
@@ -370,6 +383,8 @@ class Process:
         if replica.role is Role.LEADER and checkers.leads(self._node, replica.term):
             self._world.seen["election"] += 1
             checkers.leads_with(self._node, replica.term, log.term_at)
+            if self._world.cached_writes.leads_with(self._node, replica.term, log.term_at):
+                self._world.seen["elected with cached entries"] += 1
             self.check_producers()
         if log.was_cut:
             log.was_cut = False

@@ -6,6 +6,7 @@ the product itself. The same seed always gives the same trace.
 
 from __future__ import annotations
 
+import dataclasses
 import random
 from collections import Counter
 
@@ -38,9 +39,10 @@ _MOST_EVENTS = 400_000
 class Simulation:
     """One run."""
 
-    def __init__(self, seed: int, write_line: LineWriter | None = None) -> None:
+    def __init__(self, seed: int, write_line: LineWriter | None = None, flush_ms: int = -1) -> None:
         dice = random.Random(seed)
-        self.options = drawing.draw(dice, random.Random(~seed))
+        drawn = drawing.draw(dice, random.Random(~seed))
+        self.options = dataclasses.replace(drawn, flush_ms=flush_ms)
         self.scheduler = Scheduler()
         self.seen: Counter[str] = Counter()
         self.checkers = Checkers()

@@ -5,13 +5,14 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from quorate_broker.errors import KafkaError
 from quorate_broker.partition.replica import ProposeResult
 from quorate_broker.raft import quorum
 from quorate_broker.raft.messages import Peer
+from quorate_testkit.broker.simulation.cached_writes import CachedWrites
 from quorate_testkit.broker.simulation.checkers import Checkers
 from quorate_testkit.broker.simulation.clock import Scheduler
 from quorate_testkit.broker.simulation.network import Network
@@ -39,6 +40,7 @@ class World:
     hosts: list[Host]
     targets: list[frozenset[Peer]]
     """The controller's target, and the last one that the group reached."""
+    cached_writes: CachedWrites = field(default_factory=CachedWrites)
 
     def host_of(self, peer: Peer) -> Host:
         return self.hosts[peer.node_id - 1]

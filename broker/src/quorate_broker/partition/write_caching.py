@@ -1,0 +1,58 @@
+"""Topics with `write.caching=true`: when the entries that wait in memory are written and synced.
+
+Their producers and consumers go on once a majority has a record in memory. Raft still commits only
+what a majority has synced, so elections, transactions, compaction and the log's start keep their
+guarantees. Next: `replica`, which asks here before it takes a job from its log.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from quorate_broker.log.log import Log
+from quorate_broker.raft.state import FOREVER_MS
+
+MOST_MS = 100
+"""Leadership transfers and changes of members wait for followers' syncs."""
+MOST_BYTES = 1 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class WriteCaching:
+    """A sync begins when the first entry has waited `flush_ms`, or when `flush_bytes` wait."""
+
+    flush_ms: int = MOST_MS
+    flush_bytes: int = MOST_BYTES
+
+
+class FlushDelay:
+    """Of one replica."""
+
+    def __init__(self, inflight_messages: int) -> None:
+        self.caching: WriteCaching | None = None
+        """None: nothing is delayed."""
+        self.deadline_ms = FOREVER_MS
+        """When `is_due` has to be asked again."""
+        self._is_due = False
+        self._most_entries = inflight_messages // 2
+        """A leader stops sending when so many more appends are not synced."""
+
+    def is_due(self, log: Log, now_ms: int) -> bool:
+        """Whether the log's next job may begin. Once true, it stays so until `reset`."""
+        caching = self.caching
+        if caching is not None and log.pending_entries and not self._is_due:
+            self.deadline_ms = min(self.deadline_ms, now_ms + caching.flush_ms)
+            self._is_due = (
+                now_ms >= self.deadline_ms
+                or log.pending_bytes >= caching.flush_bytes
+                or log.pending_entries >= self._most_entries
+                or log.has_urgent_work
+            )
+            if not self._is_due:
+                return False
+        self.deadline_ms = FOREVER_MS
+        return True
+
+    def reset(self) -> None:
+        """A job has taken all entries that waited."""
+        self._is_due = False
