@@ -29,6 +29,7 @@ from quorate_broker.wire.messages import (
     fetch,
     find_coordinator,
     heartbeat,
+    incremental_alter_configs,
     init_producer_id,
     join_group,
     leave_group,
@@ -124,6 +125,17 @@ async def ask_about_topics(to: Conversation) -> None:
     await to.ask("add partitions", request, 3)
 
 
+async def change_broker_settings(to: Conversation) -> None:
+    messages = incremental_alter_configs
+    for broker in ("", "1"):
+        change = messages.IncrementalAlterableConfig(name="node.id", config_operation=0, value="7")
+        resource = messages.IncrementalAlterConfigsResource(
+            resource_type=4, resource_name=broker, configs=[change]
+        )
+        request = messages.IncrementalAlterConfigsRequest(resources=[resource])
+        await to.ask(f"change a read-only setting of {broker!r}", request, 1)
+
+
 async def ask_for_records(to: Conversation) -> None:
     good = batch.build([batch.Record(b"k", b"v")], timestamp_ms=now_ms())
     for index in (0, 1):  # Kafka leads a new partition a moment after it has said that it is there
@@ -135,6 +147,8 @@ async def ask_for_records(to: Conversation) -> None:
         ("write to a missing partition", TOPIC, 9, good),
         ("write corrupt bytes", TOPIC, 0, corrupt),
         ("write two batches", TOPIC, 0, good + good),
+        ("write a batch without its last byte", TOPIC, 0, good[:-1]),
+        ("write a part of a header", TOPIC, 0, good[:40]),
     ):
         await to.ask(what, produce_request(topic, data, partition=partition), 12)
     for at_ms in TIMES:
@@ -349,6 +363,7 @@ async def transact(to: Conversation) -> None:
 
 PARTS: tuple[Callable[[Conversation], Awaitable[None]], ...] = (
     ask_about_topics,
+    change_broker_settings,
     ask_for_records,
     ask_about_offsets,
     ask_as_members,

@@ -157,8 +157,8 @@ def test_every_flipped_bit_behind_the_crc_is_noticed(data: st.DataObject) -> Non
     ("change", "code"),
     [
         (lambda b: bytearray(), ErrorCode.INVALID_RECORD),
-        (lambda b: b[:60], ErrorCode.CORRUPT_MESSAGE),
-        (lambda b: b[:-1], ErrorCode.CORRUPT_MESSAGE),
+        (lambda b: b[:60], ErrorCode.INVALID_RECORD),
+        (lambda b: b[:-1], ErrorCode.INVALID_RECORD),
         (lambda b: b + b, ErrorCode.INVALID_RECORD),
         (lambda b: b + b"\0", ErrorCode.INVALID_RECORD),
         (lambda b: with_field(b, 16, ">b", 1), ErrorCode.INVALID_RECORD),

@@ -22,7 +22,7 @@ from quorate_broker.api.context import Call, Context
 from quorate_broker.api.topics import lookup
 from quorate_broker.cluster import cluster_settings, commands, list_configs, topic_configs
 from quorate_broker.cluster.commands import ConfigChange
-from quorate_broker.config import SETTINGS, topic_settings
+from quorate_broker.config import SETTINGS, Scope, topic_settings
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.wire.messages import alter_configs, incremental_alter_configs
@@ -190,7 +190,9 @@ async def _change_broker_settings(
             continue
         if found.problems:
             words = "; ".join(f"{name}: {why}" for name, why in found.problems.items())
-            refused[at] = KafkaError(ErrorCode.INVALID_CONFIG, words)
+            is_read_only = any(map(_is_read_only, found.problems))
+            code = ErrorCode.INVALID_REQUEST if is_read_only else ErrorCode.INVALID_CONFIG
+            refused[at] = KafkaError(code, words)
     return refused
 
 
@@ -297,6 +299,10 @@ def _change_loggers(context: Context, number: int, edit: Edit, validate_only: bo
     broker_loggers.check(edit.put, edit.drop)
     if not validate_only:
         broker_loggers.change(edit.put, edit.drop)
+
+
+def _is_read_only(name: str) -> bool:
+    return name in SETTINGS and SETTINGS[name].scope is Scope.NODE
 
 
 def _is_brokers_list(name: str) -> bool:

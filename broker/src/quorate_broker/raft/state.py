@@ -66,6 +66,9 @@ class Incoming:
 class State:
     """One member. Changed only by the functions of this package."""
 
+    caches_writes = False
+    """Followers also reply before their sync, and a leader counts those replies."""
+
     def __init__(
         self,
         member: GroupMember,
@@ -133,8 +136,6 @@ class State:
         self.accepts_uncommitted = False
         """Although paused: entries that the leader appended and did not commit yet are accepted.
         Set while the leader's disk is full, too."""
-        self.caches_writes = False
-        """Followers also reply before their sync, and a leader counts those replies."""
         self.leading: LeaderState | None = None
         self._outbox: deque[tuple[HardState, Peer, Message]] = deque()
 

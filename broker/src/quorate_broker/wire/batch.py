@@ -245,11 +245,11 @@ def validate_produced(buf: Buffer) -> BatchHeader:
     Exactly one batch of format v2 (as Kafka since 4.0), its counts agree, its CRC holds. What is in
     it is for `partition.admission` to say.
     """
-    if len(buf) == 0:
-        raise BatchError(ErrorCode.INVALID_RECORD, "no record batch")
+    if len(buf) < HEADER_SIZE:
+        raise BatchError(ErrorCode.INVALID_RECORD, f"no record batch, only {len(buf)} bytes")
     header = parse_header(buf)
     if header.size > len(buf):
-        raise BatchError(ErrorCode.CORRUPT_MESSAGE, "the batch is cut short")
+        raise BatchError(ErrorCode.INVALID_RECORD, "the batch is cut short")
     if header.size < len(buf):
         raise BatchError(ErrorCode.INVALID_RECORD, "more than one record batch")
     if not verify_crc(buf, header):
