@@ -15,6 +15,7 @@ DEFAULT = AppendRules(
     max_ahead_ms=3_600_000,
     compression="producer",
     compression_level=-1,
+    checks_natively=True,
 )
 
 
@@ -27,7 +28,9 @@ def test_a_topic_without_settings_of_its_own_has_those_of_the_cluster() -> None:
         log_message_timestamp_before_max_ms=5,
         log_cleanup_policy="compact,delete",
     )
-    assert append_rules(changed, {}) == AppendRules(1_048_588, True, True, 5, 3_600_000, "lz4", 4)
+    assert append_rules(changed, {}) == AppendRules(
+        1_048_588, True, True, 5, 3_600_000, "lz4", 4, True
+    )
 
 
 @pytest.mark.parametrize(
@@ -46,7 +49,7 @@ def test_a_topics_own_settings_win(codec: str, level: int) -> None:
         "compression.zstd.level": "-7",
     }
     found = append_rules(config.Settings(), own)
-    assert found == AppendRules(7, True, True, 8, 9, codec, level)
+    assert found == AppendRules(7, True, True, 8, 9, codec, level, True)
 
 
 def test_no_batch_is_larger_than_what_brokers_send_each_other() -> None:

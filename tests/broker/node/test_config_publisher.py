@@ -23,6 +23,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.coordinator import Coordinator
 from quorate_broker.node import config_cache, config_publisher, listeners
 from quorate_broker.node.component_settings import topic_cleaner, topic_log, topic_retention
+from quorate_broker.partition.write_caching import WriteCaching
 from quorate_broker.security.rates import Windows
 from quorate_broker.transactions import records as transaction_records
 from quorate_broker.wire.messages import metadata
@@ -106,6 +107,20 @@ async def message_max(one: Running) -> None:
     topic, _ = await one.single.topic("t")
     await one.set("2000")
     assert append_rules(one.single.node.context.settings, topic.config).max_message_bytes == 2000
+
+
+async def cache_bytes(one: Running) -> None:
+    _, partition = await one.single.topic("t")
+    await one.set(str(1 << 20))
+    for _ in range(3):
+        await produce(partition, (None, bytes(500_000)))
+    assert partition.replica.log.prefetch(0, 1) is not None  # no longer in memory
+
+
+async def flush_interval(one: Running) -> None:
+    _, partition = await one.single.topic("t", write_caching="true")
+    await one.set("7")
+    assert partition.replica.write_caching == WriteCaching(flush_ms=7)
 
 
 async def message_ahead(one: Running) -> None:
@@ -392,6 +407,8 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "auto.create.topics.enable": auto_create,
     "auto.leader.rebalance.enable": leader_rebalance,
     "min.insync.replicas": min_insync,
+    "log.cache.bytes": cache_bytes,
+    "log.flush.interval.ms": flush_interval,
     "message.max.bytes": message_max,
     "log.message.timestamp.after.max.ms": message_ahead,
     "log.message.timestamp.before.max.ms": of_append("max_behind_ms", "5", 5),
