@@ -23,7 +23,7 @@ from collections.abc import Callable
 
 from quick import HERE, Sample, Target, broker, spread
 
-from quorate_broker import config
+from quorate_broker import config, native
 from quorate_broker.cluster.append_rules import append_rules
 from quorate_broker.partition import admission
 from quorate_broker.wire import batch
@@ -45,9 +45,13 @@ def seconds(work: Callable[[], object]) -> float:
 
 
 def check_alone() -> None:
-    """A copy and the checksum, as before, and all that is done now."""
-    rules = append_rules(config.Settings(), {})
-    print(f"{'codec':6} {'record':>7} {'records':>8} {'before':>10} {'now':>10} {'a record':>10}")
+    """A copy and the checksum alone; the whole check in Python, and with the native extension."""
+    if native.PROBLEM:
+        sys.exit(f"{native.PROBLEM}: `make setup` builds it")
+    both = [append_rules(config.Settings(native_enable=on), {}) for on in (False, True)]
+    print(
+        f"{'codec':6} {'record':>7} {'records':>8} {'checksum':>10} {'Python':>10} {'native':>10}"
+    )
     for codec in CODECS:
         for size in SIZES:
             count = BATCH_BYTES // size
@@ -57,12 +61,14 @@ def check_alone() -> None:
                 timestamp_ms=1_000,
                 attributes=Codec[codec.upper()],
             )
-            before = seconds(lambda made=made: batch.validate_produced(bytearray(made)))
-            now = seconds(lambda made=made: admission.admit(bytearray(made), rules, 1_000))
-            print(
-                f"{codec:6} {size:5} B {count:8} {before * 1e6:7.0f} µs {now * 1e6:7.0f} µs "
-                f"{(now - before) / count * 1e9:7.0f} ns"
-            )
+            times = [seconds(lambda made=made: batch.validate_produced(bytearray(made)))]
+            times += [
+                seconds(
+                    lambda made=made, rules=rules: admission.admit(bytearray(made), rules, 1_000)
+                )
+                for rules in both
+            ]
+            print(f"{codec:6} {size:5} B {count:8}", *(f"{one * 1e6:7.0f} µs" for one in times))
 
 
 def source_of(revision: str, folder: pathlib.Path) -> pathlib.Path:

@@ -13,7 +13,7 @@ from quorate_broker.raft.messages import Append, AppendReply, Heartbeat
 from quorate_broker.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.wire import batch
 from quorate_testkit.broker.in_process_cluster import run_with_topic
-from quorate_testkit.broker.partition_harness import OTHER, PartitionHarness
+from quorate_testkit.broker.partition_harness import ALONE, OTHER, PartitionHarness
 
 
 def run_as_leader(test):
@@ -172,3 +172,20 @@ def test_every_replica_follows_the_topics_setting_as_soon_as_its_broker_knows_it
                 assert cluster.replicas("t")[node_id].replica.write_caching == expected
 
     run_with_topic(3, test, [])
+
+
+def test_a_power_cut_loses_the_records_that_waited_and_no_others():
+    async def main():
+        node = PartitionHarness()
+        partition = node.partition(ALONE)
+        partition.replica.write_caching = WriteCaching(flush_bytes=1_000)
+        partition.campaign()
+        await node.flush()
+        for offset, size in enumerate((1, 1_000, 1)):
+            appended = append(partition, size=size)
+            await node.flush()
+            assert appended.result().base_offset == offset
+        node.disk.crash()
+        assert node.partition(ALONE).next_offset == 2
+
+    asyncio.run(main())
