@@ -362,6 +362,13 @@ def test_settings_that_only_tune_kafka_are_accepted_and_shown() -> None:
         assert refused.error_message.startswith(f"{name}: {reason}")
 
 
+def test_a_single_broker_may_have_its_own_flush_interval_as_in_kafka() -> None:
+    node = StubNode()
+    done = configured(node, ("log.flush.interval.ms", SET, "8"), kind=BROKER, name="1")
+    assert (done.error_code, done.error_message) == (0, None)
+    assert described(node, "1")["log.flush.interval.ms"] == ("8", 2, False)
+
+
 def test_invalid_broker_settings_are_refused_with_a_message() -> None:
     node = StubNode()
     bad = configured(node, ("num.partitions", SET, "x"), kind=BROKER, name="")

@@ -91,8 +91,9 @@ class StorageSettings(SecuritySettings):
         minimum=0,
         maximum=(1 << 31) - 1,
     )
-    log_flush_interval_ms: int = shared(
+    log_flush_interval_ms: int = broker(
         "log.flush.interval.ms",
+        Kind.INTEGER,
         MAX_INT64,
         "Only for topics with write.caching=true: how long a record waits in memory until its sync "
         "begins; more than 100 counts as 100",
@@ -119,7 +120,6 @@ class StorageSettings(SecuritySettings):
         unit="bytes",
         minimum=1 << 20,
         maximum=1 << 40,
-        needs_restart=False,
     )
     disk_threads: int = broker(
         "disk.threads",
