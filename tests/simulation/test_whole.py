@@ -9,7 +9,8 @@ from quorate_broker.api import offset_for_leader_epoch
 from quorate_broker.node.maintenance import read_offsets
 from quorate_broker.partition.transaction_table import TransactionTable
 from quorate_testkit.broker.simulation.batch import Batch, run_twice
-from quorate_testkit.broker.simulation.layers import WHOLE
+from quorate_testkit.broker.simulation.layers import TRANSACTIONS, WHOLE
+from quorate_testkit.broker.simulation.whole import options
 
 SHORT, ROWS = 2, 4
 """Each row has every kind of fault; the last ones run with the long tests."""
@@ -49,6 +50,16 @@ def test_many_seeds_of_whole_brokers_lose_nothing(
     assert batch.unseen(WHOLE) == []
     record_property("acknowledged", batch.acked)
     record_property("transactions", batch.seen["transaction committed"])
+
+
+def test_every_seed_of_the_layer_transactions_has_transactional_producers() -> None:
+    seeds = TRANSACTIONS.seeds(first=3, count=10)
+    assert len(seeds) == 10
+    drawn = {seed: options.of_seed(seed).transactional for seed in range(3, seeds[-1] + 1)}
+    assert seeds == [seed for seed, producers in drawn.items() if producers]
+    outcome = TRANSACTIONS.run(seeds[0], None)
+    assert outcome.options == options.of_seed(seeds[0]).describe()
+    assert outcome.seen["transaction committed"] > 0
 
 
 _TRACES = """
