@@ -3,6 +3,7 @@
     compare.py                        all measurements, about half an hour, and the page of the docs
     compare.py --quick                the same with tiny loads: shows that everything runs
     compare.py --base REV [--head REV]    two commits; without --head, REV and the working tree
+    compare.py --pure-python          the native extension beside its reference in Python
     compare.py --page FILE            write the page again from results, without measuring
 
 An interrupted run goes on where it was if it is started again on the same commit. Read next:
@@ -25,6 +26,7 @@ from collections.abc import Sequence
 from comparison import cases, charts, load_programs, page, results, runs, systems
 from comparison.cases import Scope
 from comparison.results import Header, Results
+from quorate_broker import native
 from quorate_testbed import debian, image_python, paths
 from quorate_testbed.progress import BedError
 from quorate_testbed.shell import CommandError
@@ -32,6 +34,7 @@ from quorate_testkit.broker import kafka_jars, repository
 
 DOCS = paths.REPOSITORY / "docs" / "reference"
 QUORATE, KAFKA = "quorate", "kafka"
+NATIVE, PYTHON = "native", "python"
 
 
 def options(arguments: Sequence[str] | None) -> argparse.Namespace:
@@ -39,7 +42,9 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--quick", action="store_true")
-    parser.add_argument("--base", metavar="REV")
+    beside = parser.add_mutually_exclusive_group()
+    beside.add_argument("--pure-python", action="store_true")
+    beside.add_argument("--base", metavar="REV")
     parser.add_argument("--head", metavar="REV")
     parser.add_argument("--page", metavar="FILE", type=pathlib.Path)
     parser.add_argument("--docs", type=pathlib.Path, default=DOCS, help="the folder of the page")
@@ -50,6 +55,8 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--kind", choices=cases.FULL.kinds, help="these figures alone")
     parser.add_argument("--rounds", type=int)
     chosen = parser.parse_args(arguments)
+    if chosen.pure_python and native.PROBLEM:
+        parser.error(f"--pure-python needs the extension to compare with: {native.PROBLEM}")
     if chosen.head and not chosen.base:
         parser.error("--head needs --base")
     for revision in filter(None, (chosen.base, chosen.head)):
@@ -59,7 +66,7 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
 
 
 def scope_of(chosen: argparse.Namespace) -> Scope:
-    scope = cases.COMMITS if chosen.base else cases.FULL
+    scope = cases.COMMITS if chosen.base or chosen.pure_python else cases.FULL
     if chosen.quick:
         scope = dataclasses.replace(cases.QUICK, kinds=scope.kinds, clients=scope.clients)
     if chosen.client:
@@ -75,6 +82,9 @@ def scope_of(chosen: argparse.Namespace) -> Scope:
 
 def create_all(chosen: argparse.Namespace, folder: pathlib.Path) -> dict[str, runs.Create]:
     """How to create each system; `folder` gets the code of commits."""
+    if chosen.pure_python:
+        without = functools.partial(systems.Quorate, more_settings=["native.enable=false"])
+        return {NATIVE: systems.Quorate, PYTHON: without}
     if not chosen.base:
         both: dict[str, runs.Create] = {QUORATE: systems.Quorate, KAFKA: systems.Kafka}
         return {name: both[name] for name in both if chosen.system in (None, name)}
@@ -91,6 +101,8 @@ def header_of(chosen: argparse.Namespace) -> Header:
     if chosen.base:
         head = repository.resolve(chosen.head) if chosen.head else repository.commit()
         versions = {"head": head, "base": repository.resolve(chosen.base)}
+    elif chosen.pure_python:
+        versions = dict.fromkeys((NATIVE, PYTHON), repository.commit())
     else:
         both = {QUORATE: repository.commit(), KAFKA: kafka_jars.version()}
         versions = {name: both[name] for name in both if chosen.system in (None, name)}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pathlib
+from collections.abc import Sequence
 from typing import Protocol
 
 from quorate_testbed import paths
@@ -34,9 +35,13 @@ class Quorate:
     """`source` is the folder of another version's package."""
 
     def __init__(
-        self, folder: pathlib.Path, brokers: int, source: pathlib.Path | None = None
+        self,
+        folder: pathlib.Path,
+        brokers: int,
+        source: pathlib.Path | None = None,
+        more_settings: Sequence[str] = (),
     ) -> None:
-        settings = [f"message.max.bytes={LARGEST_BATCH}"]
+        settings = [f"message.max.bytes={LARGEST_BATCH}", *more_settings]
         if source is None:  # another version may not have this setting
             settings.append("topic.delete.retention.ms=0")
         self._cluster = processes.Cluster(folder, brokers, settings=settings)
