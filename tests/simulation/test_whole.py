@@ -1,6 +1,7 @@
 """Whole brokers in one thread, on virtual time: clients, faults, and final checks."""
 
 import itertools
+import uuid
 from collections.abc import Callable
 
 import pytest
@@ -9,8 +10,9 @@ from quorate_broker.api import offset_for_leader_epoch
 from quorate_broker.node.maintenance import read_offsets
 from quorate_broker.partition.transaction_table import TransactionTable
 from quorate_testkit.broker.simulation.batch import Batch, run_twice
+from quorate_testkit.broker.simulation.checkers import ViolationError
 from quorate_testkit.broker.simulation.layers import TRANSACTIONS, WHOLE
-from quorate_testkit.broker.simulation.whole import options
+from quorate_testkit.broker.simulation.whole import options, recreated
 
 SHORT, ROWS = 2, 4
 """Each row has every kind of fault; the last ones run with the long tests."""
@@ -127,3 +129,11 @@ def test_records_that_go_before_a_slow_group_has_read_them_are_caught(
 
     monkeypatch.setattr(read_offsets, "find", find_nothing)
     assert is_caught("unread, and keeps", 63)
+
+
+def test_a_record_may_be_missing_in_a_recreated_topic_only_if_the_deleted_one_took_it() -> None:
+    old, new = uuid.UUID(int=1), uuid.UUID(int=2)
+    recreated.judge({}, {7: recreated.Acked(20, old)}, 10, new)
+    for topic_id in (new, None):
+        with pytest.raises(ViolationError, match=r"A: \[7\] were acknowledged"):
+            recreated.judge({}, {7: recreated.Acked(20, topic_id)}, 10, new)

@@ -3,13 +3,18 @@
 The producer has several records in flight on one connection. It sends unacknowledged ones again, in
 order, to the current leader; its sequence numbers continue in the recreated topic. The records in
 the topic must be in the order of their creation, without duplicates (invariant C), and every record
-that was created and acknowledged since the topic was recreated must be there (A). Next: `admin`,
-which recreates it.
+that was created and acknowledged since the topic was recreated must be there (A).
+
+The exception: brokers that are cut off from the metadata's leader go on with the deleted topic.
+What they acknowledge is in that one. Next: `admin`, which recreates it.
 """
 
 from __future__ import annotations
 
 import asyncio
+import uuid
+from collections.abc import Callable
+from typing import NamedTuple
 
 from quorate_broker.errors import ErrorCode
 from quorate_broker.wire import batch
@@ -24,15 +29,25 @@ _DEPTH = 3
 _TIMEOUT_S = 3.0
 
 
+class Acked(NamedTuple):
+    made_us: int
+    topic_id: uuid.UUID | None
+    """What the leader had for the topic's name when the record was sent."""
+
+
 class Pipeline(Producer):
-    """Its records contain their numbers. `acked` maps the numbers to creation times."""
+    """Its records contain their numbers. `find_topic_id` looks into a broker's metadata."""
 
     topic = RECREATED
     partitions = 1
 
-    def __init__(self, *arguments: object) -> None:
+    def __init__(
+        self, *arguments: object, find_topic_id: Callable[[int], uuid.UUID | None]
+    ) -> None:
         super().__init__(*arguments)  # type: ignore[arg-type]
-        self.acked: dict[int, int] = {}
+        self.acked: dict[int, Acked] = {}
+        self._find_topic_id = find_topic_id
+        self._topic_id: uuid.UUID | None = None
         self._waiting: list[tuple[int, int]] = []
         """Number and creation time of unacknowledged records."""
 
@@ -51,7 +66,7 @@ class Pipeline(Producer):
                 self.cluster.seen[f"{RECREATED}: {ErrorCode(code).name}"] += 1
                 continue
             self._waiting.remove((number, made_us))
-            self.acked[number] = made_us
+            self.acked[number] = Acked(made_us, self._topic_id)
             self.acked_us = max(self.acked_us, made_us)
         if self._waiting:
             self.invalidate_leader(RECREATED, 0)
@@ -60,6 +75,7 @@ class Pipeline(Producer):
     async def _send(self) -> list[int]:
         """The error codes of the responses that arrived."""
         leader = await self.leader(RECREATED, 0)
+        self._topic_id = self._find_topic_id(leader)
         connection = await KafkaClient.connect(KAFKA_PORT, address_of(leader))
         codes: list[int] = []
         try:
@@ -82,9 +98,15 @@ class Pipeline(Producer):
         return codes
 
 
-def judge(values: dict[int, bytes], acked: dict[int, int], created_us: int) -> None:
+def judge(
+    values: dict[int, bytes], acked: dict[int, Acked], created_us: int, topic_id: uuid.UUID
+) -> None:
     """`values` is the content of the topic by offset; the topic exists since `created_us`."""
     found = [int(values[offset]) for offset in sorted(values)]
     must(found == sorted(set(found)), f"C: the topic that was created again holds {found}")
-    missing = {number for number, made_us in acked.items() if made_us >= created_us} - {*found}
+    missing = {
+        number
+        for number, one in acked.items()
+        if one.made_us >= created_us and one.topic_id in (topic_id, None)
+    } - {*found}
     must(not missing, f"A: {sorted(missing)} were acknowledged, and are not in the topic")

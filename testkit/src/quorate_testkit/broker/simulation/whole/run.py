@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import uuid
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from typing import Any
@@ -97,7 +98,9 @@ class WholeSimulation:
             self.producers.append(KeyedProducer(self.cluster, self.history, nodes, "idemk"))
         self._pipeline: Pipeline | None = None
         if self.options.recreate:
-            self._pipeline = Pipeline(self.cluster, self.history, nodes, "idemr")
+            self._pipeline = Pipeline(
+                self.cluster, self.history, nodes, "idemr", find_topic_id=self._find_recreated_id
+            )
             self.producers.append(self._pipeline)
         self.members = [
             Member(self.cluster, self.history, nodes, f"member{i}")
@@ -291,7 +294,9 @@ class WholeSimulation:
             self.history.judge_latest(COMPACTED, latest)
         if self._pipeline is not None:
             _, values = await self._read(RECREATED, 0)
-            recreated.judge(values, self._pipeline.acked, self._admin.created_us)
+            topic_id = self._find_recreated_id(await self._reader.leader(RECREATED, 0))
+            assert topic_id is not None, "the leader knows its topic"
+            recreated.judge(values, self._pipeline.acked, self._admin.created_us, topic_id)
         if self._transactional:
             readable = await self._committed_reader.read_all()
             offsets = {one.name: await one.position() for one in self._transactional}
@@ -382,6 +387,11 @@ class WholeSimulation:
         self.machines.append(newcomer)
         self.seen["join"] += 1
         newcomer.start()
+
+    def _find_recreated_id(self, node_id: int) -> uuid.UUID | None:
+        parts = self.machines[node_id - 1].parts
+        topic = None if parts is None else parts.controller.image.topics.get(RECREATED)
+        return None if topic is None else topic.id
 
     def trim(self) -> None:
         self._client(self._admin.trim())
