@@ -137,3 +137,10 @@ def test_a_record_may_be_missing_in_a_recreated_topic_only_if_the_deleted_one_to
     for topic_id in (new, None):
         with pytest.raises(ViolationError, match=r"A: \[7\] were acknowledged"):
             recreated.judge({}, {7: recreated.Acked(20, topic_id)}, 10, new)
+
+
+@pytest.mark.parametrize(
+    "seed", [5665, 8706], ids=["a deleted topic takes records", "a compacted replica leaves"]
+)
+def test_what_the_checks_once_took_for_a_fault_is_none(seed: int) -> None:
+    assert WHOLE.run(seed, None).error == ""

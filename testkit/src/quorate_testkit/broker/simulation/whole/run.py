@@ -327,7 +327,7 @@ class WholeSimulation:
         """Replicas must be identical; compacted ones must have the same latest values."""
         for group, partitions in self._groups().items():
             logs = [each.replica.log for each in partitions]
-            is_compacted = any(log.clean_to for log in logs)
+            is_compacted = any(map(_was_compacted, partitions))
             self.seen["compacted"] += is_compacted
             first = max(log.first_index for log in logs)
             contents = [
@@ -404,6 +404,16 @@ class WholeSimulation:
         self._client(self._admin.meddle(self._meddled))
         self._meddled += 1
         self._admin.nodes = sum(machine.is_serving for machine in self.machines) or 1
+
+
+def _was_compacted(partition: Partition) -> bool:
+    """By this replica, or by one that filled it and may have left the group since."""
+    log = partition.replica.log
+    if log.clean_to:
+        return True
+    may_be = partition.name.startswith((f"{COMPACTED}-", "__consumer_offsets", "__transaction"))
+    headers = (header for _, header, _ in log.walk(log.first_index, STEP))
+    return may_be and any(header.count <= header.last_offset_delta for header in headers)
 
 
 def _latest(log: Log) -> dict[bytes, tuple[int, bytes]]:
