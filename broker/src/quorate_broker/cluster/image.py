@@ -477,7 +477,9 @@ def _to_stored(topic: Topic) -> snapshot.StoredTopic:
         topic.name,
         str(topic.id),
         tuple(
-            snapshot.StoredPartition(one.voters, one.target, one.former, one.moves)
+            snapshot.StoredPartition(
+                one.voters, one.target, one.former, one.moves, one.is_first_move
+            )
             for one in topic.partitions
         ),
         dict(topic.config),
@@ -488,7 +490,7 @@ def _to_stored(topic: Topic) -> snapshot.StoredTopic:
 
 def _from_stored(stored: snapshot.StoredTopic) -> Topic:
     partitions = tuple(
-        PartitionInfo(index, one.voters, one.target, one.moves, one.former)
+        PartitionInfo(index, one.voters, one.target, one.moves, one.former, one.is_first_move)
         for index, one in enumerate(stored.partitions)
     )
     return Topic(

@@ -47,6 +47,14 @@ class PartitionInfo:
     """Number of targets set so far."""
     former: tuple[Member, ...] = ()
     """Members of targets that were replaced before the partition settled."""
+    is_first_move: bool = False
+    """It has a target, and has never settled."""
+
+    @property
+    def founders(self) -> tuple[Member, ...] | None:
+        """The first voters, as long as the group may not have begun: a target can be set before any
+        of them has opened its replica. None once a leader has ended a move."""
+        return self.voters if self.moves == 0 or self.is_first_move else None
 
     @property
     def wanted(self) -> tuple[Member, ...]:
@@ -96,10 +104,16 @@ class PartitionInfo:
             case Moved():
                 former = tuple(sorted({*self.former, *(self.target or ())}))
                 return dataclasses.replace(
-                    self, target=change.target, moves=self.moves + 1, former=former
+                    self,
+                    target=change.target,
+                    moves=self.moves + 1,
+                    former=former,
+                    is_first_move=self.founders is not None,
                 )
             case Settled():
-                return dataclasses.replace(self, voters=change.voters, target=None, former=())
+                return dataclasses.replace(
+                    self, voters=change.voters, target=None, former=(), is_first_move=False
+                )
 
 
 def new_partitions(rows: Sequence[tuple[Member, ...]], first: int) -> tuple[PartitionInfo, ...]:

@@ -27,6 +27,7 @@ class StoredPartition(msgspec.Struct, frozen=True, array_like=True):
     target: tuple[Member, ...] | None = None
     former: tuple[Member, ...] = ()
     moves: int = 0
+    is_first_move: bool = False
 
 
 class StoredTopic(msgspec.Struct, frozen=True):

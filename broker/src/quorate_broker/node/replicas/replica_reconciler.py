@@ -185,7 +185,7 @@ class ReplicaReconciler:
     def _founders(self, topic: Topic, info: PartitionInfo) -> tuple[Member, ...] | None:
         """None: the group lives without this replica, which has nothing, or lost what it had."""
         is_new = self._disks.hard_state(group_name(topic.id, info.index)) == HardState()
-        return info.voters if is_new and info.moves == 0 and self._me in info.voters else None
+        return info.founders if is_new and self._me in info.voters else None
 
     def _report(self, group: str, error: OSError) -> None:
         """Once a minute for each: it is tried every second."""
