@@ -350,7 +350,8 @@ def test_metadata_is_kept_in_snapshots_and_new_brokers_receive_one(
                 future.result(TIMEOUT_S)
 
         def is_cut(folder: pathlib.Path) -> bool:
-            if min(int(one.stem) for one in folder.glob("*.log")) > 0:
+            # A log that was cut at its very end has no segment until its next entry.
+            if min((int(one.stem) for one in folder.glob("*.log")), default=0) > 0:
                 return True
             # A leader that was elected since the last snapshot cuts the log with its next one.
             create([f"more-{next(numbers)}" for _ in range(10)])
