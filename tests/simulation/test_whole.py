@@ -140,7 +140,9 @@ def test_a_record_may_be_missing_in_a_recreated_topic_only_if_the_deleted_one_to
 
 
 @pytest.mark.parametrize(
-    "seed", [5665, 8706], ids=["a deleted topic takes records", "a compacted replica leaves"]
+    "seed",
+    [5665, 8706, 16221],
+    ids=["a deleted topic takes records", "a compacted replica leaves", "rot in unread metadata"],
 )
 def test_what_the_checks_once_took_for_a_fault_is_none(seed: int) -> None:
     assert WHOLE.run(seed, None).error == ""

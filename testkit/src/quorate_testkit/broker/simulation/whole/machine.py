@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 from quorate_broker import config
 from quorate_broker.log import checkpoint as checkpoints
-from quorate_broker.log.errors import DataDirError, JournalError
+from quorate_broker.log.errors import CorruptLogError, DataDirError, JournalError
 from quorate_broker.log.layout import segment_name
 from quorate_broker.net import server
 from quorate_broker.net.limits import ConnectionLimits
@@ -26,6 +26,7 @@ from quorate_broker.node.context import BrokerComponents
 from quorate_broker.node.environment import LEAST_RESERVE_BYTES, Environment
 from quorate_broker.node.main import Node
 from quorate_broker.node.workers import WorkQueue
+from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.messages import Message, Peer
 from quorate_testkit.broker.simdisk import PowerCutError, SimDisk
 from quorate_testkit.broker.simulation.checkers import ViolationError, must
@@ -408,6 +409,17 @@ class Machine:
             return self.disk.content(rotten.path)[rotten.begin : end] == rotten.content
         return False
 
+    def read_rotten_metadata(self) -> None:
+        """Metadata is not scrubbed, and a start does not read every entry. This reads all of them,
+        as the broker would to fill another one: then it has to notice, and to recover."""
+        parts, rotten = self.parts, self.rotten
+        if parts is None or rotten is None or not (self.is_serving and self.is_rotten):
+            return
+        partition = parts.controller.partition
+        if f"/{partition.group}/" in rotten.path:
+            assert self.loop is not None
+            self.loop.call_soon(_read_all, partition)
+
     def _is_opened(self, path: str) -> bool:
         replicas = self.parts.replica_manager if self.parts is not None else ()
         return any(f"/{each.group}/" in path for each in replicas)
@@ -442,3 +454,12 @@ def _tellable(error: BaseException) -> BaseException | None:
 
 def _words(error: BaseException) -> str:
     return "".join(traceback.format_exception(error))[-3_000:]
+
+
+def _read_all(partition: Partition) -> None:
+    log = partition.replica.log
+    try:
+        for _ in log.walk(log.first_index, 1 << 20):
+            pass
+    except CorruptLogError as error:
+        partition.fail(error)

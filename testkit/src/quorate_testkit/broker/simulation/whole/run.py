@@ -215,6 +215,8 @@ class WholeSimulation:
         for client in clients:
             client.is_stopped = True
         self._pass(4_000_000)
+        for machine in self.machines:
+            machine.read_rotten_metadata()
         self._until(self._is_at_rest, HEAL_US, "G: not all in sync")
         return self.scheduler.now_us - began_us
 
