@@ -149,7 +149,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
         sys.exit(str(error))
     for chart in charts.charts(found):
         print(f"\n{chart.title}\n{page.table(chart, tuple(found.header.versions))}")
-    is_whole = found.header.scope == cases.FULL and set(found.header.versions) == {QUORATE, KAFKA}
+    any_client = dataclasses.replace(found.header.scope, clients=cases.FULL.clients)
+    is_whole = any_client == cases.FULL and set(found.header.versions) == {QUORATE, KAFKA}
     if chosen.page or is_whole:
         print(f"\nwritten: {page.write(found, chosen.docs)}")
 

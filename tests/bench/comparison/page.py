@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Mapping, Sequence
 
 from comparison import charts, results, svg
-from comparison.cases import PARTITIONS
+from comparison.cases import JAVA, LIBRDKAFKA, PARTITIONS
 from comparison.charts import Chart
 from comparison.results import Results, Spread
 
@@ -15,16 +15,20 @@ PAGE = "benchmarks.md"
 FOLDER = "benchmarks"
 """Beside the page: its plots, and all results."""
 INTRODUCTION = (
-    "`make bench` measures Quorate beside Apache Kafka{version} and writes this page. Both run on"
+    "`make bench{arguments}` measures Quorate beside Apache Kafka{version}. Both run on"
     " one machine ({machine}), with the clients on the same cores, and take turns: {rounds} rounds,"
     " medians with minimum and maximum. Ratios hold on other machines better than the figures"
     " themselves. Where two ranges overlap, there may be no difference.",
     "Records have 1 KiB, and producers ask for acks=all. Quorate then acknowledges what a majority"
     " of the replicas has synced to disk; Apache Kafka, by its defaults, what all in-sync replicas"
     " have in memory. One broker has {single} partition, three brokers have {several} with three"
-    " replicas each. `java` is Kafka's own client, `librdkafka` that of C, Python, Go and .NET.",
+    " replicas each. {clients}",
     "[All results]({folder}/results.json)",
 )
+CLIENTS = {
+    JAVA: "`java` is Kafka's own client.",
+    LIBRDKAFKA: "`librdkafka` is the client of C, Python, Go and .NET.",
+}
 NOTES = {
     "write-cpu": "User and system time of all brokers together, for batches of each size.",
     "latency": "From the moment at which a record was due, so that a stall counts for every record"
@@ -40,7 +44,10 @@ def page(found: Results) -> str:
     """The whole page."""
     header = found.header
     kafka = header.versions.get("kafka")
+    clients = header.scope.clients
     facts = {
+        "arguments": f' ARGUMENTS="--client {clients[0]}"' if len(clients) == 1 else "",
+        "clients": " ".join(CLIENTS[client] for client in clients),
         "version": f" {kafka}" if kafka else "",
         "machine": header.machine,
         "rounds": header.scope.rounds,
