@@ -93,9 +93,7 @@ class FlushedLog(LogView):
     @property
     def has_urgent_work(self) -> bool:
         """The next job has more to do than to write records outside of transactions."""
-        return bool(
-            self._has_urgent_entry or self._cut or self._wants_checkpoint or self._has_light_work
-        )
+        return self._has_urgent_entry or self._has_other_work
 
     @property
     def swapping(self) -> bool:
@@ -116,7 +114,7 @@ class FlushedLog(LogView):
             return None
         pending = self._cache.take_pending()
         self._has_urgent_entry = False
-        if not (pending or self._cut or self._wants_checkpoint or self._has_light_work):
+        if not (pending or self._has_other_work):
             return None
         job = Job(self._disk, self._path, self.last_index)
         self._add_state(job)
@@ -131,8 +129,9 @@ class FlushedLog(LogView):
         return job
 
     @property
-    def _has_light_work(self) -> bool:
-        return self._has_new_state or bool(self._strays)
+    def _has_other_work(self) -> bool:
+        """A job is due even without entries to write."""
+        return bool(self._cut or self._wants_checkpoint or self._has_new_state or self._strays)
 
     def _add_state(self, job: Job) -> None:
         if self._has_new_state and self._state is not None:
