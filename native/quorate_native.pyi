@@ -1,6 +1,6 @@
 """The native extension of Quorate's broker. `quorate_broker.native` loads it."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 _Buffer = bytes | bytearray | memoryview
 
@@ -34,3 +34,182 @@ class Appender:
 
     def close(self) -> None:
         """Wait until all appends have ended; their outcomes are dropped."""
+
+Ticket = tuple[int, int, int]
+"""Names one batch of a request on a lent connection."""
+
+class Summary:
+    """Batches that follow the end of Python's log: committed, and on this disk."""
+
+    records: int
+    size: int
+    first_timestamp: int
+    """The greatest time in the first of them."""
+    index_entries: bytes
+    """What the segment's sparse index gains; the next three are its state behind them."""
+    index_position: int
+    header_crc: int
+    max_timestamp: int
+    producers_batches: list[tuple[int, bytes]]
+    """Last index and header of the last five batches of each producer, in the log's order."""
+
+class Report:
+    """What has happened to a lent log since its last report."""
+
+    loan: int
+    summary: Summary | None
+    batches: list[bytes]
+    """Those behind the summary. Only a recall has any that are not committed and synced."""
+    synced_index: int
+    commit_index: int
+    progress: list[tuple[int, int, bool]]
+    """By follower: received, synced, and whether it has replied."""
+    allocated: int
+    has_appended: bool
+    produced_bytes: int
+    """Of requests that Python has not seen; likewise `produced_records`."""
+    produced_records: int
+    must_end: bool
+    """It has expired, is idle, or waits too long for a disk or a majority."""
+
+class Recalled:
+    """The exact end of a loan."""
+
+    report: Report
+    sent_index: int
+    inflight_bytes: list[int]
+    """By follower: sent, and not acknowledged."""
+    writing_to: int | None
+    """The end position of a write that is under way; `take_ended_writes` will have it."""
+    waiters: list[tuple[Ticket, int, bool, int]]
+    """Ticket, last index, whether it needs a commit, deadline. Each needs an `answer`."""
+
+class Borrower:
+    """The deciding part. What its calls make due happens with the next `end_turn`."""
+
+    def renew(self, lease_ms: int) -> None:
+        """All loans stop for good after so long, unless this is called again before."""
+
+    def lend(self, terms: object) -> int:
+        """Take a `partition.loan_terms.Terms`; returns the loan's id. Raises OSError."""
+
+    def recall(self, loan: int) -> Recalled: ...
+    def resume_writes(self, loan: int, allocated: int) -> None:
+        """The job has ended that the log had under way when it was lent."""
+
+    def advise(self, loan: int, keeps_batches: bool, is_direct: bool) -> None:
+        """Whether reports have batches instead of summaries, and writes use direct I/O."""
+
+    def watch(self, loan: int) -> None:
+        """Announce the next progress at once."""
+
+    def append(self, loan: int, batch: _Buffer, is_checked: bool) -> tuple[int, int] | None:
+        """As leader: base offset and last index of a validated batch; None if it is refused.
+
+        `is_checked`: it is the next one of its producer, whom the loan knows from here on.
+        """
+
+    def accept_append(
+        self, loan: int, link: int, head: tuple[int, int, int, int], entries: Sequence[_Buffer]
+    ) -> bool:
+        """As follower. `head`: term, previous index, previous term, commit index."""
+
+    def learn_commit(self, loan: int, index: int) -> None: ...
+    def record_reply(self, loan: int, link: int, reply: tuple[int, int, int]) -> bool:
+        """As leader. `reply`: term, received, synced."""
+
+    def answer(self, ticket: Ticket, error_code: int) -> None: ...
+    def revoke(self, client: int) -> None:
+        """It takes no further request, and comes back when the others are answered."""
+
+    def end_turn(self) -> None: ...
+    def take_report(self, loan: int) -> Report | None:
+        """None unless more is committed and synced."""
+
+    def take_reports(self, of_all: bool) -> list[Report]:
+        """Of all loans with news, or of those that were announced."""
+
+    def take_ended_writes(self) -> list[tuple[int, int, int, int]]:
+        """Those that failed or outlived their loan, as `Appender.take_ended` has them."""
+
+_Client = tuple[int | None, bytes, int, int]
+"""Handle (None with TLS), unread bytes, when its session ends, the longest frame."""
+
+class Returned:
+    """A socket that is Python's again."""
+
+    socket: int
+    is_open: bool
+    unread: bytes
+    unsent: bytes
+    requests: int
+    """So many were taken."""
+    session: tuple[int, int, list[tuple[int, int, int, int, int, int, int]]] | None
+    """A consumer's fetch session, as in its subscription."""
+
+class DataPath(Borrower):
+    """A borrower with threads, which start when they are first needed."""
+
+    def __init__(self, network_threads: int, disk_threads: int) -> None: ...
+    def fileno(self) -> int:
+        """Readable when there is something to take, until `take_received` is called."""
+
+    def resize(self, disk_threads: int) -> None: ...
+    def adopt_producer(self, client: _Client, grant: object) -> int:
+        """Serve a connection by an `api.grants.Grant`; returns its id. Raises OSError."""
+
+    def adopt_consumer(self, client: _Client, subscription: object) -> int:
+        """The same by an `api.grants.Subscription`, whose files it opens once more."""
+
+    def adopt_link(self, handle: int | None, unread: bytes) -> int:
+        """The same for a connection to another broker, until it ends."""
+
+    def send(self, link: int, buffers: Sequence[_Buffer]) -> None: ...
+    def close_socket(self, socket: int) -> None: ...
+    def take_received(self) -> tuple[list[tuple[int, bytes]], list[Returned]]:
+        """Frames of links, and sockets that are back."""
+
+    def take_fetched_bytes(self) -> int: ...
+    def encrypted_fileno(self) -> int:
+        """Readable when `take_plaintext` has something."""
+
+    def feed(self, socket: int, plaintext: _Buffer) -> bool:
+        """Of a connection with TLS. False: feed no more until it is resumed."""
+
+    def take_plaintext(self) -> tuple[list[tuple[int, bytes]], list[int]]:
+        """For connections with TLS: whole frames to send, and those that are resumed (first when
+        they are adopted). Call `take_received` next, before any is fed again."""
+
+    def close(self) -> None:
+        """Stop all loans, close all sockets, and wait for the writes under way."""
+
+class SegmentWrite:
+    """Preallocate, write, sync."""
+
+    loan: int
+    reserve: tuple[int, int]
+    position: int
+    batches: list[bytes]
+    zeros: int
+    """So many follow the batches."""
+    block_bytes: int | None
+    """With direct I/O, which writes the first block from its begin."""
+
+class Simulation(Borrower):
+    """A borrower whose caller is its clock, network and disk."""
+
+    def __init__(self, monotonic_ms: Callable[[], int]) -> None: ...
+    def add_client(self) -> int: ...
+    def add_link(self) -> int: ...
+    def produce(self, client: int, frame: bytes, grant: object, wall_ms: int) -> bool:
+        """False: the request is Python's."""
+
+    def read(self, loan: int, offset: int, limit: int) -> tuple[int, list[bytes]] | None:
+        """As for a consumer: the high watermark, and the batches that are in memory."""
+
+    def receive(self, link: int, frame: bytes) -> bool:
+        """False: the frame is Python's."""
+
+    def end_write(self, loan: int, write_errno: int, sync_errno: int) -> None: ...
+    def take_outputs(self) -> tuple[list[tuple[int, bytes]], list[SegmentWrite], bool]:
+        """Frames by socket, writes, and whether there is something for Python to take."""

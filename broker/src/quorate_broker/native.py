@@ -1,14 +1,14 @@
 """Loads the native extension (the package `quorate-native`), where it is installed.
 
-The extension only moves bytes, and each of its functions has a reference in Python that runs where
-it is missing. Next: `wire.walker` and `node.native_appends`, which use it.
+The extension handles the usual case, and all that it does has a reference in Python that runs where
+it is missing. Next: `wire.walker`, `node.native_appends` and `node.data_path`, which use it.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-INTERFACE = 1
+INTERFACE = 2
 """The version of the extension's functions that this broker calls."""
 
 

@@ -1,11 +1,38 @@
-//! Any bytes as records: the walk stays inside them, and may be interrupted anywhere.
+//! Any bytes for each parser of the extension: none panics or reads outside of them.
 
 #![no_main]
 
-#[path = "../../src/records.rs"]
-mod records;
+#[allow(dead_code)]
+#[path = "../../src/wire/mod.rs"]
+mod wire;
+
+use bytes::Bytes;
+use wire::batch::{self, HEADER_SIZE, Rules};
+use wire::fields::TopicName;
+use wire::produce::{self, Grant, Offsets, Response};
+use wire::{fetch, records, rpc};
+
+const RULES: Rules = Rules {
+    max_message_bytes: usize::MAX,
+    needs_keys: false,
+    max_behind_ms: i64::MAX,
+    max_ahead_ms: i64::MAX,
+    codec: None,
+};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
+    match data.split_first() {
+        Some((0, rest)) => walk(rest),
+        Some((1, rest)) => admit(rest.to_vec()),
+        Some((2, rest)) => read_produce(rest),
+        Some((3, rest)) => read_fetch(rest),
+        Some((4, rest)) => read_frame(rest.to_vec()),
+        _ => {}
+    }
+});
+
+/// A walk may be interrupted anywhere.
+fn walk(data: &[u8]) {
     let Some((&count, chunk)) = data.split_first() else {
         return;
     };
@@ -16,4 +43,65 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let first = records::skip(chunk, 0, 0, count / 2);
     let second = records::skip(chunk, first.at, first.index, count);
     assert_eq!((second.at, second.index), (whole.at, whole.index));
-});
+}
+
+/// With the length and the checksum that it needs.
+fn admit(mut data: Vec<u8>) {
+    if data.len() >= HEADER_SIZE {
+        let (length, crc) = (data.len() as u32 - 12, crc32c::crc32c(&data[21..]));
+        data[8..12].copy_from_slice(&length.to_be_bytes());
+        data[17..21].copy_from_slice(&crc.to_be_bytes());
+    }
+    if let Some(header) = batch::admit(&data, &RULES, 0, &mut 0) {
+        assert_eq!(batch::read_size(&data), Some(data.len()));
+        assert!(header.next_sequence().is_none_or(|next| next.number >= 0));
+    }
+}
+
+fn make_topic() -> TopicName {
+    TopicName {
+        name: b"topic".to_vec(),
+        id: 1u128.to_be_bytes(),
+    }
+}
+
+fn read_produce(frame: &[u8]) {
+    let grant = Grant {
+        client_id: None,
+        topics: vec![(make_topic(), RULES)],
+    };
+    if let Some(request) = produce::parse(frame, &grant, 0) {
+        assert!(request.batches.iter().all(|it| it.place.end <= frame.len()));
+        let offsets = Offsets {
+            base: 0,
+            log_start: 0,
+        };
+        Response::new(&request, &vec![offsets; request.batches.len()]).fail(0, 6);
+    }
+}
+
+fn read_fetch(frame: &[u8]) {
+    let topics = [make_topic()];
+    if let Some(request) = fetch::parse(frame, None, &topics) {
+        let answers = request.wanted.iter().map(|&(partition, _)| fetch::Answer {
+            partition,
+            high_watermark: 0,
+            start_offset: 0,
+            records: vec![Bytes::from_static(b"records")],
+        });
+        let response = fetch::encode(&request, &topics, &answers.collect::<Vec<_>>()).concat();
+        assert_eq!(response[..4], (response.len() as u32 - 4).to_be_bytes());
+    }
+}
+
+fn read_frame(mut data: Vec<u8>) {
+    if data.len() >= rpc::HEADER_SIZE {
+        let crc = crc32c::crc32c(&data[rpc::HEADER_SIZE..]);
+        data[17..21].copy_from_slice(&crc.to_be_bytes());
+    }
+    let whole = Bytes::from(data);
+    if let Some(frame) = rpc::Frame::parse(&whole) {
+        let (append, replies) = (frame.read_append(), frame.read_replies());
+        assert!(append.is_none() || (replies.is_none() && frame.group().is_some()));
+    }
+}

@@ -21,9 +21,10 @@ from quorate_testbed.shell import CommandError, run
 SOURCES = paths.REPOSITORY / "native"
 FILE = "quorate_native.abi3.so"
 HOW_TO_GET = (
-    "it needs Rust 1.85 or newer: https://rustup.rs, or Debian's package cargo (Debian 12: "
-    "cargo-web)"
+    "it needs a C compiler and Rust 1.85 or newer: https://rustup.rs, or Debian's package cargo "
+    "(Debian 12: cargo-web)"
 )
+MACHINE = platform.machine()
 TOOLS = {"cargo": "cargo", "rustfmt": "cargo-fmt", "rust-clippy": "cargo-clippy"}
 TOOLS_OF_DEBIAN_12 = dict(
     zip(("cargo-web", "rustfmt-web", "rust-web-clippy"), TOOLS.values(), strict=True)
@@ -39,39 +40,44 @@ def cargo_variables() -> dict[str, str]:
     }
 
 
-def build() -> Path:
-    """The library for this machine. Raises BedError with the reason."""
-    files = [SOURCES / "Cargo.toml", SOURCES / "Cargo.lock", *SOURCES.glob("src/*.rs")]
-    library = paths.cache() / "native" / paths.hash_files(files, SOURCES) / FILE
+def build(machine: str = MACHINE) -> Path:
+    """The library for `x86_64` or `aarch64`. Raises BedError with the reason."""
+    files = [SOURCES / "Cargo.toml", SOURCES / "Cargo.lock", *SOURCES.glob("src/**/*.rs")]
+    library = paths.cache() / "native" / paths.hash_files(files, SOURCES, machine) / FILE
     library.parent.mkdir(parents=True, exist_ok=True)
     with (library.parent.parent / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # all checkouts share cargo's folder
         if not library.exists():
-            _replace(_compile(), library)
+            _replace(_compile(machine), library)
     return library
 
 
-def _compile() -> Path:
+def _compile(machine: str) -> Path:
     if shutil.which("cargo") is None:
         raise BedError(f"cargo is missing; {HOW_TO_GET}")
-    _say("the native extension, with cargo (once)")
-    variables = cargo_variables()
-    environment = {**os.environ, **variables}
+    _say(f"the native extension for {machine}, with cargo (once)")
+    variables, options, advice = cargo_variables(), ["--release", "--locked"], HOW_TO_GET
+    folder = Path(variables["CARGO_TARGET_DIR"])
+    if machine != MACHINE:
+        target, linker = f"{machine}-unknown-linux-gnu", f"{machine}-linux-gnu-gcc"
+        options += ["--target", target, "--config", f"target.{target}.linker='{linker}'"]
+        advice = f"it needs the program {linker}, and `rustup target add {target}`"
+        folder /= target
     try:
         # Cargo goes by modification times, which say nothing about another checkout's files.
-        clean = ["cargo", "clean", "--release", "--locked", "--package", "quorate-native"]
-        for command in (clean, ["cargo", "build", "--release", "--locked"]):
-            run(command, environment=environment, directory=SOURCES)
+        clean = ["cargo", "clean", *options, "--package", "quorate-native"]
+        for command in (clean, ["cargo", "build", *options]):
+            run(command, environment=os.environ | variables, directory=SOURCES)
     except CommandError as error:
-        raise BedError(f"cargo failed; {HOW_TO_GET}\n{error}") from error
-    return Path(variables["CARGO_TARGET_DIR"]) / "release" / "libquorate_native.so"
+        raise BedError(f"cargo failed; {advice}\n{error}") from error
+    return folder / "release" / "libquorate_native.so"
 
 
-def install(site_packages: Path) -> str:
+def install(site_packages: Path, machine: str = MACHINE) -> str:
     """Put the library into this folder. Returns why it is missing, or nothing."""
     target = site_packages / FILE
     try:
-        library = build()
+        library = build(machine)
     except BedError as error:
         target.unlink(missing_ok=True)  # of other sources
         return str(error)

@@ -309,9 +309,8 @@ async def proxy_body(one: Running) -> None:
 async def open_doors(one: Running):  # type: ignore[no-untyped-def]
     """Open the listeners of a broker whose environment has none."""
     async with asyncio.TaskGroup() as tasks, contextlib.AsyncExitStack() as stack:
-        yield await listeners.open_all(
-            stack, tasks, one.parts, one.single.node.context, one.single.node._security
-        )
+        node = one.single.node
+        yield await listeners.open_all(stack, tasks, node.broker, node._security)
 
 
 async def offsets_topic(one: Running) -> None:

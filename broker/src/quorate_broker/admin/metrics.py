@@ -20,6 +20,7 @@ from quorate_broker.admin.view import (
     AdminView,
     ConsumerGroupCounters,
     Counters,
+    DataPathReport,
     Overview,
     PartitionState,
     TlsPort,
@@ -93,6 +94,8 @@ class _SnapshotCollector:
         yield from _partitions(snapshot)
         yield from _storage(snapshot.counters)
         yield from _traffic(snapshot.counters)
+        if snapshot.counters.data_path is not None:
+            yield from _data_path(snapshot.counters.data_path)
         yield from _certificates(snapshot.tls)
         if snapshot.counters.quotas is not None:
             yield from _quotas(snapshot.counters.quotas)
@@ -283,6 +286,17 @@ def _traffic(counters: Counters) -> Iterator[Metric]:
         )
         connections.add_metric(("kafka",), counters.connections)
         yield connections
+
+
+def _data_path(report: DataPathReport) -> Iterator[Metric]:
+    doc = "Replicas whose log's end the native data path has"
+    yield gauge("quorate_native_lent_logs", doc, report.lent_logs)
+    doc = "Connections of clients that the native data path serves"
+    yield gauge("quorate_native_lent_connections", doc, report.lent_connections)
+    doc = "Bytes of records that the native data path has taken from producers"
+    yield counter("quorate_native_produced_bytes", doc, report.produced_bytes)
+    doc = "Bytes of records that the native data path has given to consumers"
+    yield counter("quorate_native_fetched_bytes", doc, report.fetched_bytes)
 
 
 def _transactions(report: TransactionReport) -> Iterator[Metric]:

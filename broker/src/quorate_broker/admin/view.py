@@ -306,10 +306,21 @@ class Counters:
     connections: int | None = None
     requests: int | None = None
     quotas: QuotaReport | None = None
+    data_path: DataPathReport | None = None
     transactions: TransactionReport | None = None
     groups: ConsumerGroupCounters | None = None
     clients: Sequence[ClientReport] = ()
     """Metrics that clients have pushed."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class DataPathReport:
+    """Of the native data path."""
+
+    lent_logs: int
+    lent_connections: int
+    produced_bytes: int
+    fetched_bytes: int
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

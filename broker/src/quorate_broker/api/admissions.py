@@ -85,7 +85,7 @@ class Admissions:
         view = lookup.find_leader(context, topic, index)
         if topic.internal:
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{topic.name} is internal")
-        rules = self._rules_of(context.settings, topic)
+        rules = self.rules_of(context.settings, topic)
         now_ms = context.clock.wall_ms()
         if acks == -1:
             _require_in_sync(context, topic, index, view)
@@ -128,7 +128,7 @@ class Admissions:
         finally:
             self._waiting_bytes -= size
 
-    def _rules_of(self, settings: config.Settings, topic: Topic) -> AppendRules:
+    def rules_of(self, settings: config.Settings, topic: Topic) -> AppendRules:
         """Cached, since computing them costs as much as validating a small batch."""
         known = self._rules.get(topic.id)
         if known is not None and known[0] is settings and known[1] is topic.config:

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from quorate_broker.api.topics.recent_deletions import RecentDeletions
     from quorate_broker.api.transactions.producer_connections import ProducerConnections
     from quorate_broker.clock import Clock
+    from quorate_broker.cluster.append_rules import AppendRules
     from quorate_broker.cluster.image import Image, Topic
     from quorate_broker.cluster.quorum_status import QuorumStatus
     from quorate_broker.groups.share.commands import ShareState, StateCommand
@@ -254,6 +255,10 @@ class BatchAppender(Protocol):
         acks: int,
         timeout_ms: int,
     ) -> asyncio.Future[AppendResult]: ...
+
+    def rules_of(self, settings: config.Settings, topic: Topic) -> AppendRules:
+        """What the topic asks of a batch."""
+        ...
 
     def reserve(self, size: int) -> AbstractContextManager[None]:
         """Count the bytes of batches that wait elsewhere. Raises KafkaError at the limit."""

@@ -36,6 +36,8 @@ _NONE, _FIRST, _LAST = -1, 0, (1 << 31) - 1
 
 Key = tuple[str | uuid.UUID, int]
 """The topic, by name or by id, and the partition."""
+Described = tuple[Key, fetch.FetchPartition, int, int]
+"""A partition of a session, with the high watermark and start offset that the client knows."""
 Finish = Callable[[fetch.FetchResponse, int], fetch.FetchResponse]
 """(complete response, monotonic time in ms) -> the response that the client gets."""
 
@@ -185,6 +187,29 @@ class FetchSessions:
         session.epoch = epoch = _next(session.epoch)
         request.topics = session.topics()
         return lambda response, _: _finish(session, epoch, response)
+
+    def describe(self, session_id: int) -> tuple[int, list[Described]] | None:
+        """Epoch and partitions of a session, for the native data path to continue it."""
+        session = self._sessions.get(session_id)
+        if session is None:
+            return None
+        return session.epoch, [
+            (key, cached.wanted, cached.high_watermark, cached.start_offset)
+            for key, cached in session.partitions.items()
+        ]
+
+    def restore(
+        self, session_id: int, epochs: tuple[int, int], partitions: list[Described], now_ms: int
+    ) -> None:
+        """The data path has continued a session from the first of the epochs to the second."""
+        session = self._sessions.get(session_id)
+        if session is None or session.epoch != epochs[0]:  # evicted, or used on another connection
+            return
+        session.epoch, session.partitions = epochs[1], {}
+        for key, wanted, high_watermark, start_offset in partitions:
+            cached = session.partitions[key] = _Cached(wanted)
+            cached.high_watermark, cached.start_offset = high_watermark, start_offset
+        self._touch(session, now_ms)
 
     def _find(self, request: fetch.FetchRequest, by_id: bool) -> _Session:
         session = self._sessions.get(request.session_id)

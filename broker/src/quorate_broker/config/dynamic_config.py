@@ -64,6 +64,7 @@ class DynamicConfig:
         """Settings whose new value applies after a restart."""
         self._started_with: Settings | None = None
         self._callbacks: dict[str, list[Callable[[], None]]] = {}
+        self._any_callbacks: list[Callable[[], None]] = []
         self.on_reread: Callable[[Settings], None] = lambda _: None
         """Takes what `reread` took: for the node, which has settings of its own at each start."""
 
@@ -95,7 +96,7 @@ class DynamicConfig:
         for name, callbacks in self._callbacks.items():
             if self.current[name] != before[name]:
                 due.update(dict.fromkeys(callbacks))
-        for callback in due:
+        for callback in (*due, *self._any_callbacks):
             callback()
 
     def on_change(self, names: tuple[str, ...], callback: Callable[[], None]) -> None:
@@ -104,6 +105,10 @@ class DynamicConfig:
             row = SETTINGS[name]
             assert not row.needs_restart, f"{name} changes at a restart only"
             self._callbacks.setdefault(name, []).append(callback)
+
+    def on_any_change(self, callback: Callable[[], None]) -> None:
+        """Call `callback` whenever settings may have changed, after those of `on_change`."""
+        self._any_callbacks.append(callback)
 
     def default_of(self, row: Setting) -> object:
         """The default with which the cluster was formed."""

@@ -61,8 +61,17 @@ class NodeSettings:
         "native.enable",
         Kind.BOOLEAN,
         True,
-        "Check, write and sync records with the native extension, where it is installed; false: in "
-        "Python, with the same results and more CPU time",
+        "Receive, check, write and replicate records with the native extension, where it is "
+        "installed; false: in Python, with the same results and more CPU time",
+    )
+    native_threads: int = row(
+        "native.threads",
+        Kind.INTEGER,
+        0,
+        "Threads of the native extension that read sockets and check records; 0: one for every two "
+        "cores, at most 8",
+        minimum=0,
+        maximum=256,
     )
     log_level: str = string(
         "log.level",

@@ -121,6 +121,14 @@ class StorageSettings(SecuritySettings):
         minimum=1 << 20,
         maximum=1 << 40,
     )
+    log_direct_io_enable: bool = broker(
+        "log.direct.io.enable",
+        Kind.BOOLEAN,
+        True,
+        "The native data path writes followers' logs, and short writes of leaders, past the "
+        "page cache (O_DIRECT; ext4 and XFS), unless a consumer has just read from their files",
+        needs_restart=True,
+    )
     disk_threads: int = broker(
         "disk.threads",
         Kind.INTEGER,

@@ -64,16 +64,20 @@ class FlushedLog(LogView):
         self._extra = known.extra if known else b""
         self._state = recovered.state
         self._has_new_state = False
-        self._has_urgent_entry = False  # a pending one is Raft's own, or of a transaction
+        self.has_urgent_entry = False  # a pending one is Raft's own, or of a transaction
         self._wants_checkpoint = False
         self._bytes_since_checkpoint = recovered.report.copied_bytes
         self._ends_recovery = False
         """Recovering no more, as soon as a checkpoint says so."""
+        self.is_lent = False
+        """A borrower may have entries beyond its end; see `lending`."""
+        self._lent_write_runs = False  # although the loan has ended
+        self._lent_error: OSError | None = None
 
     @property
     def failed(self) -> OSError | None:
         """The error that ended this log's writing, else None. Never cleared."""
-        return self._job.error if self._job is not None else None
+        return self._lent_error or (self._job.error if self._job is not None else None)
 
     @property
     def synced_index(self) -> int:
@@ -93,7 +97,7 @@ class FlushedLog(LogView):
     @property
     def has_urgent_work(self) -> bool:
         """The next job has more to do than to write records outside of transactions."""
-        return self._has_urgent_entry or self._has_other_work
+        return self.has_urgent_entry or self._has_other_work
 
     @property
     def swapping(self) -> bool:
@@ -112,8 +116,10 @@ class FlushedLog(LogView):
         """None while one is in flight, when there is nothing to do, and for ever after an error."""
         if self._job is not None or self.corrupt is not None:
             return None
+        if self._lent_write_runs or self._lent_error is not None:
+            return None
         pending = self._cache.take_pending()
-        self._has_urgent_entry = False
+        self.has_urgent_entry = False
         if not (pending or self._has_other_work):
             return None
         job = Job(self._disk, self._path, self.last_index)
@@ -246,16 +252,17 @@ class FlushedLog(LogView):
                 self._files.sealed(segment)
         self._swaps_in_flight, self._strays_in_flight = [], []
         synced = job.last_index if cut is None else min(job.last_index, cut.index)
-        assert synced >= self._synced_index, "what is synced stays synced"
-        self._synced_index = synced
-        self._limit_cache(job)
+        # While a checkpoint was written, a borrower may have synced more.
+        assert synced >= self._synced_index or not job.writes, "what is synced stays synced"
+        self._synced_index = max(synced, self._synced_index)
+        entries = sum(len(write.buffers) for write in job.writes)
+        self._limit_cache(entries, sum(write.end - write.at for write in job.writes))
         self._trim_front()
 
-    def _limit_cache(self, job: Job) -> None:
+    def _limit_cache(self, entries: int, size: int) -> None:
+        """So many entries and bytes were written."""
         self._cache.evict(self.settings.cache_bytes, self._synced_index)
-        if self.cache_budget is not None and job.writes:
-            entries = sum(len(write.buffers) for write in job.writes)
-            size = sum(write.end - write.at for write in job.writes)
+        if self.cache_budget is not None and entries:
             self.cache_budget.add(self, self._synced_index, entries, size)
 
     def drop_cached(self, index: int) -> None:
@@ -288,12 +295,13 @@ class FlushedLog(LogView):
             self._cut_in_flight is None or cut.index < self._cut_in_flight.index
         ):
             self._cut_in_flight = cut
-        has_more = segment.handed > cut.position
+        has_more = max(segment.handed, segment.lent_to) > cut.position
         cut.dropped = [gone for gone in reversed(cut.dropped) if gone.has_file]
         for gone in cut.dropped:
             self._files.keep(gone)
         segment.handed = min(segment.handed, cut.position)
         segment.written = min(segment.written, cut.position)
+        segment.lent_to = min(segment.lent_to, cut.position)
         if not has_more and not cut.dropped:
             return
         segment.index_entries = 0

@@ -79,7 +79,7 @@ class SparseIndex:
         self.interval = interval
         self.header_crc = 0
         self.max_timestamp = NO_TIME
-        self._next_position = 0  # an entry is due from here on
+        self.next_position = 0  # an entry is due from here on
         self._entries: bytes | bytearray = bytearray()  # bytes: not checked as a whole
 
     def __len__(self) -> int:
@@ -87,7 +87,7 @@ class SparseIndex:
 
     def note(self, place: Place, header: Buffer, max_timestamp: int) -> None:
         """A batch follows at `place`; `header` are its first 61 bytes, NO_TIME if internal."""
-        if place.position >= self._next_position:
+        if place.position >= self.next_position:
             self._add(place)
         self.header_crc = crc32c(header, self.header_crc)
         if max_timestamp > self.max_timestamp:
@@ -101,7 +101,14 @@ class SparseIndex:
         self._entries += fields
         self._entries += _CRC.pack(crc32c(fields))
         self.header_crc = 0
-        self._next_position = place.position + self.interval
+        self.next_position = place.position + self.interval
+
+    def extend(self, entries: bytes, next_position: int, tail: IndexTail) -> None:
+        """What `note` would have made of batches that a borrower has appended."""
+        assert isinstance(self._entries, bytearray), "checked before it is written on"
+        self._entries += entries
+        self.next_position = next_position
+        self.header_crc, self.max_timestamp = tail.header_crc, tail.max_timestamp
 
     @property
     def tail(self) -> IndexTail:
@@ -152,7 +159,7 @@ class SparseIndex:
         del self._entries[keep * ENTRY_SIZE :]
         self.header_crc = tail.header_crc
         self.max_timestamp = tail.max_timestamp
-        self._next_position = 0
+        self.next_position = 0
 
     def encode(self, first: int, end: int) -> bytes:
         """Entries `first` to `end` as they stand in the file."""
@@ -176,7 +183,7 @@ class SparseIndex:
         if not _are_sound(self._entries):
             return False
         if self._entries:
-            self._next_position = self.entry(len(self) - 1).position + self.interval
+            self.next_position = self.entry(len(self) - 1).position + self.interval
         self._entries = bytearray(self._entries)
         return True
 

@@ -140,6 +140,11 @@ class Job:
         write = self.writes[0]
         return None if write.seal or write.handle is None or write.end > write.allocated else write
 
+    def only_appends_to(self, segment: Segment) -> bool:
+        """Whether it leaves this segment the active one, and writes to no other."""
+        is_elsewhere = any(write.segment is not segment or write.seal for write in self.writes)
+        return not (is_elsewhere or self.reset or self.truncation)
+
     @property
     def _has_more_than_writes(self) -> bool:
         single = (self.state, self.reset, self.truncation, self.swapping, self.checkpoint)

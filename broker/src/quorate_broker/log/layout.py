@@ -68,6 +68,7 @@ class Segment:
     index: SparseIndex | None  # None: sealed and not loaded
     size: int = 0  # entries appended, on disk or not
     handed: int = 0  # up to here given to jobs
+    lent_to: int = 0  # up to here a borrower may have written, beyond `handed`
     written: int = 0  # up to here on disk, as far as we know
     allocated: int = 0  # size of the file
     handle: int | None = None

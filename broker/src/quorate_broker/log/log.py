@@ -14,7 +14,7 @@ for pages that it dropped. A `corrupt` log is read-only for good: its replica gi
 a new log from the leader.
 
 Where to read next: `view` (the reading half), `flushing` (what makes the jobs), `layout` (the
-shape), `jobs` (what a thread does), `recovery` (opening).
+shape), `jobs` (what a thread does), `recovery` (opening), `lending` (the native data path).
 """
 
 from __future__ import annotations
@@ -27,10 +27,11 @@ from quorate_broker.log.batched_sync import Steps, run_steps
 from quorate_broker.log.cleaner_files import Cleaned, CleanedSegment
 from quorate_broker.log.disk import Buffer, Disk, close_quietly
 from quorate_broker.log.entry_cache import Entry
-from quorate_broker.log.flushing import Cut, FlushedLog
+from quorate_broker.log.flushing import Cut
 from quorate_broker.log.jobs import Job as Job
 from quorate_broker.log.jobs import Reset
 from quorate_broker.log.layout import Prefix, Segment, note
+from quorate_broker.log.lending import LendingLog
 from quorate_broker.log.reader import follow
 from quorate_broker.log.recovery import RecoveryReport as RecoveryReport
 from quorate_broker.log.settings import LogSettings as LogSettings
@@ -39,7 +40,7 @@ from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader, InternalKind
 
 
-class Log(FlushedLog):
+class Log(LendingLog):
     """See the module. Not thread-safe: one loop calls it; only `Job.run` may be elsewhere."""
 
     def __init__(
@@ -108,10 +109,16 @@ class Log(FlushedLog):
 
     def _append(self, buf: Buffer, header: BatchHeader) -> None:
         assert self.corrupt is None, "a corrupt log is read-only"
-        assert header.size == len(buf), "exactly one whole entry"
+        assert not self.is_lent, "recalled before anything is appended"
         layout = self._layout
         if layout.must_roll(header, self.settings.segment_bytes, self.settings.segment_ms):
             self._unsealed.append(layout.roll())
+        self.append_in_place(buf, header)
+
+    def append_in_place(self, buf: Buffer, header: BatchHeader) -> None:
+        """To the active segment, however long it is: for an entry that a borrower has put there."""
+        assert header.size == len(buf), "exactly one whole entry"
+        layout = self._layout
         place = layout.place(header, buf)
         self._cache.append(
             Entry(
@@ -126,13 +133,14 @@ class Log(FlushedLog):
         )
         self._bytes_since_checkpoint += header.size
         if header.attributes & (batch.CONTROL | batch.TRANSACTIONAL):
-            self._has_urgent_entry = True
+            self.has_urgent_entry = True
 
     def truncate_after(self, index: int) -> None:
         """Remove everything behind `index`: the last index of an entry, or first_index - 1."""
         layout = self._layout
         assert self.corrupt is None, "a corrupt log is read-only"
         assert self.first_index - 1 <= index <= self.last_index, "inside the log"
+        assert not self.is_lent, "recalled before a truncation"
         if index == self.last_index:
             return
         segment = layout.segment_of_index(index + 1)
@@ -219,12 +227,14 @@ class Log(FlushedLog):
         which the deleted entries had.
         """
         assert self.start_offset <= offset <= self.next_offset, "inside the log"
+        assert not self.is_lent, "recalled before the start moves"
         self._layout.advance_start(offset)
         self._wants_checkpoint = True
         self._trim_front()
 
     def roll(self) -> None:
         """The active segment ends here, if it holds an offset; sealed with the next job."""
+        assert not self.is_lent, "recalled before its segment ends"
         layout = self._layout
         if layout.segments and layout.may_roll:
             self._unsealed.append(layout.roll())
@@ -246,6 +256,7 @@ class Log(FlushedLog):
         nothing counts as synced.
         """
         assert self.corrupt is None, "a corrupt log is read-only"
+        assert not self.is_lent, "recalled before a snapshot"
         self._reset_state()
         self._layout.restart_after(prefix)
         self._synced_index = self._on_disk_index = -1
@@ -295,9 +306,11 @@ class Log(FlushedLog):
     def close(self) -> None:
         """Clean stop: write what is pending, trim, checkpoint, close the files. Blocking.
 
-        A failed or corrupt log only closes its files. No job may be running.
+        A failed or corrupt log only closes its files, and so does one that lacks a borrower's
+        entries: recovery finds them. No job may be running.
         """
-        if self.corrupt is None and self.failed is None:
+        is_borrowed = self.is_lent or self._lent_write_runs
+        if self.corrupt is None and self.failed is None and not is_borrowed:
             if self._job is not None:
                 self.job_done(self._job)
             if self._on_disk_index != self.last_index or self._cut:

@@ -37,8 +37,8 @@ class SyncTimer(DiskLayer):
         self._running: dict[int, tuple[int, str]] = {}
         """By thread: since when, and what."""
         self._slow: list[tuple[int, str]] = []
-        self.list_other_syncs: Callable[[], list[tuple[int, int]]] = list
-        """Handle and milliseconds so far of syncs that do not go through this disk."""
+        self.other_syncs: list[Callable[[], list[tuple[int, int]]]] = []
+        """Each lists handle and milliseconds so far of syncs that do not go through this disk."""
 
     def open(self, path: str, create: bool = False) -> int:
         handle = self.inner.open(path, create)
@@ -83,7 +83,8 @@ class SyncTimer(DiskLayer):
         """What was slow since this was asked last, or is at it for too long; None: nothing."""
         now_ms = self._now_ms()
         running = [(now_ms - since_ms, path) for since_ms, path in [*self._running.values()]]
-        running += [(ms, self._paths.get(handle, "")) for handle, ms in self.list_other_syncs()]
+        for list_syncs in self.other_syncs:
+            running += [(ms, self._paths.get(handle, "")) for handle, ms in list_syncs()]
         late = [each for each in running if each[0] >= SLOW_MS]
         if not self._slow and not late:
             return None

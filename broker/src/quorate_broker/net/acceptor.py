@@ -13,7 +13,7 @@ import logging
 import msgspec
 
 from quorate_broker.clock import Clock
-from quorate_broker.net import rpc
+from quorate_broker.net import raft_frames, rpc
 from quorate_broker.net.handshake import BrokerName, Hello, LocalPeer, decode
 from quorate_broker.net.peer_connections import (
     ALIVE_TIMEOUT_MS,
@@ -23,9 +23,8 @@ from quorate_broker.net.peer_connections import (
 )
 from quorate_broker.net.peer_tls import PeerTls
 from quorate_broker.net.peers import Handler
-from quorate_broker.net.rpc import Frame, Kind, RaftHead, RpcProtocol
+from quorate_broker.net.rpc import Frame, Kind, RpcProtocol
 from quorate_broker.net.rpc_requests import RpcServer
-from quorate_broker.raft import encoding
 from quorate_broker.raft.messages import Peer
 
 log = logging.getLogger(__name__)
@@ -33,10 +32,6 @@ log = logging.getLogger(__name__)
 HANDSHAKE_TIMEOUT_MS = 5_000
 MAX_UNIDENTIFIED = 1_000
 """Connections at once whose handshake is not complete; 100 brokers dial 200."""
-
-
-_heads = msgspec.msgpack.Decoder(RaftHead)
-_beats = msgspec.msgpack.Decoder(tuple[RaftHead, ...])
 
 
 class PeerAcceptor:
@@ -98,10 +93,9 @@ class PeerAcceptor:
             return
         self._registry.record_traffic(connection.peer)
         match frame.kind:
-            case Kind.BEATS if connection.version >= 2:
-                self._receive_small(connection.peer, frame)
-            case Kind.RAFT:
-                self._receive_raft(connection.peer, frame)
+            case Kind.RAFT | Kind.BEATS if frame.kind is Kind.RAFT or connection.version >= 2:
+                if self._local.cluster_id:
+                    raft_frames.deliver(self._handler, connection.peer, frame)
             case Kind.SOFT:
                 self._handler.on_soft(connection.peer, frame.head)
             case Kind.REQUEST:
@@ -129,28 +123,3 @@ class PeerAcceptor:
         self._registry.record_traffic(connection.peer)
         for other in self._registry.replaced_by(connection):
             other.abort()
-
-    def _receive_raft(self, sender: Peer, frame: Frame) -> None:
-        if self._local.cluster_id:
-            try:
-                head = _heads.decode(frame.head)
-            except msgspec.MsgspecError as error:
-                raise rpc.FrameError(f"unreadable Raft message: {error}") from error
-            self._deliver(sender, head, frame.bulk)
-
-    def _receive_small(self, sender: Peer, frame: Frame) -> None:
-        """Several messages in one frame."""
-        if self._local.cluster_id:
-            try:
-                heads = _beats.decode(frame.head)
-            except msgspec.MsgspecError as error:
-                raise rpc.FrameError(f"unreadable Raft messages: {error}") from error
-            for head in heads:
-                self._deliver(sender, head, frame.bulk)
-
-    def _deliver(self, sender: Peer, head: RaftHead, bulk: memoryview) -> None:
-        try:
-            message = encoding.decode(head.message, bulk)
-        except ValueError as error:
-            raise rpc.FrameError(f"unreadable Raft message: {error}") from error
-        self._handler.on_raft(sender, head.group, message)

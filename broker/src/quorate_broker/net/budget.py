@@ -33,6 +33,10 @@ class MemoryBudget:
         self.used += size
         return True
 
+    def overdraw(self, size: int) -> None:
+        """Count memory that is in use already, also beyond the limit."""
+        self.used += size
+
     def enqueue(self, size: int, on_granted: Callable[[], None]) -> None:
         """Wait for `size` bytes; `on_granted` is called once they are acquired."""
         self._waiting.append((size, on_granted))

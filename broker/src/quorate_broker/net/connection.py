@@ -9,7 +9,8 @@ one exception that pipelining producers depend on: a Produce may start while all
 progress are Produces (they append in order, when they start). Requests that may not start yet stay
 as bytes in the receive buffer, and when that is full, reading pauses: so every queue is bounded.
 
-An invalid frame or request closes its connection and no other.
+An invalid frame or request closes its connection and no other. That of a busy client may be lent
+to the native data path (`connection_loan`).
 Next: `server`, which accepts connections and closes idle ones.
 """
 
@@ -22,14 +23,17 @@ import logging
 import socket
 import types
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterable
-from typing import TYPE_CHECKING, Any, Protocol
+from collections.abc import Coroutine
+from typing import Any
 
 from quorate_broker.api import dispatch
 from quorate_broker.api.context import Call, CloseAfterResponse, Pending
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net import orphaned_requests, receive_buffer
+from quorate_broker.net.connection_loan import ConnectionLoan
+from quorate_broker.net.connection_server import ConnectionServer
 from quorate_broker.net.session import NotAuthenticated, Session
+from quorate_broker.net.slot import Slot
 from quorate_broker.net.throttling import Throttle
 from quorate_broker.security.principal import ANONYMOUS
 from quorate_broker.tcp import writing
@@ -38,69 +42,11 @@ from quorate_broker.wire.apis import ApiKey
 from quorate_broker.wire.codec import WireError
 from quorate_broker.wire.messages.api_versions import ApiVersionsRequest
 
-if TYPE_CHECKING:
-    from quorate_broker.net.budget import MemoryBudget
-    from quorate_broker.net.request_scheduler import RequestScheduler
-
 log = logging.getLogger(__name__)
 
 _PRODUCE = int(ApiKey.PRODUCE)
 _MAX_SOFTWARE_LENGTH = 200
 _numbers = itertools.count(1)
-
-
-class ConnectionServer(orphaned_requests.RequestServer, Protocol):
-    """What a connection needs of the server that accepted it."""
-
-    tasks: asyncio.TaskGroup
-    budget: MemoryBudget
-    scheduler: RequestScheduler
-    closing: bool
-
-    def admit(self, connection: Connection) -> bool: ...
-
-    def authenticated(self, connection: Connection) -> None: ...
-
-    def remove(self, connection: Connection) -> None: ...
-
-    def reclaim_buffers(self) -> None: ...
-
-    def finish_orphaned(
-        self,
-        requests: Coroutine[Any, Any, None],
-        under_way: Iterable[asyncio.Task[None]],
-        charged: int,
-    ) -> None: ...
-
-
-class _Slot:
-    """The place of one request in the order of responses."""
-
-    __slots__ = (
-        "buffers",
-        "call",
-        "exclusive",
-        "header",
-        "missing",
-        "queued",
-        "request",
-        "stop",
-        "task",
-    )
-
-    def __init__(self, header: frames.RequestHeader, call: Call, request: object) -> None:
-        self.header = header
-        self.call = call
-        self.request = request
-        self.exclusive = header.api_key != _PRODUCE
-        self.queued = False
-        self.missing = 0
-        """Futures that are not done yet."""
-        self.stop: Callable[[], object] | None = None
-        """Called when the client disconnects before the response is ready."""
-        self.task: asyncio.Task[None] | None = None
-        self.buffers: list[Any] | None = None
-        """The encoded response; None until it is ready."""
 
 
 class Connection(asyncio.BufferedProtocol):
@@ -111,7 +57,7 @@ class Connection(asyncio.BufferedProtocol):
         self._limits = server.limits
         self._received = receive_buffer.ReceiveBuffer(server.limits.max_frame_bytes)
         self._charged = 0
-        self._slots: deque[_Slot] = deque()
+        self._slots: deque[Slot] = deque()
         self._out: list[Any] = []
         self._out_bytes = 0
         self._flushing = False
@@ -123,6 +69,7 @@ class Connection(asyncio.BufferedProtocol):
         self._quotas = server.context.quota_manager
         self._produce_gate = server.context.produce_gate
         self._throttle = Throttle(self._quotas, server.context.clock, self._resume)
+        self._loan = ConnectionLoan(server.context, server.lending, self._returned)
         self._transport: asyncio.Transport
         self._session: Session
         self._software = ""
@@ -164,6 +111,8 @@ class Connection(asyncio.BufferedProtocol):
             self._pause()
 
     def get_buffer(self, sizehint: int) -> memoryview:
+        if self._loan.socket is not None:
+            return self._loan.socket.get_buffer()
         if self._received.capacity < self._received.required():
             # `_prepare` made room for an incomplete frame; this is for a frame's first bytes.
             self._received.resize(receive_buffer.BASE_BYTES)
@@ -173,12 +122,16 @@ class Connection(asyncio.BufferedProtocol):
         if self._closed:  # not a client that only reads why it is refused
             self._transport.close()
             return
+        if self._loan.socket is not None:
+            self._loan.socket.feed(nbytes)
+            return
         self._received.wrote(nbytes)
         self.active = True
         self._start_requests()
 
     def pause_writing(self) -> None:
         self._writing_paused = True
+        self._loan.revoke()
 
     def resume_writing(self) -> None:
         self._writing_paused = False
@@ -207,6 +160,7 @@ class Connection(asyncio.BufferedProtocol):
                 slot.stop()
         self._slots.clear()
         self._throttle.close()
+        self._loan.close()
         self._server.budget.cancel(self._on_memory_granted)
         charged, self._charged = self._charged, 0
         if has_left and (under_way or self._received.unread):
@@ -257,8 +211,8 @@ class Connection(asyncio.BufferedProtocol):
 
     @property
     def busy(self) -> bool:
-        """A request is in progress."""
-        return bool(self._slots)
+        """A request is in progress, or may be."""
+        return bool(self._slots) or self._is_lent
 
     @property
     def waiting(self) -> bool:
@@ -294,16 +248,19 @@ class Connection(asyncio.BufferedProtocol):
     def abort(self) -> None:
         """Close now and drop unsent responses."""
         self._closed = True
+        self._loan.close()
         self._transport.abort()
 
     def close(self) -> None:
         """Close once the responses that are ready have been sent."""
         self._closed = True
+        self._loan.close()
         self._flush()
         self._transport.close()
 
     def stop_reading(self) -> None:
         """Accept no further requests; those in progress continue."""
+        self._loan.revoke()
         self._reading_paused = True
         self._transport.pause_reading()
 
@@ -320,7 +277,7 @@ class Connection(asyncio.BufferedProtocol):
         """Start every request that may start in this turn, then send the responses."""
         begun = 0
         try:
-            while not self._closed:
+            while not (self._closed or self._is_lent):
                 frame = self._received.peek()
                 if frame is None or not self._may_start(self._api_key(frame)):
                     break
@@ -345,13 +302,36 @@ class Connection(asyncio.BufferedProtocol):
             log.exception("%s: internal error in a request, closing the connection", self.peer_host)
             self.abort()
             return
-        if self._closed:
+        if self._closed or self._is_lent:
             return
         self._flush()
         if self._server.closing and not self._slots:
             self.close()
         else:
             self._prepare()
+
+    @property
+    def _is_lent(self) -> bool:
+        return self._loan.socket is not None
+
+    def _lend(self) -> bool:
+        self._flush()
+        may_lend = self._session.is_open and not self._writing_paused
+        if may_lend and self._loan.lend(self._transport, self._received, self._session.expires_ms):
+            self._reading_paused = True
+            self.release_buffer()
+        return self._is_lent
+
+    def _returned(self, is_open: bool, unread: bytes, unsent: bytes) -> None:
+        self._received.restore(unread)
+        more = max(0, self._received.capacity - receive_buffer.BASE_BYTES - self._charged)
+        self._server.budget.overdraw(more)
+        self._charged += more
+        if is_open:
+            self._send([unsent])
+            self._resume()
+        else:
+            self._transport.abort()
 
     def _log_client_error(self, kind: str, reason: object) -> None:
         self._server.client_errors.info(self.peer_host, kind, reason)
@@ -373,6 +353,8 @@ class Connection(asyncio.BufferedProtocol):
     def _may_start_now(self, api_key: int, begun: int) -> bool:
         """Whether one more request may start in this turn; if not, continue in a later one."""
         if self._is_deferred:
+            return False
+        if self._loan.is_due(api_key) and (self._slots or self._lend()):
             return False
         if api_key == _PRODUCE and self._produce_gate.is_closed:
             self._is_deferred = True
@@ -428,7 +410,7 @@ class Connection(asyncio.BufferedProtocol):
         )
         if self._quotas.is_active and handle is None and self._session.is_open:
             self._throttle.received(call, request, len(frame))
-        slot = _Slot(header, call, request)
+        slot = Slot(header, call, request)
         try:
             if handle is None:
                 route = dispatch.ROUTES[header.api_key]
@@ -438,6 +420,7 @@ class Connection(asyncio.BufferedProtocol):
         except Exception as error:  # noqa: BLE001 - every failure becomes an answer, and is logged
             self._answer(slot, self._failure_response(slot, error))
             return
+        self._loan.count(call, request, len(frame))
         if type(result) is Pending:
             self._wait(slot, result)
         elif type(result) is types.CoroutineType:
@@ -445,7 +428,7 @@ class Connection(asyncio.BufferedProtocol):
         else:
             self._answer(slot, result)
 
-    def _wait(self, slot: _Slot, pending: Pending) -> None:
+    def _wait(self, slot: Slot, pending: Pending) -> None:
         waits_for = [future for future in pending.futures if not future.done()]
         if not waits_for:
             self._finish(slot, pending)
@@ -458,7 +441,7 @@ class Connection(asyncio.BufferedProtocol):
         for future in waits_for:
             future.add_done_callback(done)
 
-    def _future_done(self, slot: _Slot, pending: Pending, future: asyncio.Future[Any]) -> None:
+    def _future_done(self, slot: Slot, pending: Pending, future: asyncio.Future[Any]) -> None:
         slot.missing -= 1
         if not future.cancelled():
             future.exception()  # marks it as retrieved; `finish` handles the error
@@ -468,21 +451,21 @@ class Connection(asyncio.BufferedProtocol):
             else:
                 self._finish(slot, pending)
 
-    def _finish(self, slot: _Slot, pending: Pending) -> None:
+    def _finish(self, slot: Slot, pending: Pending) -> None:
         try:
             response = pending.finish()
         except Exception as error:  # noqa: BLE001 - every failure becomes an answer, and is logged
             response = self._failure_response(slot, error)
         self._answer(slot, response)
 
-    def _run(self, slot: _Slot, coroutine: Coroutine[Any, Any, Any]) -> None:
+    def _run(self, slot: Slot, coroutine: Coroutine[Any, Any, Any]) -> None:
         task = self._server.tasks.create_task(self._await_response(slot, coroutine))
         task.add_done_callback(lambda _: coroutine.close())  # cancelled before it began
         slot.stop, slot.task = task.cancel, task
         slot.exclusive = True  # what it has yet to do must not be overtaken
         self._queue(slot)
 
-    async def _await_response(self, slot: _Slot, coroutine: Coroutine[Any, Any, Any]) -> None:
+    async def _await_response(self, slot: Slot, coroutine: Coroutine[Any, Any, Any]) -> None:
         try:
             if self._quotas.measures_time:
                 response = await self._throttle.measure_steps(coroutine)
@@ -497,7 +480,7 @@ class Connection(asyncio.BufferedProtocol):
         elif not self._closed:
             self._answer(slot, response)
 
-    def _failure_response(self, slot: _Slot, error: Exception) -> object:
+    def _failure_response(self, slot: Slot, error: Exception) -> object:
         """The response with the error; None, with the connection closed, where the API has none."""
         try:
             return self._error_response(slot, error)
@@ -508,7 +491,7 @@ class Connection(asyncio.BufferedProtocol):
         self.close()
         return None
 
-    def _error_response(self, slot: _Slot, error: Exception) -> object:
+    def _error_response(self, slot: Slot, error: Exception) -> object:
         if isinstance(error, dispatch.CloseConnection):
             raise error
         if isinstance(error, KafkaError):
@@ -519,13 +502,13 @@ class Connection(asyncio.BufferedProtocol):
             log.error("%s v%d failed", name, slot.call.version, exc_info=error)
         return dispatch.ROUTES[slot.header.api_key].failed(slot.call, slot.request, code)
 
-    def _queue(self, slot: _Slot) -> None:
+    def _queue(self, slot: Slot) -> None:
         slot.queued = True
         self._slots.append(slot)
 
     # ------------------------------------------------------------------------------ responses
 
-    def _answer(self, slot: _Slot, response: object) -> None:
+    def _answer(self, slot: Slot, response: object) -> None:
         """Encode the response, then send all responses up to the first that is not ready."""
         if self._closed:
             return
@@ -556,7 +539,7 @@ class Connection(asyncio.BufferedProtocol):
         self._flush()
         asyncio.get_running_loop().call_later(grace_ms / 1000, self._transport.close)
 
-    def _encode(self, slot: _Slot, response: object) -> list[Any]:
+    def _encode(self, slot: Slot, response: object) -> list[Any]:
         if self._quotas.is_active:
             response = self._throttle.answer(response)
         encode = frames.encode_token if slot.header is frames.TOKEN else frames.encode_response

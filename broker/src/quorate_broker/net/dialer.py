@@ -14,8 +14,8 @@ import random
 
 import msgspec
 
-from quorate_broker.net import rpc
-from quorate_broker.net.handshake import LocalPeer, Welcome, decode
+from quorate_broker.net import raft_frames, rpc
+from quorate_broker.net.handshake import REPLIES_ON_BULK_SINCE, LocalPeer, Welcome, decode
 from quorate_broker.net.lookup import Addresses
 from quorate_broker.net.peer_connections import (
     BULK,
@@ -204,6 +204,10 @@ class PeerDialer:
             welcome.set_result(decode(frame, Welcome))
             return
         self._registry.record_traffic(connection.peer)
-        if frame.kind is not Kind.RESPONSE:
+        has_replies = connection.purpose == BULK and connection.version >= REPLIES_ON_BULK_SINCE
+        if frame.kind is Kind.RESPONSE:
+            self._client.handle_response(frame)
+        elif frame.kind is Kind.BEATS and has_replies and connection.peer is not None:
+            raft_frames.deliver(self._handler, connection.peer, frame)
+        else:
             raise rpc.FrameError(f"{frame.kind.name} on a dialled connection")
-        self._client.handle_response(frame)

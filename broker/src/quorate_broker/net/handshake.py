@@ -18,8 +18,10 @@ from quorate_broker.net.rpc import Frame
 from quorate_broker.raft.messages import Peer
 
 MIN_VERSION = 1
-VERSION = 2
-"""1: one Raft message per frame. 2: several small ones may share a frame (`Kind.BEATS`)."""
+VERSION = 3
+"""1: one Raft message per frame. 2: several small ones may share a frame (`Kind.BEATS`). 3: replies
+to appends may come back on the bulk connection."""
+REPLIES_ON_BULK_SINCE = 3
 
 
 class Hello(msgspec.Struct, frozen=True):

@@ -3,8 +3,9 @@
 Every broker dials two connections to every other: `control` (votes, heartbeats, requests and their
 responses, soft state) and `bulk` (appends with their record batches), so that a large append never
 delays a heartbeat. A broker sends on the connections that it dialled; responses come back on the
-connection of their request. Both ends know each other's node id and incarnation (the id of its data
-directory), and Raft messages to or from another incarnation are dropped.
+connection of their request, and so do the native data path's replies to appends. Both ends know
+each other's node id and incarnation (the id of its data directory), and Raft messages to or from
+another incarnation are dropped.
 
 When a control connection is lost, the node is notified at once, and the peer counts as not alive
 until there is new traffic. TCP may show a connection as open although the peer's machine or address
@@ -27,9 +28,16 @@ from quorate_broker.clock import Clock
 from quorate_broker.net import rpc
 from quorate_broker.net.acceptor import PeerAcceptor
 from quorate_broker.net.dialer import PeerDialer
-from quorate_broker.net.handshake import LocalPeer
+from quorate_broker.net.handshake import REPLIES_ON_BULK_SINCE, LocalPeer
+from quorate_broker.net.lent_sockets import LentSockets
 from quorate_broker.net.lookup import Lookup
-from quorate_broker.net.peer_connections import ALIVE_TIMEOUT_MS, Address, PeerRegistry, PeerState
+from quorate_broker.net.peer_connections import (
+    ALIVE_TIMEOUT_MS,
+    BULK,
+    Address,
+    PeerRegistry,
+    PeerState,
+)
 from quorate_broker.net.peer_tls import PeerTls
 from quorate_broker.net.peers import REQUEST_TIMEOUT_MS, Handler, PeerLost
 from quorate_broker.net.rpc import Buffer, Kind, RaftHead
@@ -186,6 +194,23 @@ class Mesh:
             raise PeerLost(f"broker {node_id} is not connected")
         asked = RequestHead(method, body)
         return await self._client.request(connection.protocol, asked, bulk, timeout_ms)
+
+    # -- the native data path
+
+    def lend_link_to(self, follower: Peer, sockets: LentSockets) -> int | None:
+        """The bulk connection that this broker has dialled; None where it cannot be lent now."""
+        remote = self._registry.get(follower.node_id)
+        connection = None if remote is None else remote.bulk
+        if connection is None or connection.protocol is None or connection.peer != follower:
+            return None
+        return connection.protocol.lend(sockets)
+
+    def lend_link_from(self, leader: Peer, sockets: LentSockets) -> int | None:
+        """The same for the accepted one, if that broker reads replies on it."""
+        for protocol, connection in reversed(self._registry.accepted.items()):
+            if connection.is_of(leader, BULK) and connection.version >= REPLIES_ON_BULK_SINCE:
+                return protocol.lend(sockets)
+        return None
 
     # -- state of the peers
 

@@ -140,6 +140,20 @@ class ReceiveBuffer:
         self.wanted = 0
         self.frames += 1
 
+    def copy_unread(self) -> bytes:
+        return bytes(self._view[self._start : self._end])
+
+    def clear(self) -> None:
+        """Drop the unread bytes: another reader has them."""
+        self._start = self._end = self.wanted = 0
+
+    def restore(self, unread: bytes) -> None:
+        """Take the bytes that another reader has left, into an empty buffer."""
+        assert self.unread == 0
+        self.resize(max(len(unread), BASE_BYTES))
+        self._view[: len(unread)] = unread
+        self._end = len(unread)
+
     def _set(self, buffer: bytearray) -> None:
         self._buffer = buffer
         self._view = memoryview(buffer)

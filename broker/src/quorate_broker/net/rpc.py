@@ -24,12 +24,16 @@ import enum
 import socket
 import struct
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import crc32c
 import msgspec
 
+from quorate_broker.net.lent_sockets import LentSocket, LentSockets
 from quorate_broker.tcp import writing
+
+if TYPE_CHECKING:
+    from quorate_native import Returned
 
 Buffer = writing.Buffer
 
@@ -113,11 +117,17 @@ class FrameReader:
             self._big_have += count
             if self._big_have < len(self._big):
                 return []
-            frame = _parse(memoryview(self._big))
+            frame = parse(memoryview(self._big))
             self._big = None
             return [frame]
         self._have += count
         return self._cut()
+
+    def copy_unread(self) -> bytes:
+        """The begin of an incomplete frame."""
+        if self._big is not None:
+            return bytes(self._big[: self._big_have])
+        return bytes(self._scratch[: self._have])
 
     def _cut(self) -> list[Frame]:
         frames: list[Frame] = []
@@ -131,7 +141,7 @@ class FrameReader:
                     self._grow(at, size)
                     return frames
                 break
-            frames.append(_parse(memoryview(bytes(memoryview(self._scratch)[at : at + size]))))
+            frames.append(parse(memoryview(bytes(memoryview(self._scratch)[at : at + size]))))
             at += size
         rest = self._have - at
         if at and rest:
@@ -146,7 +156,8 @@ class FrameReader:
         self._have = 0
 
 
-def _parse(frame: memoryview) -> Frame:
+def parse(frame: memoryview) -> Frame:
+    """One whole frame, its length included. Raises FrameError."""
     _, kind, correlation, head_size, crc = _HEADER.unpack_from(frame)
     body = frame[_HEADER.size :]
     if head_size > len(body):
@@ -178,6 +189,8 @@ class RpcProtocol(asyncio.BufferedProtocol):
         self._small: list[RaftHead] = []
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
+        self._link: LentSocket | None = None
+        """Once the native data path has the socket."""
         self.lost_reason = "it closed the connection"
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -203,12 +216,48 @@ class RpcProtocol(asyncio.BufferedProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
+        if self._link is not None:
+            self._link.sockets.close(self._link)
         self._on_lost(self)
 
+    def lend(self, sockets: LentSockets) -> int | None:
+        """Its id in the native data path, which sends behind all frames so far; None: not now."""
+        if self._transport is None or self._transport.is_closing():
+            return None
+        self._flush()
+        if self._link is None:
+            unread = self._reader.copy_unread()
+            adopt = lambda handle: sockets.path.adopt_link(handle, unread)  # noqa: E731
+            self._link = sockets.lend(self, self._transport, adopt)
+            if self._link is None:
+                return None
+            self._link.on_frame, self._reader = self._receive_frame, FrameReader()
+        return self._link.id
+
+    def _receive_frame(self, frame: bytes) -> None:
+        try:
+            if self._transport is not None and not self._transport.is_closing():
+                self._on_frame(self, parse(memoryview(frame)))
+        except FrameError:
+            self.close()
+
+    def send_plaintext(self, frames: bytes) -> None:
+        """Implements `lent_sockets.Owner`. As with `send`, a full buffer drops them."""
+        transport = self._transport
+        if transport is not None and transport.get_write_buffer_size() <= MAX_UNSENT:
+            writing.write(transport, (frames,))
+
+    def returned(self, returned: Returned) -> None:
+        """Implements `lent_sockets.Owner`: a link comes back only when it has ended."""
+        self.abort()
+
     def get_buffer(self, sizehint: int) -> memoryview:
-        return self._reader.buffer()
+        return self._reader.buffer() if self._link is None else self._link.get_buffer()
 
     def buffer_updated(self, nbytes: int) -> None:
+        if self._link is not None:
+            self._link.feed(nbytes)
+            return
         try:
             for frame in self._reader.filled(nbytes):
                 self._on_frame(self, frame)
@@ -259,8 +308,12 @@ class RpcProtocol(asyncio.BufferedProtocol):
         if self._small:
             self._pack_small()
         pending, self._pending, self._pending_size = self._pending, [], 0
-        if self._transport is not None:
+        if self._transport is None or not pending:
+            return
+        if self._link is None:
             writing.write(self._transport, pending)
+        else:
+            self._link.path.send(self._link.id, pending)
 
     def close(self) -> None:
         if self._transport is not None:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate_broker.net.budget import MemoryBudget
 from quorate_broker.net.connection import Connection
+from quorate_broker.net.connection_loan import ClientLending
 from quorate_broker.net.limits import ConnectionLimits
 from quorate_broker.net.rate_limited_log import RateLimitedLog
 from quorate_broker.net.request_scheduler import RequestScheduler
@@ -47,6 +48,8 @@ class Server:
         self.budget = MemoryBudget(max(limits.buffer_budget_bytes, 2 * limits.max_frame_bytes))
         self.scheduler = RequestScheduler(limits.max_started_per_turn)
         self.client_errors = RateLimitedLog(context.clock.monotonic_ms)
+        self.lending: ClientLending | None = None
+        """None without the native data path."""
         self.closing = False
         self._connections: dict[Connection, None] = {}  # ordered, so that runs are reproducible
         self._by_host: Counter[str] = Counter()
@@ -235,9 +238,14 @@ class Server:
 
 
 async def serve(
-    context: Context, listener: config.Listener, limits: ConnectionLimits, tasks: asyncio.TaskGroup
+    context: Context,
+    listener: config.Listener,
+    limits: ConnectionLimits,
+    tasks: asyncio.TaskGroup,
+    lending: ClientLending | None = None,
 ) -> Server:
     """Open `listener`. Handlers that wait become tasks of `tasks`; close the server before it."""
     server = Server(context, listener, limits, tasks)
+    server.lending = lending
     await server.open()
     return server

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
 
 _TOKENS_SINCE = 1
 """Since this version of SaslHandshake tokens are sent as SaslAuthenticate requests."""
+_NEVER_MS = 2**62
 _GRACE_MS = 1_000
 """How long a refused client may take to read the reason and disconnect."""
 
@@ -109,6 +110,11 @@ class Session:
     def is_open(self) -> bool:
         """The client is known, and all requests are served."""
         return self._state is State.OPEN
+
+    @property
+    def expires_ms(self) -> int:
+        """From when on it must authenticate again, by the monotonic clock."""
+        return _NEVER_MS if self._expires_ms is None else min(self._expires_ms, _NEVER_MS)
 
     def find_handler(self, api_key: int) -> Handler | None:
         """The session's own handler of this API; None: the API's usual one.

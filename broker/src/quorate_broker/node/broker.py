@@ -34,6 +34,7 @@ from quorate_broker.node.component_settings import metadata_log, metadata_raft
 from quorate_broker.node.config_publisher import ConfigPublisher
 from quorate_broker.node.context import BrokerComponents, NodeContext
 from quorate_broker.node.controller import Controller
+from quorate_broker.node.data_path import DataPath
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.dns_readiness import DnsReadiness
 from quorate_broker.node.environment import Environment
@@ -135,6 +136,7 @@ class Broker:
         self._credentials: tuple[Credentials, int] | None = None
         """As seen in metadata last, with their version."""
         self._gossip: Gossiping | None = None
+        self.data_path: DataPath | None = None
         self._topics: dict[uuid.UUID, tuple[str, int]] = {}
         """Name and number of partitions of each topic, as seen in metadata last."""
 
@@ -205,6 +207,15 @@ class Broker:
         )
         self.space_reclaimer.free_deleted_topics = self._deleted_topics.free
         self._view.attach(parts, self.flanking_nodes, self.transfers, self.users, self.context)
+
+    def start_data_path(self) -> DataPath:
+        """After `open`, where the native extension may use the real disk and sockets."""
+        resources = self._resources
+        self.data_path = DataPath(
+            self.parts, self.context, self.disk_space, resources.ballast, resources.timer
+        )
+        self._replica_manager.lending = self.data_path
+        return self.data_path
 
     async def _open_metadata(self, wanted: ReplicaSpec) -> Partition:
         """Retried while the disk is full: without metadata no topic can be deleted."""
@@ -292,6 +303,8 @@ class Broker:
         self._peer_addresses.update(image)
         self.config_publisher.publish(image)
         self.context.configure_quotas()
+        if self.data_path is not None:
+            self.data_path.review()
         self.context.move_deleted_offsets()
         self.replica_reconciler.trigger()
         self._membership_reconciler.trigger()

@@ -18,7 +18,7 @@ from quorate_broker.net import server
 from quorate_broker.net.limits import ConnectionLimits
 from quorate_broker.net.tls_ports import make_https
 from quorate_broker.node import peer_requests
-from quorate_broker.node.context import BrokerComponents, NodeContext
+from quorate_broker.node.broker import Broker
 from quorate_broker.node.http_sign_in import make_sign_in
 from quorate_broker.node.security_status import SecurityState
 from quorate_broker.proxy import app as proxy_app
@@ -31,15 +31,15 @@ LEAST_IDLE_MS = 1_000
 async def open_all(
     stack: contextlib.AsyncExitStack,
     tasks: asyncio.TaskGroup,
-    parts: BrokerComponents,
-    context: NodeContext,
+    broker: Broker,
     security: SecurityState,
 ) -> list[server.Server]:
     """Open them; `stack` closes them again. Raises OSError when a port is taken."""
-    settings = parts.settings
+    parts, context, settings = broker.parts, broker.context, broker.parts.settings
+    lending = None if broker.data_path is None else broker.data_path.clients
     opened = []
     for listener in settings.listeners:
-        opened.append(await server.serve(context, listener, limits(settings), tasks))
+        opened.append(await server.serve(context, listener, limits(settings), tasks, lending))
         stack.push_async_callback(opened[-1].close)
 
     def limit() -> None:

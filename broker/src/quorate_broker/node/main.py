@@ -22,7 +22,7 @@ from quorate_broker.admin import app as admin_app
 from quorate_broker.admin import metrics_port
 from quorate_broker.admin import serve as http
 from quorate_broker.admin.authentication import SignIn
-from quorate_broker.clock import Clock, new_uuid
+from quorate_broker.clock import Clock, SystemClock, new_uuid
 from quorate_broker.cluster.genesis import Genesis, Phase
 from quorate_broker.cluster.records import Member
 from quorate_broker.log import journal
@@ -32,6 +32,7 @@ from quorate_broker.log.disk import FULL, Disk, OsDisk
 from quorate_broker.log.errors import DataDirError, JournalError
 from quorate_broker.log.journal import StateJournal
 from quorate_broker.log.sync_timer import SyncTimer
+from quorate_broker.net.mesh import Mesh
 from quorate_broker.net.tls_ports import make_https
 from quorate_broker.node import config_cache, listeners
 from quorate_broker.node.authorization import Authorization
@@ -253,6 +254,7 @@ class Node:
                 self._peers.set_cluster(genesis.cluster_id)
             member = await self._open_broker(self._founders(genesis))
             parts = member.parts
+            self._start_data_path(member, stack)
             stack.push_async_callback(parts.replica_manager.close)
             for name, work in member.background_tasks().items():
                 keeper = tasks.create_task(work, name=name)
@@ -277,9 +279,7 @@ class Node:
                         await member.users.wait_for_first()
             await self._authorization.follow(parts.controller)
             if self._environment.listens:
-                opened = await listeners.open_all(
-                    stack, tasks, parts, member.context, self._security
-                )
+                opened = await listeners.open_all(stack, tasks, member, self._security)
                 self._view.servers.extend(opened)
             self._view.serving = self._has_served = True
             self._view.refresh()
@@ -288,6 +288,12 @@ class Node:
             self._view.serving = False
             if not (self._disks.journal_lost or self._retired):
                 await member.hand_over(HAND_OVER_MS)
+
+    def _start_data_path(self, member: Broker, stack: contextlib.AsyncExitStack) -> None:
+        """The extension uses the system's disk, clock and sockets, and no replacements."""
+        is_real = type(self._clock) is SystemClock and isinstance(self._peers, Mesh)
+        if self._disks.appends is not None and is_real:
+            stack.callback(member.start_data_path().close)
 
     def _make_sign_in(self) -> SignIn:
         """For the Admin API, which serves before the users are known."""

@@ -42,7 +42,7 @@ class NativeAppends:
         self._tokens = itertools.count()
         self._loop = asyncio.get_running_loop()
         self._loop.add_reader(self._appender.fileno(), self._finish_ended)
-        timer.list_other_syncs = self._list_syncs
+        timer.other_syncs.append(self._list_syncs)
 
     def try_start(self, job: Job, done: Done) -> bool:
         write = job.plain_write
@@ -59,7 +59,7 @@ class NativeAppends:
         self._appender.resize(threads)
 
     def close(self) -> None:
-        self._timer.list_other_syncs = list
+        self._timer.other_syncs.remove(self._list_syncs)
         self._loop.remove_reader(self._appender.fileno())
         self._appender.close()
 

@@ -24,6 +24,7 @@ from quorate_broker.admin.view import (
     BrokerInfo,
     ConsumerGroupCounters,
     Counters,
+    DataPathReport,
     Decommission,
     DiskSpace,
     GroupExplanation,
@@ -52,7 +53,7 @@ from quorate_broker.node.membership import (
 from quorate_broker.node.membership.flanking_nodes import FlankingNodes
 from quorate_broker.node.replicas import partition_health, quorum_recovery
 from quorate_broker.node.replicas.leadership_transfer import Transfers
-from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_name
+from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, ReplicaManager, group_name
 from quorate_broker.node.security_status import SecurityState
 from quorate_broker.node.users import Users
 from quorate_broker.partition.partition import Traffic
@@ -156,6 +157,8 @@ class NodeView:
         usage = resource.getrusage(resource.RUSAGE_SELF)
         disk = self._disk_usage()
         parts = self._parts
+        if parts is not None:
+            parts.replica_manager.refresh()
         local = list(parts.replica_manager) if parts is not None else []
         now_ms = parts.clock.monotonic_ms() if parts is not None else self._started_ms
         traffic = parts.replica_manager.traffic if parts is not None else Traffic()
@@ -173,6 +176,7 @@ class NodeView:
             local_partitions=len(local),
             leaders=sum(1 for partition in local if partition.is_leader),
             quotas=None if parts is None else parts.quota_manager.report(now_ms),
+            data_path=None if parts is None else _report_data_path(parts.replica_manager),
             transactions=None if self._context is None else self._context.transactions.report(),
             groups=self._group_counters(),
             clients=() if self._context is None else self._context.client_metrics.report(now_ms),
@@ -490,6 +494,15 @@ class NodeView:
 def group_number(topic_id: uuid.UUID, index: int) -> int:
     """A partition's number in paths of the Admin API; fits into the integers of JSON readers."""
     return ((topic_id.int & (1 << 32) - 1) << 16 | index) + 1
+
+
+def _report_data_path(manager: ReplicaManager) -> DataPathReport | None:
+    lending, traffic = manager.lending, manager.traffic
+    if lending is None:
+        return None
+    logs, connections = lending.count_lent()
+    produced_bytes, fetched_bytes = traffic.native_produced_bytes, traffic.native_fetched_bytes
+    return DataPathReport(logs, connections, produced_bytes, fetched_bytes)
 
 
 def _resident_bytes() -> int:

@@ -68,6 +68,11 @@ _CODECS["uncompressed"] = Codec.NONE
 """By the names of `compression.type`; "producer" is none of them: a batch keeps its own."""
 
 
+def required_codec(rules: AppendRules) -> int | None:
+    """Batches of other codecs are written anew; None: each keeps its own."""
+    return _CODECS.get(rules.compression)
+
+
 def admit_cheap(buf: bytearray, rules: AppendRules, now_ms: int) -> Admitted | None:
     """`admit` for a batch that takes a millisecond or two; None for others, which are for a thread.
 

@@ -21,21 +21,21 @@ import contextlib
 import itertools
 import logging
 from collections.abc import Callable, Collection, Iterator
-from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from typing import TypeVar, TypeVarTuple
 
-from quorate_broker.clock import Clock
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.disk import FULL
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.jobs import Job
 from quorate_broker.log.prefetch import Prefetch
 from quorate_broker.partition.derived_state import ProducerState
+from quorate_broker.partition.ports import Ports
+from quorate_broker.partition.ports import Traffic as Traffic
 from quorate_broker.partition.replica import CorruptReplica, Effects, Replica
 from quorate_broker.partition.transaction_table import AbortedTransaction
 from quorate_broker.partition.verifications import Verification, Verifications
 from quorate_broker.partition.waiters import AppendResult as AppendResult
-from quorate_broker.partition.waiters import Waiter, Waiters
+from quorate_broker.partition.waiters import Waiter, Waiters, make_answering_waiter
 from quorate_broker.raft.messages import HardState, Message, Peer
 from quorate_broker.raft.state import Role
 from quorate_broker.raft.state_machine import ProducerIdAndEpoch
@@ -51,47 +51,7 @@ ROUND_MS = 5_000
 MARKER_MS = 10_000
 
 T = TypeVar("T")
-
-
-@dataclass(slots=True)
-class Traffic:
-    """What went through all partitions of a node since it started."""
-
-    produced_bytes: int = 0
-    produced_records: int = 0
-    fetched_bytes: int = 0
-
-
-class Ports(Protocol):
-    """What a partition needs of its node."""
-
-    @property
-    def clock(self) -> Clock: ...
-
-    @property
-    def traffic(self) -> Traffic: ...
-
-    def send(self, to: Peer, group: str, message: Message) -> None: ...
-
-    def put_hard_state(self, group: str, state: HardState, done: Callable[[], None]) -> None:
-        """Sync term and vote; `done` is called when they are on disk, never if that failed."""
-        ...
-
-    def run_job(self, job: Job | Prefetch, done: Callable[[OSError | None], None]) -> None:
-        """Run something for the disk in a thread; `done` is called on the loop."""
-        ...
-
-    def leadership_changed(self, partition: Partition) -> None: ...
-
-    def in_sync_changed(self, partition: Partition) -> None:
-        """It leads and serves, and other replicas are in sync with it now."""
-        ...
-
-    def deadline_moved(self, partition: Partition) -> None:
-        """`partition.deadline_ms` may be another one."""
-        ...
-
-    def partition_failed(self, partition: Partition, error: Exception) -> None: ...
+Ts = TypeVarTuple("Ts")
 
 
 class Partition:
@@ -116,6 +76,7 @@ class Partition:
         self._believed_term = replica.term
         self._in_sync: frozenset[int] = frozenset()
         self._under_way = 0
+        self._awaits_lent_write = False
         self._idle = asyncio.Event()
         self._idle.set()
 
@@ -320,6 +281,7 @@ class Partition:
         cold = log.prefetch(offset, max_bytes) if offset < self.high_watermark else None
         if cold is None:
             return None
+        self.replica.lender.missed_ms = self._ports.clock.monotonic_ms()
         future: asyncio.Future[None] = self._loop.create_future()
 
         def done(_: OSError | None) -> None:
@@ -332,6 +294,7 @@ class Partition:
 
     def scan(self, offset: int, max_bytes: int, end_offset: int) -> list[memoryview]:
         """`Log.read`, leader or not. KafkaError KAFKA_STORAGE_ERROR: the disk failed or lied."""
+        self.replica.lender.read_ms = self._ports.clock.monotonic_ms()
         return self._from_disk(lambda: self.replica.log.read(offset, max_bytes, end_offset))
 
     def offset_for_time(self, timestamp_ms: int) -> tuple[int, int] | None:
@@ -383,6 +346,9 @@ class Partition:
 
     def add_waiter(self, callback: Callable[[], None]) -> None:
         self._watchers[callback] = None
+        if self.replica.lender.loan is not None:
+            self.replica.lender.read_ms = self._ports.clock.monotonic_ms()
+            self.replica.lender.watch()
 
     def remove_waiter(self, callback: Callable[[], None]) -> None:
         self._watchers.pop(callback, None)
@@ -390,11 +356,23 @@ class Partition:
     # -- what comes from the node
 
     def receive(self, sender: Peer, message: Message) -> None:
+        self.feed(self.replica.receive, sender, message, self._ports.clock.monotonic_ms())
+
+    def feed(self, method: Callable[[*Ts], object], *arguments: *Ts) -> None:
+        """Call a method of the replica, and carry out its effects."""
         try:
-            self.replica.receive(sender, message, self._ports.clock.monotonic_ms())
+            method(*arguments)
         except Exception as error:  # noqa: BLE001 - see the module's head
             self.fail(error)
         self.kick()
+
+    def refresh(self) -> None:
+        """Learn of all records that a borrower of the log's end has acknowledged."""
+        try:
+            if self.replica.lender.refresh():
+                self.kick()
+        except Exception as error:  # noqa: BLE001 - see the module's head
+            self.fail(error)
 
     @property
     def deadline_ms(self) -> int:
@@ -414,13 +392,8 @@ class Partition:
         """Time passed; harmless at any time."""
         for waiters in self._all_waiters():
             waiters.expire(now_ms)
-        if self.replica.deadline_ms > now_ms:
-            return
-        try:
-            self.replica.tick(now_ms)
-        except Exception as error:  # noqa: BLE001 - see the module's head
-            self.fail(error)
-        self.kick()
+        if self.replica.deadline_ms <= now_ms:
+            self.feed(self.replica.tick, now_ms)
 
     @property
     def quiesced(self) -> bool:
@@ -498,6 +471,7 @@ class Partition:
         """
         if self._closed:
             return
+        self.feed(self.replica.lender.close)
         self._drive()
         self._closed = True
         self._lose()
@@ -510,7 +484,13 @@ class Partition:
 
     async def settled(self) -> None:
         """Wait for pending disk writes (a job, a term and vote) and for users of `busy`."""
+        self._take_from_lender()
         await self._idle.wait()
+
+    def lent_write_done(self, error: OSError | None) -> None:
+        """See `Replica.lent_write_done`."""
+        self.feed(self.replica.lent_write_done, error)
+        self._take_from_lender()
 
     @contextlib.contextmanager
     def busy(self) -> Iterator[None]:
@@ -535,11 +515,43 @@ class Partition:
             return
         try:
             self._let_followers_read()
-            self._carry_out(self.replica.drain(self._ports.clock.monotonic_ms()))
+            effects = self.replica.drain(self._ports.clock.monotonic_ms())
+            self._take_from_lender()
+            self._carry_out(effects)
+            self._see_to_loan()
         except Exception as error:  # noqa: BLE001 - see the module's head
             self.fail(error)
         self.report_failure()
         self._ports.deadline_moved(self)
+
+    def _take_from_lender(self) -> None:
+        """What a loan has left: requests to answer, traffic to count, a write to wait for."""
+        lender = self.replica.lender
+        for returned in lender.take_waiters():
+            waiters = self._committed if returned.needs_commit else self._synced
+            waiter = make_answering_waiter(returned.answer, returned.deadline_ms)
+            waiters.add(returned.last_index, waiter)
+        self.count_lent_traffic()
+        if self._awaits_lent_write != (lender.writing_loan is not None):
+            self._awaits_lent_write = not self._awaits_lent_write
+            (self._begun if self._awaits_lent_write else self._ended)()
+
+    def count_lent_traffic(self) -> None:
+        """Add what the borrower has reported to the node's counters."""
+        lender, traffic = self.replica.lender, self._ports.traffic
+        (size, records), lender.produced = lender.produced, (0, 0)
+        traffic.produced_bytes += size
+        traffic.native_produced_bytes += size
+        traffic.produced_records += records
+
+    def _see_to_loan(self) -> None:
+        lender = self.replica.lender
+        if lender.wants_loan:
+            self._ports.wants_loan(self)
+        if self._synced.waiting:  # after `_lose`; a borrower may have synced their batches
+            self._synced.reached(self.replica.log.synced_index)
+        if self._watchers or self._committed.waiting or self._synced.waiting:
+            lender.watch()
 
     def _let_followers_read(self) -> None:
         """The log's start is about to move: watchers must read the records before that."""
@@ -661,6 +673,7 @@ class Partition:
 
     def _lose(self, why: KafkaError | None = None) -> None:
         """Fail all waiters of this leadership: whether their records commit is not known here."""
+        self._take_from_lender()
         code = ErrorCode.NOT_LEADER_OR_FOLLOWER if why is None else why.code
         message = None if why is None else why.message
         for waiters in self._all_waiters():

@@ -10,7 +10,8 @@ same loop:
 
 A drain costs little when nothing happened, and one drain serves any number of proposals made
 before it. Messages come out only when all they depend on is on disk, and a job only when the term
-of the entries that it writes is. Next: `derived_state`, `raft.core`.
+of the entries that it writes is. While the end of the log is lent (`lending`), every input that
+needs it recalls the loan first. Next: `derived_state`, `raft.core`.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from crc32c import crc32c
 
@@ -29,6 +30,8 @@ from quorate_broker.log.log import Job, Log
 from quorate_broker.log.prefetch import Prefetch
 from quorate_broker.partition.derived_state import DerivedState, ProducerState
 from quorate_broker.partition.first_batches import FirstBatches
+from quorate_broker.partition.lending import Lender, Loan
+from quorate_broker.partition.loan_terms import Offer
 from quorate_broker.partition.producers import SequenceGapError, UnknownProducerError, Written
 from quorate_broker.partition.replicated_log import ReplicatedLog, is_of_producer
 from quorate_broker.partition.transaction_table import AbortedTransaction
@@ -37,13 +40,16 @@ from quorate_broker.raft import membership
 from quorate_broker.raft.core import NEVER_MS, Raft, Role
 from quorate_broker.raft.core import GroupMember as GroupMember
 from quorate_broker.raft.membership import Membership
-from quorate_broker.raft.messages import HardState, Message, Peer
+from quorate_broker.raft.messages import Append, HardState, Message, Peer
 from quorate_broker.raft.ports import RandomSource
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader, InternalKind
 from quorate_broker.wire.transaction_marker import TransactionMarker
+
+if TYPE_CHECKING:
+    from quorate_native import Report
 
 _CHECKPOINT_PAUSE_MS = 250
 _SETTLING_MS = 5_000
@@ -127,6 +133,7 @@ class Replica:
         self._followed = ReplicatedLog(log, self._derived)
         self._raft = Raft(member, self._followed, hard_state, settings, random)
         self._raft.restore_commit(log.checkpoint_index)
+        self.lender = Lender(member.group, self._raft, log, self._derived)
         self._committed = self._raft.commit_index
         self._received = -1
         self._flush_delay = FlushDelay(settings.inflight_messages)
@@ -153,10 +160,15 @@ class Replica:
     def receive(self, sender: Peer, message: Message, now_ms: int) -> None:
         """A message of another member; its entries' buffers are ours from now on."""
         self._check_corruption()
-        self._raft.step(sender, message, now_ms)
+        self._raft.set_time(now_ms)
+        if (left := self.lender.receive(sender, message)) is not None:
+            self._raft.step(sender, left, now_ms)
+            if type(left) is Append and left.entries:
+                self.lender.count_append(sum(map(len, left.entries)), not self.log.has_urgent_entry)
 
     def tick(self, now_ms: int) -> None:
         """Time passed; needed at `deadline_ms` at the latest, harmless at any time."""
+        self.lender.before_tick(now_ms)
         self._raft.tick(now_ms)
         if self._checkpoint_ms == NEVER_MS and self._is_old:
             spread = crc32c(self.member.group.encode()) % (self._settings.checkpoint_ms + 1)
@@ -181,17 +193,42 @@ class Replica:
         if not raft.may_propose or not raft.serving:
             self._refuse_batch(header)
             self._refuse()
+        if placed := self.lender.append(buf, header, is_checked=False):
+            return _result_of(header, *placed)
         if is_of_producer(header):
             earlier = self._earlier(header)
             if earlier is not None:
                 places = (earlier.base_offset, earlier.last_offset, earlier.last_index)
                 return ProposeResult(*places, duplicate=True)
+        if placed := self.lender.append(buf, header, is_checked=True):
+            return _result_of(header, *placed)
         base_offset = self.log.next_offset
         batch.stamp(buf, base_offset, raft.term)
         raft.append(buf, header)
-        return ProposeResult(
-            base_offset, base_offset + header.last_offset_delta, self.log.last_index
-        )
+        self.lender.count_append(header.size, not header.is_transactional)
+        return _result_of(header, base_offset, self.log.last_index)
+
+    def lend(self, offer: Offer) -> Loan | None:
+        """Lend the end of the log, where `lender.wants_loan`; see `Lender.lend`."""
+        return self.lender.lend(offer, self._settings)
+
+    def apply_report(self, report: Report, now_ms: int) -> None:
+        """What the borrower has done."""
+        self._raft.set_time(now_ms)
+        self.lender.apply(report)
+        self._checkpoint_if_long()
+
+    def lent_write_done(self, error: OSError | None) -> None:
+        """A write of the borrower has failed, or ended after the recall. `error` ends the log."""
+        self.lender.recall()
+        self.lender.end_write(error)
+        if error is not None:
+            self.fail(error)
+
+    def roll(self) -> None:
+        """End the active segment."""
+        self.lender.recall()
+        self.log.roll()
 
     def record_refusal(self) -> None:
         """A batch was refused before it came here, that its producer will send again."""
@@ -213,6 +250,7 @@ class Replica:
         starts = self.log.starts
         if offset <= max([self.log.start_offset, *(start for _, start in starts)]):
             return max([raft.commit_index, *(index for index, _ in starts)])
+        self.lender.recall()
         raft.wake(now_ms)
         return raft.append_internal(InternalKind.LOG_START, control_state.encode_start(offset))
 
@@ -225,12 +263,10 @@ class Replica:
         self.log.job_done(job)
         if self.error is not None:
             return
+        self.lender.job_done()
         self._raft.synced()
         self._move_start()
-        if self.log.bytes_since_checkpoint >= self._settings.checkpoint_bytes:
-            now_ms = self._raft.now_ms
-            if now_ms >= self._checkpoint_ms + _CHECKPOINT_PAUSE_MS:
-                self._checkpoint(now_ms)
+        self._checkpoint_if_long()
 
     def read_ahead(self, cold: Prefetch) -> None:
         """`cold.run()` ended: a follower that is far behind can be sent those entries."""
@@ -240,7 +276,10 @@ class Replica:
         """The disk failed or lied: from here on no vote, no acknowledgement, no serving."""
         if self.error is None:
             self.error = error
-            self._raft.fail()
+            try:
+                self.lender.recall()
+            finally:
+                self._raft.fail()
 
     def transfer_leadership(self, target: int | None, now_ms: int) -> None:
         """Begin to transfer leadership to node `target`, or to the most up-to-date follower.
@@ -249,6 +288,7 @@ class Replica:
         """
         if self._raft.role is not Role.LEADER:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        self.lender.recall()
         peer = None if target is None else self._peer(target)
         if (target is not None and peer is None) or not self._raft.transfer(peer, now_ms):
             raise KafkaError(ErrorCode.REPLICA_NOT_AVAILABLE, "no such follower to lead")
@@ -257,6 +297,7 @@ class Replica:
         """The connection to a node broke: a hint that it may be dead."""
         for peer in sorted(self._raft.members.all):
             if peer.node_id == node_id:
+                self.lender.recall()
                 self._raft.peer_lost(peer, now_ms)
 
     def want_members(
@@ -268,6 +309,8 @@ class Replica:
         the change under way. On a follower it does nothing.
         """
         self._check_corruption()
+        if self.lender.loan is not None and membership.of(target, (), learners) != self.members:
+            self.lender.recall()
         self._raft.want_members(target, learners, now_ms)
 
     def wake(self, now_ms: int) -> None:
@@ -284,17 +327,20 @@ class Replica:
 
     def campaign(self, now_ms: int) -> None:
         """Ask for an election now (the preferred replica of a new group)."""
+        self.lender.recall()
         self._raft.campaign(now_ms)
 
     def recover_quorum(self, voting: Collection[Peer], known_term: int, now_ms: int) -> bool:
         """Lead alone, since the majority is lost for good; see `raft.quorum_recovery`."""
         self._check_corruption()
+        self.lender.recall()
         return self._raft.recover_quorum(voting, known_term, now_ms)
 
     # ---------------------------------------------------------------------------------- outputs
 
     def drain(self, now_ms: int) -> Effects:
         """What there is to do since the last drain."""
+        self.lender.review()
         try:
             ready = self._raft.ready(now_ms)
         except (OSError, CorruptLogError) as error:  # a follower far behind is read to from disk
@@ -311,6 +357,9 @@ class Replica:
         if began_anew:
             self._checkpoint_index = self.log.checkpoint_index
         reads = self._followed.ahead.take()
+        if reads:
+            self.lender.missed_ms = now_ms
+        self.lender.end_turn()
         before, self._received = self._received, self._raft.received_index
         received = self._received if self._received > before else None
         return Effects(
@@ -397,6 +446,7 @@ class Replica:
 
     @write_caching.setter
     def write_caching(self, caching: WriteCaching | None) -> None:
+        self.lender.recall()
         self._flush_delay.caching = caching
         self._raft.cache_writes(caching is not None)
 
@@ -488,6 +538,8 @@ class Replica:
 
     @paused.setter
     def paused(self, is_paused: bool) -> None:
+        if is_paused:
+            self.lender.recall()
         self._raft.paused = is_paused
 
     @property
@@ -585,6 +637,11 @@ class Replica:
             self.log.advance_start(start)
             self.log.checkpoint(index, self._derived.snapshot())
 
+    def _checkpoint_if_long(self) -> None:
+        is_long = self.log.bytes_since_checkpoint >= self._settings.checkpoint_bytes
+        if is_long and self._raft.now_ms >= self._checkpoint_ms + _CHECKPOINT_PAUSE_MS:
+            self._checkpoint(self._raft.now_ms)
+
     def _checkpoint(self, now_ms: int) -> None:
         self._checkpoint_ms = now_ms
         index = min(self._raft.commit_index, self.log.synced_index)
@@ -600,6 +657,10 @@ class Replica:
 
 class CorruptReplica(Exception):
     """Bytes that were once on disk are not what they were."""
+
+
+def _result_of(header: BatchHeader, base_offset: int, last_index: int) -> ProposeResult:
+    return ProposeResult(base_offset, base_offset + header.last_offset_delta, last_index)
 
 
 def _find_corruption(log: Log, hard_state: HardState) -> str | None:

@@ -34,6 +34,18 @@ class Waiter:
     deadline_ms: int
 
 
+def make_answering_waiter(answer: Callable[[int], None], deadline_ms: int) -> Waiter:
+    """For a request that knows its offsets already: `answer` gets the error code, or 0."""
+
+    def done(future: asyncio.Future[AppendResult]) -> None:
+        error = future.exception()
+        answer(error.code if isinstance(error, KafkaError) else ErrorCode.NONE)
+
+    future: asyncio.Future[AppendResult] = asyncio.get_running_loop().create_future()
+    future.add_done_callback(done)
+    return Waiter(future, AppendResult(-1, -1), deadline_ms)
+
+
 class Waiters:
     """Futures in order of the index that they wait for."""
 

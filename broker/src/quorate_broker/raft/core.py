@@ -22,6 +22,7 @@ from quorate_broker.raft import (
     election,
     following,
     leading,
+    lending,
     membership,
     quiescence,
     quorum_recovery,
@@ -240,6 +241,14 @@ class Raft:
             election.expedite_election(state)
         elif peer in state.peers:
             election.wake(state)
+
+    def offer_loan(self, has_link: lending.HasLink) -> lending.RaftLoan | None:
+        """Raft's side of a loan of the log's end; None where it cannot be lent now."""
+        return lending.offer(self._state, has_link)
+
+    def set_time(self, now_ms: int) -> None:
+        """Time passed; unlike `tick`, nothing becomes due by it."""
+        self._advance_clock(now_ms)
 
     def restore_commit(self, index: int) -> None:
         """Once, before anything else: the commit index of the last checkpoint."""

@@ -83,7 +83,7 @@ def tick(state: State, leading: LeaderState) -> None:
     now_ms = state.now_ms
     if quiescence.is_idle(leading):
         return
-    if _has_lost_quorum(state, leading):
+    if has_lost_quorum(state, leading, now_ms):
         state.follow(state.term, None)
         return
     if leading.transferee is not None and now_ms >= leading.transfer_ends_ms:
@@ -116,9 +116,10 @@ def start_read_index(state: State, leading: LeaderState) -> int:
     return leading.heartbeat_round_ms
 
 
-def _has_lost_quorum(state: State, leading: LeaderState) -> bool:
-    since_ms = _quorum_value(state, leading, lambda follower: follower.last_reply_ms, state.now_ms)
-    return state.now_ms - since_ms >= state.settings.election_max_ms
+def has_lost_quorum(state: State, leading: LeaderState, now_ms: int) -> bool:
+    """Whether no majority has replied for an election time-out."""
+    since_ms = _quorum_value(state, leading, lambda follower: follower.last_reply_ms, now_ms)
+    return now_ms - since_ms >= state.settings.election_max_ms
 
 
 def _quorum_value(

@@ -116,6 +116,10 @@ class QuotaManager:
         self.connections.configure(all_quotas, windows.full_ms)
         self.mutations.configure(all_quotas, windows.full_ms)
 
+    def has_quota(self, key: str, user: str, client_id: str) -> bool:
+        """Whether one of this kind applies to the client."""
+        return self._find(key, user, client_id) is not None
+
     def record(self, key: str, user: str, client_id: str, amount: float, now_ms: int) -> None:
         """Count `amount` for the client, if it has such a quota."""
         quota = self._find(key, user, client_id)

@@ -68,6 +68,7 @@ class MemoryLog:
     bytes_since_checkpoint: int = 0
     founding: bytes = b""
     recovering: bool = False
+    has_urgent_entry: bool = False
     pair: bytes = b""
     recovery: RecoveryReport = field(default_factory=RecoveryReport)
     start_offset: int = 0

@@ -92,6 +92,9 @@ class PartitionHarness:
     def in_sync_changed(self, partition: Partition) -> None:
         pass
 
+    def wants_loan(self, partition: Partition) -> None:
+        pass
+
     def deadline_moved(self, partition: Partition) -> None:
         pass
 

@@ -104,6 +104,7 @@ def _build_survey(parts: BrokerComponents) -> Survey:
 
 def _describe_replica(partition: partitions.Partition) -> ReplicaState:
     replica = partition.replica
+    partition.feed(replica.lender.recall)  # the ends of logs are compared
     is_readable = replica.error is None
     return ReplicaState(
         partition.group,

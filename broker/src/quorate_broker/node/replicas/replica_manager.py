@@ -95,6 +95,20 @@ class ReplicaListener(Protocol):
     def partition_failed(self, partition: Partition, error: Exception) -> None: ...
 
 
+class Lending(Protocol):
+    """The native data path."""
+
+    def lend(self, partition: Partition) -> None: ...
+
+    def review_partition(self, partition: Partition) -> None: ...
+
+    def review_consumers(self, partition: Partition) -> None: ...
+
+    def refresh(self) -> None: ...
+
+    def count_lent(self) -> tuple[int, int]: ...
+
+
 @dataclass(frozen=True, slots=True)
 class ReplicaSpec:
     """A replica that metadata puts on this node.
@@ -111,7 +125,7 @@ class ReplicaSpec:
 
 
 class ReplicaManager:
-    """Implements `partition.partition.Ports` for every partition on it."""
+    """Implements `partition.ports.Ports` for every partition on it."""
 
     def __init__(self, parts: ReplicaResources, listener: ReplicaListener) -> None:
         self._parts = parts
@@ -127,6 +141,7 @@ class ReplicaManager:
         self._early: dict[str, list[tuple[Peer, Message]]] = {}
         self._early_until_ms = 0
         self._deadlines = Deadlines(parts.clock, self.tick)
+        self.lending: Lending | None = None
         self.traffic = Traffic()
         self.names = GroupNames()
         self.event_log = EventLog(parts.clock, self.names)
@@ -138,13 +153,27 @@ class ReplicaManager:
         return self._parts.clock
 
     def get(self, topic_id: uuid.UUID, index: int) -> Partition | None:
-        return self._by_place.get((topic_id, index))
+        """It knows of every record that was acknowledged, also where its log is lent."""
+        partition = self._by_place.get((topic_id, index))
+        if partition is not None and partition.replica.lender.loan is not None:
+            partition.refresh()
+        return partition
 
     def by_group(self, group: str) -> Partition | None:
         return self._partitions.get(group)
 
     def __iter__(self) -> Iterator[Partition]:
         return iter(tuple(self._partitions.values()))
+
+    def refresh(self) -> None:
+        """Have all partitions, and `traffic`, know of every record that was acknowledged."""
+        if self.lending is not None:
+            self.lending.refresh()
+
+    def spec_of(self, partition: Partition) -> ReplicaSpec | None:
+        """None once it is not wanted here any more."""
+        is_here = self._partitions.get(partition.group) is partition
+        return self._wanted.get(partition.group) if is_here else None
 
     def is_internal(self, partition: Partition) -> bool:
         """Written by brokers, not by producers: metadata, committed offsets."""
@@ -253,6 +282,7 @@ class ReplicaManager:
         if partition is not None:
             self._deadlines.remove(partition)
             partition.close()
+            self._review_consumers(partition)
             await partition.settled()
             await self._close_log(partition)
 
@@ -370,10 +400,23 @@ class ReplicaManager:
 
     def in_sync_changed(self, partition: Partition) -> None:
         self._listener.in_sync_changed(partition)
+        if self.lending is not None:
+            self.lending.review_partition(partition)
+
+    def wants_loan(self, partition: Partition) -> None:
+        if self.lending is None:
+            partition.replica.lender.close()
+        else:
+            self.lending.lend(partition)
 
     def deadline_moved(self, partition: Partition) -> None:
         if self._partitions.get(partition.group) is partition:
             self._deadlines.update(partition)
+        self._review_consumers(partition)
+
+    def _review_consumers(self, partition: Partition) -> None:
+        if self.lending is not None:
+            self.lending.review_consumers(partition)
 
     def partition_failed(self, partition: Partition, error: Exception) -> None:
         self.event_log.report(Kind.OFFLINE, partition.group, f"replica offline: {error}")

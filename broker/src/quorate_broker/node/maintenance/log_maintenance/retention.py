@@ -114,7 +114,7 @@ class LogRetention(MaintenanceTask):
         found = partition.replica.log
         found.settings = wanted
         if most != NO_LIMIT and found.segments and found.segments[-1].size > wanted.segment_bytes:
-            found.roll()
+            partition.replica.roll()
             partition.kick()
 
     def _move_log_start(self, topic: Topic, partition: Partition, by_age: bool) -> int | None:

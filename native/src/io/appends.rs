@@ -152,10 +152,11 @@ impl<A> Shared<A> {
 impl<A: Append> Shared<A> {
     fn work(&self) {
         while let Some((token, append)) = self.wait_for_append() {
-            let (outcome, sync_time) = match write(&append) {
-                Ok(()) => self.sync(token, append.file()),
-                Err(error) => (Outcome::WriteFailed(error), Duration::ZERO),
-            };
+            let (outcome, sync_time) =
+                match write_all(append.file(), append.slices(), append.position()) {
+                    Ok(()) => self.sync(token, append.file()),
+                    Err(error) => (Outcome::WriteFailed(error), Duration::ZERO),
+                };
             self.announce(Ended {
                 token,
                 append,
@@ -204,12 +205,15 @@ impl<A: Append> Shared<A> {
 }
 
 /// One call may write only a part, and takes at most 1,024 slices.
-fn write(append: &impl Append) -> Result<(), Errno> {
-    let mut slices = append.slices();
+pub fn write_all(
+    file: BorrowedFd<'_>,
+    mut slices: Vec<IoSlice<'_>>,
+    mut position: u64,
+) -> Result<(), Errno> {
     slices.retain(|slice| !slice.is_empty());
-    let (mut left, mut position) = (slices.as_mut_slice(), append.position());
+    let mut left = slices.as_mut_slice();
     while !left.is_empty() {
-        let written = retry_on_intr(|| rustix::io::pwritev(append.file(), left, position))?;
+        let written = retry_on_intr(|| rustix::io::pwritev(file, left, position))?;
         if written == 0 {
             return Err(Errno::IO);
         }

@@ -1,0 +1,108 @@
+"""What the native data path may do for the client of one connection, without asking again.
+
+A grant is the result of the checks that `api.produce` and `api.fetch` make for each request:
+rights, quotas and the topics' settings. Whatever needs more than a comparison is left out, so such
+requests come to Python. Next: `net.connection_loan`, which revokes a grant that has changed.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from quorate_broker.api.context import Call, Context
+from quorate_broker.cluster.append_rules import AppendRules
+from quorate_broker.cluster.image import Topic
+from quorate_broker.config.settings import RACK_AWARE
+from quorate_broker.log.lending import Cursor
+from quorate_broker.partition import admission
+from quorate_broker.security.principal import Operation, ResourceType
+from quorate_broker.security.quotas import (
+    CONSUMER_BYTE_RATE,
+    PRODUCER_BYTE_RATE,
+    REQUEST_PERCENTAGE,
+)
+
+Session = tuple[int, int, list[tuple[int, int, int, int, int, int, int]]]
+"""A fetch session: id, epoch, partitions. Each with the number of its topic, its own number, leader
+epoch, offset and limit, and the high watermark and start offset that the client knows."""
+
+
+class Grant(NamedTuple):
+    """For Produce requests outside of transactions."""
+
+    client_id: str | None
+    topics: list[tuple[str, bytes, int | None, AppendRules]]
+    """Name, id, the only codec that it keeps, and what else a batch has to meet."""
+
+
+class ReadGrant(NamedTuple):
+    """For Fetch requests."""
+
+    topics: list[tuple[str, bytes]]
+    max_bytes: int
+    ignores_racks: bool
+
+
+class Source(NamedTuple):
+    """A partition that this broker leads, and in which no transaction is open."""
+
+    topic: int
+    """Its number in the grant."""
+    partition: int
+    leader_epoch: int
+    start_offset: int
+    high_watermark: int
+    loan: int | None
+    """Its high watermark moves with this one."""
+    cursor: Cursor | None
+
+
+class Subscription(NamedTuple):
+    """A `ReadGrant`, and where its consumer stands."""
+
+    topics: list[tuple[str, bytes]]
+    max_bytes: int
+    ignores_racks: bool
+    client_id: str | None
+    version: int
+    sources: list[Source]
+    session: Session | None
+
+
+def grant_writes(context: Context, call: Call, wanted: Iterable[uuid.UUID]) -> Grant:
+    """Of the topics that take the client's batches as they are."""
+    topics = []
+    for topic in _list_granted(context, call, Operation.WRITE, wanted):
+        rules = context.admissions.rules_of(context.settings, topic)
+        if not rules.log_append_time:
+            topics.append((topic.name, topic.id.bytes, admission.required_codec(rules), rules))
+    return Grant(call.client_id, topics)
+
+
+def grant_reads(context: Context, call: Call, wanted: Iterable[uuid.UUID]) -> ReadGrant:
+    """Of the topics that the client may read."""
+    granted = _list_granted(context, call, Operation.READ, wanted)
+    settings = context.settings
+    topics = [(topic.name, topic.id.bytes) for topic in granted]
+    return ReadGrant(
+        topics, settings.fetch_max_bytes, settings.replica_selector_class != RACK_AWARE
+    )
+
+
+def _list_granted(
+    context: Context, call: Call, operation: Operation, wanted: Iterable[uuid.UUID]
+) -> Iterator[Topic]:
+    """None for a client with a quota, each of whose requests is measured."""
+    client = (call.client.principal.name, call.client_id or "")
+    rate = PRODUCER_BYTE_RATE if operation is Operation.WRITE else CONSUMER_BYTE_RATE
+    if any(context.quota_manager.has_quota(key, *client) for key in (rate, REQUEST_PERCENTAGE)):
+        return
+    for topic_id in wanted:
+        topic = context.image.topics_by_id.get(topic_id)
+        if topic is None or topic.internal:
+            continue
+        # Not `allows`: a refusal that is only logged has to be logged for each request.
+        if context.authorizer.grants(call.client, operation, ResourceType.TOPIC, topic.name):
+            yield topic

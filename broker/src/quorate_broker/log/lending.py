@@ -1,0 +1,153 @@
+"""The half of a log that lends its end: a borrower appends to the active segment, and syncs it.
+
+    | this log's entries | the borrower's, not reported yet |
+
+The log learns of entries when they are on disk, as whole batches or as a summary, and of the others
+at the recall. Meanwhile it is read as ever and writes checkpoints, but nothing else may change its
+end. A write of the borrower may outlive the loan: no job starts until that has ended, and the next
+one writes the same entries again. Next: `partition.lending`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from quorate_broker.log.flushing import FlushedLog
+from quorate_broker.log.index import NO_TIME, DamagedIndexError, IndexTail, Place
+
+if TYPE_CHECKING:
+    from quorate_native import Summary
+
+
+class LogTerms(NamedTuple):
+    """Where the log ends, and the state of its active segment."""
+
+    start_offset: int
+    next_offset: int
+    last_index: int
+    synced_index: int
+    """Less than `last_index` while a job writes the rest."""
+    handle: int
+    size: int
+    allocated: int
+    first_timestamp: int
+    index_interval: int
+    index_position: int
+    header_crc: int
+    max_timestamp: int
+
+
+class Cursor(NamedTuple):
+    """The begin of an entry, from which a borrower can read on."""
+
+    handle: int
+    position: int
+    offset: int
+    term: int
+    end: int | None
+    """How far its segment is written; None while that is lent."""
+
+
+class LendingLog(FlushedLog):
+    """A log whose end can be lent."""
+
+    def offer_loan(self) -> LogTerms | None:
+        """None while more is pending than the job in flight, if any, appends to an open file."""
+        layout, job = self._layout, self._job
+        if self.pending_entries or self._cut or self._reset or self._lent_write_runs:
+            return None
+        # The next checkpoint would roll an empty log, and a commit move its start.
+        if self.failed or self.corrupt or self.starts or self.start_offset == self.next_offset:
+            return None
+        active, index = layout.active, layout.active.index
+        if self._unsealed != [active] or active.handle is None or index is None:
+            return None
+        if job is not None and (
+            self._cut_in_flight or self._is_overtaken or not job.only_appends_to(active)
+        ):
+            return None
+        return LogTerms(
+            start_offset=self.start_offset,
+            next_offset=self.next_offset,
+            last_index=self.last_index,
+            synced_index=self._synced_index,
+            handle=active.handle,
+            size=active.size,
+            allocated=active.allocated,
+            first_timestamp=active.first_timestamp,
+            index_interval=index.interval,
+            index_position=index.next_position,
+            header_crc=index.header_crc,
+            max_timestamp=index.max_timestamp,
+        )
+
+    def find_cursor(self, offset: int) -> Cursor | None:
+        """At or shortly before `offset`; None unless its segment is open and indexed."""
+        if not self._layout.segments or self.corrupt is not None:
+            return None
+        segment = self._layout.segment_of_offset(offset)
+        if segment.handle is None or segment.index is None or not len(segment.index):
+            return None
+        try:
+            place = segment.index.last_before(offset + 1).place
+        except DamagedIndexError:  # the next read builds it again
+            return None
+        if offset >= self.next_offset:
+            place = Place(self.next_offset, self.last_index, segment.size)
+        elif (entry := self._cache.entry_of_offset(offset)) and entry.segment is segment:
+            place = Place(entry.base_offset, entry.first_index, entry.position)
+        is_lent = self.is_lent and segment is self._layout.active
+        end = None if is_lent else min(segment.size, segment.written)
+        term = self.term_at(place.index) or 0
+        return Cursor(segment.handle, place.position, place.offset, term, end)
+
+    @property
+    def allocated_bytes(self) -> int:
+        """The size of the active segment's file."""
+        return self._layout.active.allocated
+
+    @property
+    def active_handle(self) -> int:
+        """Of the active segment's file; -1 while none is open."""
+        handle = self._layout.active.handle if self._layout.segments else None
+        return -1 if handle is None else handle
+
+    def record_allocated(self, size: int) -> None:
+        """The borrower has made the active segment's file so long."""
+        self._layout.active.allocated = max(size, self.allocated_bytes)
+
+    def append_summary(self, summary: Summary) -> None:
+        """Batches of the last term that are on disk; readers find them only there."""
+        layout, segment = self._layout, self._layout.active
+        assert segment.index is not None, "the active segment's index is in memory"
+        assert self._synced_index == self.last_index, "they follow what is synced"
+        tail = IndexTail(summary.header_crc, summary.max_timestamp)
+        segment.index.extend(summary.index_entries, summary.index_position, tail)
+        if segment.first_timestamp == NO_TIME:
+            segment.first_timestamp = summary.first_timestamp
+        layout.next_offset += summary.records
+        layout.next_index += summary.records
+        segment.size = segment.handed = segment.written = segment.size + summary.size
+        self._cache.clear()
+        self._synced_index = self.last_index
+        self._bytes_since_checkpoint += summary.size
+
+    def record_synced(self) -> None:
+        """The borrower has synced all entries that are pending here."""
+        segment = self._layout.active
+        entries, size = len(self._cache.take_pending()), segment.size - segment.handed
+        segment.handed = segment.written = segment.size
+        self._synced_index = self.last_index
+        self._limit_cache(entries, size)
+
+    def end_loan(self, writing_to: int | None) -> None:
+        """The log has all entries again. `writing_to`: the end of a write that is under way."""
+        self.is_lent = False
+        if writing_to is not None:
+            self._lent_write_runs = True
+            self._layout.active.lent_to = writing_to
+
+    def lent_write_done(self, error: OSError | None) -> None:
+        """`error`: one that ends the log, as that of a job does."""
+        self._lent_write_runs = False
+        self._lent_error = error

@@ -1,0 +1,209 @@
+"""Lends the connection of a busy producer or consumer to the native data path.
+
+    Python answers some requests of one kind -> no further one starts -> all are answered -> lent
+    lent -> a frame that the data path does not take, a revoked grant, idleness
+         -> its own requests are answered -> back, with the bytes that it has not handled
+
+So only one side has requests in progress, and responses keep their order. Errors, limits and
+deadlines are all `connection`'s. Next: `api.grants`, `lent_sockets`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Protocol, TypeVar
+
+from quorate_broker.api import grants
+from quorate_broker.api.context import Call, Context
+from quorate_broker.api.topics import lookup
+from quorate_broker.net.lent_sockets import LentSocket, LentSockets, is_encrypted
+from quorate_broker.net.receive_buffer import ReceiveBuffer
+from quorate_broker.tcp import writing
+from quorate_broker.wire.apis import ApiKey
+from quorate_broker.wire.messages.fetch import FetchRequest
+from quorate_broker.wire.messages.produce import ProduceRequest
+
+if TYPE_CHECKING:
+    from quorate_native import Returned
+
+LEAST_REQUESTS, MOST_REQUESTS = 8, 512
+"""Python answers so many before a loan: twice as many after each loan that took fewer."""
+REQUEST_BYTES = 32 << 10
+"""A longer Produce request counts as several, and so does a Fetch that has moved on."""
+MAX_TOPICS, MAX_PARTITIONS = 256, 1_024
+
+Offsets = dict[tuple[uuid.UUID, int], int]
+"""By partition: the offset of a consumer's last request."""
+K = TypeVar("K")
+V = TypeVar("V")
+
+
+class ClientLending(Protocol):
+    """The data path of the broker; implemented by `node.client_lending`."""
+
+    @property
+    def sockets(self) -> LentSockets: ...
+
+    @property
+    def has_loans(self) -> bool:
+        """Some log is lent; else a producer's connection would come back at once."""
+        ...
+
+    def subscribe(
+        self, loan: ConnectionLoan, grant: grants.ReadGrant, offsets: Offsets, session_id: int
+    ) -> grants.Subscription | None:
+        """None where the data path could not answer the next request."""
+        ...
+
+    def add(self, loan: ConnectionLoan) -> None: ...
+
+    def remove(self, loan: ConnectionLoan, session: grants.Session | None) -> None:
+        """It is back, or closed, or was not lent after `subscribe`."""
+        ...
+
+
+class ConnectionLoan:
+    """One per connection. `on_return` gets whether it is open, the unread and the unsent bytes."""
+
+    call: Call
+    """Of the last request that was counted."""
+
+    def __init__(
+        self,
+        context: Context,
+        lending: ClientLending | None,
+        on_return: Callable[[bool, bytes, bytes], None],
+    ) -> None:
+        self._context = context
+        self._lending = lending
+        self._on_return = on_return
+        self._api_key = -1
+        self._requests = 0
+        """Of that API, in a row."""
+        self._needed = LEAST_REQUESTS
+        self._topics: dict[uuid.UUID, None] = {}
+        self._offsets: Offsets = {}
+        self._session_id = 0
+        self._grant: grants.Grant | grants.ReadGrant | None = None
+        self.socket: LentSocket | None = None
+        """While it is lent."""
+
+    # -- while Python serves it
+
+    def count(self, call: Call, request: object, size: int) -> None:
+        """Python has begun to handle this request, of so many bytes."""
+        if self._lending is None:
+            return
+        if type(request) is ProduceRequest and request.transactional_id is None:
+            for data in request.topic_data:
+                self._find_topic(data.name, data.topic_id)
+            self._add(ApiKey.PRODUCE, call, 1 + size // REQUEST_BYTES)
+        elif type(request) is FetchRequest:
+            self._session_id = request.session_id if request.session_epoch > 0 else 0
+            self._add(ApiKey.FETCH, call, 2 * self._record_offsets(request))
+
+    def _add(self, api_key: int, call: Call, weight: int) -> None:
+        before = self._requests if api_key == self._api_key else 0
+        self._api_key, self.call, self._requests = (
+            api_key,
+            call,
+            before + min(weight, LEAST_REQUESTS),
+        )
+
+    def _find_topic(self, name: str, topic_id: uuid.UUID) -> uuid.UUID | None:
+        topic = lookup.find_topic(self._context.image, name, topic_id)
+        if topic is None:
+            return None
+        _put_bounded(self._topics, topic.id, None, MAX_TOPICS)
+        return topic.id
+
+    def _record_offsets(self, request: FetchRequest) -> int:
+        """The number of partitions in which the consumer has moved on since its last request."""
+        moved = 0
+        for wanted in request.topics:
+            if (topic_id := self._find_topic(wanted.topic, wanted.topic_id)) is not None:
+                for one in wanted.partitions:
+                    place, offset = (topic_id, one.partition), one.fetch_offset
+                    moved += offset > self._offsets.get(place, offset)
+                    _put_bounded(self._offsets, place, offset, MAX_PARTITIONS)
+        return moved
+
+    def is_due(self, api_key: int) -> bool:
+        """Whether a request of this API should be the data path's."""
+        if self._requests < self._needed or api_key != self._api_key or self._lending is None:
+            return False
+        return api_key == ApiKey.FETCH or self._lending.has_loans
+
+    def lend(self, transport: asyncio.Transport, received: ReceiveBuffer, expires_ms: int) -> bool:
+        """When it `is_due`, and no request is in progress. If lent, `received` is empty."""
+        lending = self._lending
+        assert lending is not None, "it is due"
+        path, client = (
+            lending.sockets.path,
+            (received.copy_unread(), expires_ms, received.max_frame),
+        )
+        self._grant = grant = self._make_grant()
+        if grant.topics and isinstance(grant, grants.Grant):
+            self.socket = lending.sockets.lend(
+                self, transport, lambda handle: path.adopt_producer((handle, *client), grant)
+            )
+        # A consumer with TLS would gain little: Python has to encrypt all of its records.
+        elif isinstance(grant, grants.ReadGrant) and not is_encrypted(transport):
+            wanted = lending.subscribe(self, grant, self._offsets, self._session_id)
+            self.socket = wanted and lending.sockets.lend(
+                self, transport, lambda handle: path.adopt_consumer((handle, *client), wanted)
+            )
+        if self.socket is None:
+            self._end(0, None)
+            return False
+        lending.add(self)
+        received.clear()
+        return True
+
+    def _make_grant(self) -> grants.Grant | grants.ReadGrant:
+        make = grants.grant_writes if self._api_key == ApiKey.PRODUCE else grants.grant_reads
+        return make(self._context, self.call, self._topics)
+
+    # -- while it is lent
+
+    def review(self) -> None:
+        """Rights, quotas or settings may have changed."""
+        if self._make_grant() != self._grant:
+            self.revoke()
+
+    def revoke(self) -> None:
+        """The data path takes no further request of it."""
+        if self.socket is not None:
+            self.socket.path.revoke(self.socket.id)
+
+    def send_plaintext(self, frames: bytes) -> None:
+        """Implements `lent_sockets.Owner`."""
+        if self.socket is not None:
+            writing.write(self.socket.transport, (frames,))
+
+    def returned(self, returned: Returned) -> None:
+        """Implements `lent_sockets.Owner`."""
+        self._end(returned.requests, returned.session)
+        self._on_return(returned.is_open, returned.unread, returned.unsent)
+
+    def close(self) -> None:
+        """The connection is closed."""
+        if self.socket is not None:
+            self.socket.sockets.close(self.socket)
+            self._end(0, None)
+
+    def _end(self, taken: int, session: grants.Session | None) -> None:
+        assert self._lending is not None, "it was due"
+        self._lending.remove(self, session)
+        is_short = taken < min(self._needed, 4 * LEAST_REQUESTS)
+        self._needed = min(2 * self._needed, MOST_REQUESTS) if is_short else LEAST_REQUESTS
+        self.socket, self._requests = None, 0
+
+
+def _put_bounded(table: dict[K, V], key: K, value: V, most: int) -> None:
+    """The oldest key gives way."""
+    table[key] = value
+    if len(table) > most:
+        del table[next(iter(table))]

@@ -1,0 +1,320 @@
+"""Lends the end of a busy replica's log to the native data path, and recalls it. Sans-I/O.
+
+    not lent -- lend --> lent -- reports: the log grows by what is committed and synced
+        ^                  |
+        +----- recall -----+     the other entries, the followers' progress, the waiting requests
+
+The borrower takes only the usual case: the next batch of a producer that this replica has vouched
+for, or the next append of the leader. Anything else recalls the loan, at once and within the same
+call, and is then handled as if there had been none. Next: `raft.lending`, `log.lending`,
+`node.data_path`.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, NamedTuple
+
+from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.partition import loan_terms
+from quorate_broker.partition.derived_state import DerivedState
+from quorate_broker.partition.loan_terms import Offer
+from quorate_broker.raft.core import NEVER_MS, Raft
+from quorate_broker.raft.lending import RaftLoan
+from quorate_broker.raft.messages import (
+    Append,
+    AppendReply,
+    Buffer,
+    Heartbeat,
+    HeartbeatReply,
+    Message,
+    Peer,
+)
+from quorate_broker.raft.settings import RaftSettings
+from quorate_broker.raft.state import FOREVER_MS
+from quorate_broker.wire import batch
+from quorate_broker.wire.batch import BatchHeader
+
+if TYPE_CHECKING:
+    from quorate_native import Report
+
+BUSY_APPENDS, BUSY_BYTES = 8, 128 << 10
+BUSY_GAP_MS = 500
+"""A log is lent after so many appends or bytes with less than this time between them."""
+SHORT_LOAN_MS = 1_000
+LEAST_PAUSE_MS, MOST_PAUSE_MS = 20, 5_000
+"""The pause after a short loan doubles each time, since each costs more than it has saved."""
+NO_LINK_PAUSE_MS = 100
+READER_MS = 2_000
+"""For so long after a read, reports have whole batches for the log's cache."""
+CACHE_MISS_MS = 10_000
+"""For so long after a read from the disk, writes go through the kernel's page cache."""
+
+
+class ReturnedWaiter(NamedTuple):
+    """A batch of a request that the borrower has not answered."""
+
+    last_index: int
+    needs_commit: bool
+    """Else it waits for this replica's disk."""
+    deadline_ms: int
+    answer: Callable[[int], None]
+    """Call it once, with the error code."""
+
+
+@dataclass(slots=True)
+class Loan:
+    """One that has not been recalled."""
+
+    id: int
+    offer: Offer
+    raft: RaftLoan
+    links: dict[Peer, int]
+    settings: LogSettings
+    since_ms: int
+    producers: set[int] = field(default_factory=set)
+    """The borrower checks their sequence numbers: the replica's own table lags behind."""
+    advice: tuple[bool, bool] = (False, False)
+    has_input: bool = False
+    """Since the borrower's last turn."""
+
+
+class Lender:
+    """One per replica."""
+
+    def __init__(self, group: str, raft: Raft, log: Log, derived: DerivedState) -> None:
+        self._group, self._raft, self._log, self._derived = group, raft, log, derived
+        self.loan: Loan | None = None
+        self.writing_loan: int | None = None
+        """A recalled loan whose last write is under way."""
+        self.produced = (0, 0)
+        """Bytes and records that the borrower has taken from clients, until someone resets it."""
+        self._waiters: list[ReturnedWaiter] = []
+        self._appends = 0
+        self._appended_ms = self._paused_until_ms = NEVER_MS
+        self._pause_ms = 0
+        self.read_ms = self.missed_ms = NEVER_MS
+        """When the log was last read; and when from its disk."""
+
+    # -- lending
+
+    def count_append(self, size: int, is_plain: bool) -> None:
+        """The replica itself has appended so many bytes; `is_plain`: the borrower could have."""
+        now_ms = self._raft.now_ms
+        before = self._appends if now_ms - self._appended_ms < BUSY_GAP_MS else 0
+        weight = max(1, size * BUSY_APPENDS // BUSY_BYTES)
+        self._appends, self._appended_ms = before + weight if is_plain else 0, now_ms
+
+    @property
+    def wants_loan(self) -> bool:
+        if self._appends < BUSY_APPENDS or self.loan is not None:
+            return False
+        return self._paused_until_ms <= self._raft.now_ms < self._appended_ms + BUSY_GAP_MS
+
+    def pause(self, pause_ms: int) -> None:
+        """Want no loan for so long."""
+        self._paused_until_ms = self._raft.now_ms + pause_ms
+
+    def lend(self, offer: Offer, settings: RaftSettings) -> Loan | None:
+        """After the effects of a drain were carried out. None where it cannot be lent now."""
+        log_terms = self._log.offer_loan()
+        if log_terms is None:
+            return None
+        raft = self._raft.offer_loan(offer.has_link)
+        if raft is None:
+            self.pause(NO_LINK_PAUSE_MS)
+            return None
+        links = {peer: offer.find_link(peer) or 0 for peer in raft.peers}
+        limits = loan_terms.make_limits(self._log.settings, settings, offer.block_bytes)
+        place = (self._group, offer.topic_id, offer.partition, offer.takes_acks_all)
+        terms = loan_terms.Terms(*place, raft, [*links.values()], log_terms, limits)
+        offer.borrower.renew(loan_terms.choose_lease_ms(settings))
+        try:
+            loan_id = offer.borrower.lend(terms)
+        except OSError:  # no file or thread is left for it
+            self.pause(MOST_PAUSE_MS)
+            return None
+        self._log.is_lent = True
+        self.loan = Loan(loan_id, offer, raft, links, self._log.settings, self._raft.now_ms)
+        self.end_turn()
+        return self.loan
+
+    # -- inputs of the replica, while it is lent
+
+    def append(self, buf: Buffer, header: BatchHeader, is_checked: bool) -> tuple[int, int] | None:
+        """Base offset and last index. None: it is not lent (any more), or the replica has to
+        check the producer's sequence number first."""
+        loan = self.loan
+        if loan is None:
+            return None
+        needs_check = header.producer_id >= 0 and header.producer_id not in loan.producers
+        if needs_check and not is_checked:
+            return None
+        placed = loan.offer.borrower.append(loan.id, buf, is_checked)
+        if placed is None:
+            self.recall()
+        elif needs_check:
+            loan.producers.add(header.producer_id)
+        loan.has_input = True
+        return placed
+
+    def receive(self, sender: Peer, message: Message) -> Message | None:
+        """What is left of a message for Raft."""
+        loan = self.loan
+        if loan is None:
+            return message
+        if not loan.raft.is_ended_by(sender, message):
+            loan.has_input = True
+            link, borrower = loan.links.get(sender), loan.offer.borrower
+            if link is None:
+                return message
+            if isinstance(message, Heartbeat):
+                borrower.learn_commit(loan.id, message.commit)
+                self.refresh()
+                return message
+            if isinstance(message, Append) and not message.skip:
+                head = (message.term, message.prev_index, message.prev_term, message.commit)
+                if borrower.accept_append(loan.id, link, head, message.entries):
+                    return None
+            elif isinstance(message, AppendReply | HeartbeatReply):
+                ends = (message.term, message.received, message.match)
+                if borrower.record_reply(loan.id, link, ends):
+                    return loan.raft.limit_to_log(message)
+        self.recall()
+        return message
+
+    def before_tick(self, now_ms: int) -> None:
+        if self.loan is not None and self.loan.raft.is_ended_by_tick(now_ms):
+            self.recall()
+
+    def job_done(self) -> None:
+        if (loan := self.loan) is not None:
+            loan.offer.borrower.resume_writes(loan.id, self._log.allocated_bytes)
+            loan.has_input = True
+
+    def watch(self) -> None:
+        """Someone waits for the next commit."""
+        if (loan := self.loan) is not None:
+            loan.offer.borrower.watch(loan.id)
+            loan.has_input = True
+            self.end_turn()
+
+    def review(self) -> None:
+        """Before a drain: recall a loan whose terms are out of date."""
+        loan = self.loan
+        if loan is None:
+            return
+        is_old = self._raft.now_ms - loan.since_ms >= SHORT_LOAN_MS
+        if (
+            loan.raft.has_lost_a_follower
+            or loan.settings != self._log.settings
+            or (is_old and loan.raft.has_gained_a_follower(loan.offer.has_link))
+        ):
+            self.recall()
+
+    def end_turn(self) -> None:
+        """After a drain: let the borrower act on its inputs."""
+        loan, now_ms = self.loan, self._raft.now_ms
+        if loan is None:
+            return
+        keeps_batches = now_ms - self.read_ms < READER_MS or loan.raft.serves_followers
+        is_direct = loan.offer.allows_direct_io and now_ms - self.missed_ms >= CACHE_MISS_MS
+        if (keeps_batches, is_direct) != loan.advice:
+            loan.advice = keeps_batches, is_direct
+            loan.offer.borrower.advise(loan.id, *loan.advice)
+        if loan.has_input:
+            loan.has_input = False
+            loan.offer.borrower.end_turn()
+
+    # -- reports and the recall
+
+    def refresh(self) -> bool:
+        """Learn all that the borrower has acknowledged; whether there was any."""
+        loan = self.loan
+        report = None if loan is None else loan.offer.borrower.take_report(loan.id)
+        if report is not None:
+            self.apply(report)
+        return report is not None
+
+    def apply(self, report: Report) -> None:
+        """Each report must come here before the borrower is asked for anything else."""
+        loan = self.loan
+        assert loan is not None, "reports come while it is lent"
+        if self._log.corrupt is None:
+            self._append_entries(loan, report)
+            loan.raft.record_sent(self._log.last_index)
+            loan.raft.record_progress(report.progress, report.commit_index)
+            if report.has_appended:
+                loan.raft.record_activity()
+                self._appended_ms = self._raft.now_ms
+        if report.must_end:
+            self.recall()
+
+    def recall(self) -> None:
+        """From here on the borrower appends, acknowledges and answers nothing of this log."""
+        loan, self.loan = self.loan, None
+        if loan is None:
+            return
+        borrower = loan.offer.borrower
+        recalled = borrower.recall(loan.id)
+        report = recalled.report
+        if recalled.writing_to is not None:
+            self.writing_loan = loan.id
+        for ticket, last_index, needs_commit, deadline_ms in recalled.waiters:
+            answer = functools.partial(borrower.answer, ticket)
+            if last_index <= (report.commit_index if needs_commit else report.synced_index):
+                answer(0)
+            else:
+                self._waiters.append(ReturnedWaiter(last_index, needs_commit, deadline_ms, answer))
+        self._back_off(loan)
+        if self._log.corrupt is not None:
+            return  # it stays lent: nothing more is written to it
+        self._append_entries(loan, report)
+        self._log.end_loan(recalled.writing_to)
+        loan.raft.record_sent(recalled.sent_index, recalled.inflight_bytes)
+        loan.raft.record_progress(report.progress, report.commit_index)
+
+    def close(self) -> None:
+        """Recall, and lend no more."""
+        self.recall()
+        self.pause(FOREVER_MS)
+
+    def end_write(self, error: OSError | None) -> None:
+        """Of `writing_loan`. `error`: one that ends the log."""
+        self.writing_loan = None
+        self._log.lent_write_done(error)
+
+    def take_waiters(self) -> list[ReturnedWaiter]:
+        """Those of recalled loans. Take them before the effects of the next drain."""
+        waiters, self._waiters = self._waiters, []
+        return waiters
+
+    def _back_off(self, loan: Loan) -> None:
+        is_short = self._raft.now_ms - loan.since_ms < SHORT_LOAN_MS
+        doubled_ms = min(max(2 * self._pause_ms, LEAST_PAUSE_MS), MOST_PAUSE_MS)
+        self._pause_ms = doubled_ms if is_short else 0
+        self.pause(self._pause_ms)
+
+    def _append_entries(self, loan: Loan, report: Report) -> None:
+        log, derived = self._log, self._derived
+        size, records = self.produced
+        self.produced = size + report.produced_bytes, records + report.produced_records
+        log.record_allocated(report.allocated)
+        if (summary := report.summary) is not None:
+            log.append_summary(summary)
+            for last_index, data in summary.producers_batches:
+                header = batch.parse_header(data)
+                derived.record(header, data, header.base_offset, last_index)
+        for data in report.batches:
+            header = batch.parse_header(data)
+            log.append_in_place(data, header)
+            last_index = log.last_index
+            derived.record(header, data, header.base_offset, last_index)
+            if last_index > report.commit_index:
+                loan.raft.record_uncommitted(last_index, len(data))
+            if last_index == report.synced_index:
+                log.record_synced()
+        if report.batches and log.last_index < report.synced_index:
+            log.record_synced()

@@ -1,0 +1,191 @@
+"""What Raft lends of a log's end, and how it learns what the borrower has done with it.
+
+The borrower appends, replicates and commits within one term, for one set of voters. Meanwhile this
+member sees its log up to what is committed and synced, sends and answers heartbeats, and serves the
+followers that are behind. Everything else needs the exact end of the log, and so a recall first.
+Next: `partition.lending`, which recalls.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from msgspec import structs
+
+from quorate_broker.raft import leading, quiescence, quorum
+from quorate_broker.raft.leader_state import LeaderState
+from quorate_broker.raft.messages import (
+    Append,
+    AppendReply,
+    Heartbeat,
+    HeartbeatReply,
+    Message,
+    Peer,
+    SnapshotReply,
+)
+from quorate_broker.raft.progress import Mode
+from quorate_broker.raft.state import State
+
+Reply = AppendReply | HeartbeatReply
+HasLink = Callable[[Peer], bool]
+"""Whether the borrower has a connection to this member."""
+
+
+class RaftLoan:
+    """Raft's side of one loan."""
+
+    def __init__(self, state: State, peers: Sequence[Peer]) -> None:
+        self._state = state
+        self.peers = tuple(peers)
+        """The followers that the borrower replicates to; or the leader."""
+        self.term = state.term
+        self.commit_index = state.commit_index
+        self.is_leader = state.leading is not None
+        self.majority = quorum.majority(len(state.other_voters) + 1)
+        followers = [] if state.leading is None else [state.leading.followers[p] for p in peers]
+        self.progress = [(follower.received, follower.match) for follower in followers]
+
+    # -- what ends it
+
+    def is_ended_by(self, sender: Peer, message: Message) -> bool:
+        """Votes and campaigns compare the log's end; other terms and leaders may truncate it."""
+        if message.term != self.term:
+            return True
+        if not self.is_leader:
+            goes_on = isinstance(message, Heartbeat) and not message.quiesce
+            return sender not in self.peers or not (goes_on or isinstance(message, Append))
+        if sender not in self.peers:
+            return not isinstance(message, AppendReply | HeartbeatReply | SnapshotReply)
+        if not isinstance(message, AppendReply | HeartbeatReply):
+            return True
+        is_rejected = isinstance(message, AppendReply) and message.rejected >= 0
+        return is_rejected or message.full or message.nonce != 0
+
+    def is_ended_by_tick(self, now_ms: int) -> bool:
+        """A follower would campaign, or a leader step down."""
+        state = self._state
+        if state.leading is None:
+            return state.deadline_ms is not None and now_ms >= state.deadline_ms
+        return leading.has_lost_quorum(state, state.leading, now_ms)
+
+    @property
+    def has_lost_a_follower(self) -> bool:
+        """Raft probes where one of the borrower's followers stands."""
+        leader = self._state.leading
+        return leader is not None and any(
+            leader.followers[peer].mode is not Mode.REPLICATE for peer in self.peers
+        )
+
+    def has_gained_a_follower(self, has_link: HasLink) -> bool:
+        """One that was behind has caught up, and can be part of the next loan."""
+        leader = self._state.leading
+        if leader is None or len(self.peers) == len(self._state.other_voters):
+            return False
+        current = _list_current(self._state, leader)
+        return any(peer not in self.peers and has_link(peer) for peer in current)
+
+    @property
+    def serves_followers(self) -> bool:
+        """Raft itself sends entries to some."""
+        leader = self._state.leading
+        others = () if leader is None else leader.followers.keys() - self.peers
+        return leader is not None and any(
+            leader.followers[peer].mode is Mode.REPLICATE for peer in others
+        )
+
+    # -- what the borrower has done
+
+    def limit_to_log(self, reply: Reply) -> Reply:
+        """A follower may have entries that this member has not seen yet."""
+        last_index = self._state.log.last_index
+        if reply.received <= last_index:
+            return reply
+        return structs.replace(reply, received=last_index, match=min(reply.match, last_index))
+
+    def record_sent(self, sent_index: int, inflight_bytes: Sequence[int] = ()) -> None:
+        """The followers were sent the log up to there; so many bytes are not acknowledged."""
+        state = self._state
+        if state.leading is None:
+            return
+        sizes = inflight_bytes or [0] * len(self.peers)
+        for peer, size in zip(self.peers, sizes, strict=True):
+            follower = state.leading.followers[peer]
+            if follower.mode is Mode.REPLICATE and follower.next <= sent_index:
+                follower.record_sent(sent_index, size, state.now_ms)
+
+    def record_uncommitted(self, last_index: int, size: int) -> None:
+        if self._state.leading is not None:
+            self._state.leading.add_uncommitted(last_index, size)
+
+    def record_progress(self, progress: Sequence[tuple[int, int, bool]], commit_index: int) -> None:
+        """After the log has grown. `progress`: as in the borrower's report."""
+        state = self._state
+        last_index = state.log.last_index
+        if min(commit_index, last_index) > state.commit_index:
+            state.commit(min(commit_index, last_index))
+        if state.leading is None:
+            state.matched = last_index
+            state.leader_commit = max(commit_index, state.leader_commit or 0)
+            state.ack_due = state.log.synced_index < last_index
+            return
+        state.leading.drop_committed(state.commit_index)
+        for peer, (received, match, has_replied) in zip(self.peers, progress, strict=True):
+            follower = state.leading.followers[peer]
+            replied_ms = state.now_ms if has_replied else follower.last_reply_ms
+            ends = min(max(received, match), last_index), min(match, last_index)
+            follower.record_reply(*ends, last_index, state.now_ms)
+            follower.last_reply_ms = replied_ms
+
+    def record_activity(self) -> None:
+        """Entries were appended a moment ago."""
+        state = self._state
+        if state.leading is not None:
+            quiescence.wake(state, state.leading)
+        else:
+            state.leader_contact_ms = state.now_ms
+            state.restart_timer()
+
+
+def offer(state: State, has_link: HasLink) -> RaftLoan | None:
+    """None unless this member leads or follows in a steady state."""
+    is_steady = (
+        not (state.failed or state.paused or state.caches_writes or state.log.recovering)
+        and state.durable.covers(state.hard)
+        and state.log.last_term == state.term
+    )
+    if not is_steady:
+        return None
+    if state.leading is not None:
+        return _offer_as_leader(state, state.leading, has_link)
+    is_matched = state.matched == state.log.last_index and not state.quiesced
+    if state.leader is not None and is_matched and has_link(state.leader):
+        return RaftLoan(state, (state.leader,))
+    return None
+
+
+def _offer_as_leader(state: State, leader: LeaderState, has_link: HasLink) -> RaftLoan | None:
+    is_changing = (
+        len(state.voter_sets) != 1
+        or not state.is_voter
+        or state.commit_index < state.members_index
+        or leader.wanted not in (None, state.members)
+        or leader.transferee is not None
+    )
+    if is_changing or not _has_committed_in_its_term(state, leader):
+        return None
+    loan = RaftLoan(state, [peer for peer in _list_current(state, leader) if has_link(peer)])
+    return loan if len(loan.peers) + 1 >= loan.majority else None
+
+
+def _has_committed_in_its_term(state: State, leader: LeaderState) -> bool:
+    """Only then may the borrower commit by counting replicas (Raft 5.4.2)."""
+    return state.commit_index >= leader.term_start
+
+
+def _list_current(state: State, leader: LeaderState) -> Iterator[Peer]:
+    """The voters that were sent the whole log."""
+    for peer in state.other_voters:
+        follower = leader.followers[peer]
+        is_sound = follower.mode is Mode.REPLICATE and not (follower.full or follower.nonce)
+        if is_sound and follower.next > state.log.last_index:
+            yield peer

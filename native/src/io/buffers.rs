@@ -1,0 +1,120 @@
+//! The receive buffers of one network thread.
+//!
+//! Batches stay where they arrived until they are written and sent. A buffer is used again when
+//! its last batch is gone, since the kernel would have to clear the pages of a new one. Only a
+//! connection with an incomplete frame holds a buffer.
+
+use std::os::fd::BorrowedFd;
+
+use bytes::BytesMut;
+use rustix::io::{Errno, retry_on_intr};
+
+const CHUNK_BYTES: usize = 256 << 10;
+/// A buffer with less room is not worth a read.
+const LEAST_ROOM: usize = 32 << 10;
+/// Most of them are in use by batches.
+const MAX_SPARE_BYTES: usize = 96 << 20;
+const MAX_KEPT_BUFFER_BYTES: usize = 12 << 20;
+
+#[derive(Default)]
+pub struct Buffers {
+    /// With the size that each was allocated with; the one that was used last is the last.
+    spare: Vec<(BytesMut, usize)>,
+    spare_bytes: usize,
+}
+
+/// The bytes that a connection has received and not handled.
+#[derive(Default)]
+pub struct Received {
+    pub bytes: BytesMut,
+    /// Of the buffer that they are in; 0 unless it is one of `Buffers`.
+    pub allocated: usize,
+}
+
+impl Buffers {
+    /// Makes room for a read. `wanted`: the size of the first frame, or 0 while it is unknown.
+    pub fn make_room(&mut self, received: &mut Received, wanted: usize) {
+        let least = match wanted {
+            0 => received.bytes.len() + LEAST_ROOM,
+            _ => wanted,
+        };
+        if received.bytes.capacity() >= least {
+            return;
+        }
+        let mut larger = self.take(least);
+        larger.bytes.extend_from_slice(&received.bytes);
+        self.release(received);
+        *received = larger;
+    }
+
+    fn take(&mut self, least: usize) -> Received {
+        let mut spare = self.spare.iter_mut();
+        let found = spare.rposition(|(bytes, size)| {
+            *size >= least && (bytes.try_reclaim(*size) || bytes.capacity() >= least)
+        });
+        let Some(number) = found else {
+            let allocated = (least + LEAST_ROOM).next_multiple_of(CHUNK_BYTES);
+            let bytes = BytesMut::with_capacity(allocated);
+            return Received { bytes, allocated };
+        };
+        let (bytes, allocated) = self.spare.remove(number);
+        self.spare_bytes -= allocated;
+        Received { bytes, allocated }
+    }
+
+    /// Lets others use the buffer of a connection that has nothing in it, or, if it `may_copy`,
+    /// only a short request that waits.
+    pub fn trim(&mut self, received: &mut Received, may_copy: bool) {
+        let is_short = may_copy && received.bytes.len() < LEAST_ROOM;
+        if received.allocated > 0 && (received.bytes.is_empty() || is_short) {
+            let bytes = BytesMut::from(&received.bytes[..]);
+            self.release(received);
+            received.bytes = bytes;
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.spare.is_empty()
+    }
+
+    /// Gives the memory of all spare buffers back to the system.
+    pub fn free(&mut self) {
+        if std::mem::take(self).spare_bytes > 0 {
+            // glibc keeps freed blocks of a size that it has seen freed before.
+            #[cfg(target_env = "gnu")]
+            // SAFETY: it has no preconditions.
+            unsafe {
+                libc::malloc_trim(0);
+            }
+        }
+    }
+
+    /// Drops what it holds, and keeps its buffer for others.
+    pub fn release(&mut self, received: &mut Received) {
+        let Received {
+            mut bytes,
+            allocated,
+        } = std::mem::take(received);
+        if allocated == 0 || allocated > MAX_KEPT_BUFFER_BYTES {
+            return;
+        }
+        bytes.clear();
+        self.spare.push((bytes, allocated));
+        self.spare_bytes += allocated;
+        while self.spare_bytes > MAX_SPARE_BYTES {
+            self.spare_bytes -= self.spare.remove(0).1;
+        }
+    }
+}
+
+impl Received {
+    /// Reads at most `most` bytes. Returns how many, and whether the socket may have more.
+    pub fn read(&mut self, socket: BorrowedFd<'_>, most: usize) -> Result<(usize, bool), Errno> {
+        let room = self.bytes.spare_capacity_mut();
+        let most = most.min(room.len());
+        let size = retry_on_intr(|| Ok(rustix::io::read(socket, &mut room[..most])?.0.len()))?;
+        // SAFETY: the kernel has initialized so many bytes of the spare capacity.
+        unsafe { self.bytes.set_len(self.bytes.len() + size) };
+        Ok((size, size == most))
+    }
+}

@@ -1,0 +1,236 @@
+//! One lent socket: cuts its bytes into frames, checks them, and offers them to the borrower.
+//!
+//! A client's connection goes back to Python with the first frame that is not taken. A link stays,
+//! and Python gets such frames one by one. Checksums and records are verified here, outside of the
+//! engine's lock.
+
+#![forbid(unsafe_code)]
+
+use std::sync::Arc;
+
+use bytes::Buf;
+use rustix::io::Errno;
+
+use super::buffers::{Buffers, Received};
+use super::consumer::{Consumer, Prefetcher, Reads};
+use super::engine::{Shared, monotonic_ms, wall_ms};
+use super::socket::Socket;
+use crate::lending::subscription::Outcome;
+use crate::lending::{self, Verdict};
+use crate::wire::fields::PREFIX_SIZE;
+use crate::wire::produce::{self, Grant};
+use crate::wire::{fetch, rpc};
+
+/// A client without records for this time goes back to Python, which has the deadlines.
+pub const IDLE_MS: i64 = 2_000;
+const MAX_REQUEST_BYTES: usize = 8 << 20;
+/// As `ConnectionLimits.max_unsent_bytes`.
+const MAX_UNSENT_BYTES: usize = 1 << 20;
+/// A read ends shortly behind a frame of this size, so that the next one needs no copy.
+const LONG_FRAME_BYTES: usize = 64 << 10;
+const READS_PER_TURN: usize = 8;
+
+pub enum Kind {
+    Producer(Session, Grant),
+    Consumer(Session, Box<Consumer>),
+    Link,
+}
+
+/// The limits of a client's connection.
+#[derive(Clone, Copy)]
+pub struct Session {
+    /// When it has to authenticate again, by the monotonic clock.
+    pub expires_ms: i64,
+    pub max_frame_bytes: usize,
+}
+
+/// Why a connection handles no further frame now.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Stop {
+    /// With the size of the incomplete frame; 0 while that is unknown.
+    Incomplete(usize),
+    /// Its Fetch waits for records until this time.
+    Waiting(i64),
+    /// Until it is resumed.
+    Paused,
+    Refused,
+    Ended,
+}
+
+/// What the connections of one thread share.
+pub struct Tools {
+    pub shared: Arc<Shared>,
+    pub buffers: Buffers,
+    pub prefetcher: Prefetcher,
+}
+
+pub struct Connection {
+    pub socket: Arc<Socket>,
+    pub kind: Kind,
+    pub received: Received,
+    /// When it last had records.
+    pub active_ms: i64,
+    pub stop: Stop,
+    /// The earliest timer that its thread has for it.
+    pub timer_ms: i64,
+}
+
+impl Connection {
+    pub fn is_client(&self) -> bool {
+        !matches!(self.kind, Kind::Link)
+    }
+
+    /// Takes bytes that Python has read.
+    pub fn add_bytes(&mut self, buffers: &mut Buffers, bytes: &[u8]) {
+        let wanted = match self.stop {
+            Stop::Incomplete(wanted) => wanted,
+            _ => 0,
+        };
+        let least = self.received.bytes.len() + bytes.len();
+        if least > self.received.bytes.capacity() {
+            buffers.make_room(&mut self.received, least.max(wanted + bytes.len()));
+        }
+        self.received.bytes.extend_from_slice(bytes);
+    }
+
+    /// `has_memory`: a client may keep a buffer for an incomplete request.
+    pub fn serve(&mut self, tools: &mut Tools, mut is_readable: bool, has_memory: bool) -> Stop {
+        let id = self.socket.id;
+        if self.is_client() && !is_readable && tools.shared.with(|it| it.borrower.is_revoked(id)) {
+            return Stop::Refused;
+        }
+        for reads in 0.. {
+            let wanted = match self.handle_frames(tools) {
+                Stop::Incomplete(wanted) => wanted,
+                // Another request behind it, or the end of the stream.
+                Stop::Waiting(_) if is_readable && reads == 0 => return Stop::Refused,
+                stop => return stop,
+            };
+            if self.is_client() && !has_memory && !self.received.bytes.is_empty() {
+                return Stop::Refused;
+            }
+            let Some(handle) = self.socket.handle().filter(|_| is_readable) else {
+                return Stop::Incomplete(wanted);
+            };
+            if reads == READS_PER_TURN {
+                return Stop::Incomplete(wanted);
+            }
+            let is_long = wanted >= LONG_FRAME_BYTES;
+            let behind = if is_long { 2 * PREFIX_SIZE } else { 0 };
+            tools.buffers.make_room(&mut self.received, wanted + behind);
+            let most = match is_long {
+                true => wanted + behind - self.received.bytes.len(),
+                false => 4 * LONG_FRAME_BYTES,
+            };
+            match self.received.read(handle, most) {
+                Err(Errno::AGAIN) => return Stop::Incomplete(wanted),
+                Ok((0, _)) | Err(_) => break,
+                Ok((_, has_more)) => is_readable = has_more,
+            }
+        }
+        Stop::Ended
+    }
+
+    fn handle_frames(&mut self, tools: &mut Tools) -> Stop {
+        loop {
+            let Some(&prefix) = self.received.bytes.first_chunk() else {
+                return Stop::Incomplete(0);
+            };
+            let size = PREFIX_SIZE + u32::from_be_bytes(prefix) as usize;
+            if let Some(stop) = self
+                .check_frame(size)
+                .or_else(|| self.handle_frame(tools, size))
+            {
+                return stop;
+            }
+        }
+    }
+
+    /// None: a whole frame is there, and may be handled.
+    fn check_frame(&self, size: usize) -> Option<Stop> {
+        let bytes = &self.received.bytes;
+        let (api, session) = match &self.kind {
+            Kind::Producer(session, _) => (produce::API, session),
+            Kind::Consumer(session, _) => (fetch::API, session),
+            Kind::Link if (rpc::HEADER_SIZE..=rpc::MAX_FRAME_BYTES).contains(&size) => {
+                return (bytes.len() < size).then_some(Stop::Incomplete(size));
+            }
+            Kind::Link => return Some(Stop::Ended),
+        };
+        if size - PREFIX_SIZE > session.max_frame_bytes.min(MAX_REQUEST_BYTES)
+            || !api.may_have(bytes)
+            || self.socket.unsent_bytes() > MAX_UNSENT_BYTES
+            || monotonic_ms() >= session.expires_ms
+        {
+            return Some(Stop::Refused);
+        }
+        (bytes.len() < size).then_some(Stop::Incomplete(size))
+    }
+
+    /// None: it is handled, and has left the buffer.
+    fn handle_frame(&mut self, tools: &mut Tools, size: usize) -> Option<Stop> {
+        let (id, shared, bytes) = (self.socket.id, &*tools.shared, &mut self.received.bytes);
+        match &self.kind {
+            Kind::Producer(_, grant) => {
+                let Some(request) = produce::parse(&bytes[..size], grant, wall_ms()) else {
+                    return Some(Stop::Refused);
+                };
+                self.active_ms = monotonic_ms();
+                match shared.with(|it| it.borrower.produce(id, &request, bytes, size)) {
+                    Verdict::Taken => None,
+                    Verdict::Later => Some(Stop::Paused),
+                    Verdict::Refused => Some(Stop::Refused),
+                }
+            }
+            Kind::Consumer(..) => self.handle_fetch(tools, size),
+            Kind::Link => {
+                let frame = bytes.split_to(size).freeze();
+                let may_go_on = lending::offer_frame(shared, id, &frame)
+                    || shared.with(|state| state.add_frame(id, frame));
+                (!may_go_on).then_some(Stop::Paused)
+            }
+        }
+    }
+
+    fn handle_fetch(&mut self, tools: &mut Tools, size: usize) -> Option<Stop> {
+        let (id, shared, now_ms) = (self.socket.id, &*tools.shared, monotonic_ms());
+        let Kind::Consumer(_, consumer) = &mut self.kind else {
+            return Some(Stop::Refused);
+        };
+        if consumer.arrived_ms.is_none() && now_ms - self.active_ms >= IDLE_MS {
+            return Some(Stop::Refused);
+        }
+        let arrived_ms = *consumer.arrived_ms.get_or_insert(now_ms);
+        let mut reads = Reads {
+            files: &consumer.files,
+            buffers: &mut tools.buffers,
+            may_block: std::mem::take(&mut consumer.is_prefetched),
+            cold: Vec::new(),
+        };
+        let request = (id, &self.received.bytes[..size]);
+        let session = consumer.subscription.session.clone();
+        match (consumer.subscription).serve(request, now_ms - arrived_ms, shared, &mut reads) {
+            None => Some(Stop::Refused),
+            Some(Outcome::Wait(wait_ms)) => Some(Stop::Waiting(arrived_ms + i64::from(wait_ms))),
+            Some(Outcome::Cold) => {
+                consumer.is_prefetched = tools.prefetcher.start(reads.cold, self.socket.clone());
+                Some(match consumer.is_prefetched {
+                    true => Stop::Paused,
+                    false => Stop::Refused,
+                })
+            }
+            Some(Outcome::Respond { frame, records }) => {
+                if !shared.act(|it| it.borrower.respond(id, frame, records)) {
+                    consumer.subscription.session = session;
+                    return Some(Stop::Refused);
+                }
+                consumer.arrived_ms = None;
+                self.received.bytes.advance(size);
+                if records > 0 {
+                    self.active_ms = now_ms;
+                }
+                None
+            }
+        }
+    }
+}

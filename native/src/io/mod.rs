@@ -1,0 +1,10 @@
+//! Threads, sockets and files. Nothing here decides, and no thread takes Python's interpreter lock.
+
+pub mod appends;
+mod buffers;
+pub mod connection;
+pub mod consumer;
+pub mod engine;
+mod network;
+mod segment_file;
+mod socket;

@@ -1,0 +1,333 @@
+//! Serves some lent sockets: as a thread that polls them, or called by Python for the connections
+//! that it encrypts.
+
+#![forbid(unsafe_code)]
+
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, HashMap};
+use std::io;
+use std::mem;
+use std::os::fd::OwnedFd;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use rustix::buffer::spare_capacity;
+use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
+use rustix::event::{EventfdFlags, Timespec, eventfd};
+use rustix::io::Errno;
+
+use super::buffers::Received;
+use super::connection::{Connection, IDLE_MS, Kind, Stop, Tools};
+use super::engine::{Returned, Shared, lock, monotonic_ms};
+use super::socket::Socket;
+use crate::lending::terms::SocketId;
+
+const INBOX: u64 = 0;
+/// Buffers are freed after this time without a read.
+const SWEEP_MS: i64 = 200;
+/// Of the buffers that its clients hold for incomplete requests.
+const MAX_CLIENT_BYTES: usize = 64 << 20;
+
+pub enum Command {
+    /// With the bytes that Python has read and not handled.
+    Adopt(Arc<Socket>, Kind, Vec<u8>),
+    Resume(SocketId),
+    /// An encrypted connection has something to send.
+    Flush(SocketId),
+    Close(SocketId),
+    Stop,
+}
+
+/// How other threads reach a network.
+pub struct Inbox {
+    pub epoll: OwnedFd,
+    /// Readable while there are commands.
+    pub event: OwnedFd,
+    commands: Mutex<Vec<Command>>,
+}
+
+impl Inbox {
+    pub fn new() -> io::Result<Self> {
+        let epoll = epoll::create(CreateFlags::CLOEXEC)?;
+        let event = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
+        epoll::add(&epoll, &event, EventData::new_u64(INBOX), EventFlags::IN)?;
+        Ok(Self {
+            epoll,
+            event,
+            commands: Mutex::default(),
+        })
+    }
+
+    pub fn post(&self, command: Command) {
+        let mut commands = lock(&self.commands);
+        commands.push(command);
+        let is_first = commands.len() == 1;
+        drop(commands);
+        if is_first {
+            let _ = rustix::io::write(&self.event, &1u64.to_ne_bytes());
+        }
+    }
+
+    fn take(&self) -> Vec<Command> {
+        let _ = rustix::io::read(&self.event, &mut [0; 8]);
+        mem::take(&mut lock(&self.commands))
+    }
+}
+
+/// What Python has to do for its encrypted connections.
+#[derive(Default)]
+pub struct Plaintext {
+    pub sends: Vec<(SocketId, Vec<Bytes>)>,
+    /// To be read again.
+    pub resumed: Vec<SocketId>,
+}
+
+pub struct Network {
+    tools: Tools,
+    pub inbox: Arc<Inbox>,
+    connections: HashMap<SocketId, Connection>,
+    timers: BinaryHeap<Reverse<(i64, SocketId)>>,
+    plaintext: Plaintext,
+    clients: usize,
+    client_bytes: usize,
+    swept_ms: i64,
+    has_read: bool,
+}
+
+impl Network {
+    pub fn new(shared: Arc<Shared>) -> io::Result<Self> {
+        Ok(Self {
+            tools: Tools {
+                shared,
+                buffers: Default::default(),
+                prefetcher: Default::default(),
+            },
+            inbox: Arc::new(Inbox::new()?),
+            connections: HashMap::new(),
+            timers: BinaryHeap::new(),
+            plaintext: Plaintext::default(),
+            clients: 0,
+            client_bytes: 0,
+            swept_ms: monotonic_ms(),
+            has_read: false,
+        })
+    }
+
+    // -- as a thread
+
+    pub fn run(mut self) {
+        let mut events = Vec::with_capacity(256);
+        loop {
+            events.clear();
+            let timeout = self.find_timeout();
+            let polled = spare_capacity(&mut events);
+            match epoll::wait(&self.inbox.epoll, polled, timeout.as_ref()) {
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(error) => panic!("epoll_wait failed: {error}"),
+            }
+            for &epoll::Event { flags, data, .. } in &events {
+                match data.u64() {
+                    INBOX if !self.run_commands() => return,
+                    INBOX => {}
+                    id => self.handle_event(id, flags),
+                }
+            }
+            self.end_turn();
+        }
+    }
+
+    fn find_timeout(&self) -> Option<Timespec> {
+        let has_work = self.clients > 0 || !self.tools.buffers.is_empty();
+        let next = self.timers.peek();
+        let wait_ms = next.map_or(SWEEP_MS, |Reverse((due_ms, _))| due_ms - monotonic_ms());
+        has_work.then_some(Timespec {
+            tv_sec: 0,
+            tv_nsec: wait_ms.clamp(0, SWEEP_MS) * 1_000_000,
+        })
+    }
+
+    fn handle_event(&mut self, id: SocketId, flags: EventFlags) {
+        let Some(connection) = self.connections.get(&id) else {
+            return;
+        };
+        if flags.contains(EventFlags::OUT) {
+            connection.socket.flush();
+        }
+        let is_broken = flags.intersects(EventFlags::ERR | EventFlags::HUP);
+        if is_paused(connection.stop) && is_broken {
+            self.give_back(id, false);
+        } else if !is_paused(connection.stop) && (is_broken || flags.contains(EventFlags::IN)) {
+            self.serve(id, true);
+        }
+    }
+
+    // -- called by Python
+
+    /// Takes decrypted bytes. False: Python must not read on until the socket is resumed.
+    pub fn feed(&mut self, id: SocketId, bytes: &[u8]) -> bool {
+        if let Some(connection) = self.connections.get_mut(&id) {
+            self.client_bytes -= count_client_bytes(connection);
+            connection.add_bytes(&mut self.tools.buffers, bytes);
+            self.client_bytes += count_client_bytes(connection);
+            self.serve(id, false);
+            self.tools.shared.act(|_| ());
+        }
+        (self.connections.get(&id)).is_some_and(|it| !is_paused(it.stop))
+    }
+
+    pub fn take_plaintext(&mut self) -> Plaintext {
+        self.run_commands();
+        self.end_turn();
+        mem::take(&mut self.plaintext)
+    }
+
+    // -- both
+
+    /// False: the thread is to end.
+    fn run_commands(&mut self) -> bool {
+        for command in self.inbox.take() {
+            match command {
+                Command::Adopt(socket, kind, unread) => self.adopt(socket, kind, &unread),
+                Command::Resume(id) => self.serve(id, false),
+                Command::Flush(id) => {
+                    let pieces = self.connections.get(&id).map(|it| it.socket.take_unsent());
+                    self.plaintext.sends.extend(pieces.map(|it| (id, it)));
+                }
+                Command::Close(id) => self.give_back(id, false),
+                Command::Stop => return false,
+            }
+        }
+        true
+    }
+
+    fn end_turn(&mut self) {
+        let now_ms = monotonic_ms();
+        while let Some(&Reverse((_, id))) = self.timers.peek().filter(|it| it.0.0 <= now_ms) {
+            self.timers.pop();
+            if let Some(connection) = self.connections.get_mut(&id) {
+                connection.timer_ms = i64::MAX;
+                if matches!(connection.stop, Stop::Waiting(_)) {
+                    self.serve(id, false);
+                }
+            }
+        }
+        if now_ms - self.swept_ms >= SWEEP_MS {
+            self.sweep(now_ms);
+        }
+        self.tools.shared.act(|_| ());
+    }
+
+    fn adopt(&mut self, socket: Arc<Socket>, kind: Kind, unread: &[u8]) {
+        let (id, is_polled) = (socket.id, socket.start_polling().is_ok());
+        socket.flush();
+        let mut connection = Connection {
+            socket,
+            kind,
+            received: Received::default(),
+            active_ms: monotonic_ms(),
+            stop: Stop::Paused,
+            timer_ms: i64::MAX,
+        };
+        connection.add_bytes(&mut self.tools.buffers, unread);
+        self.client_bytes += count_client_bytes(&connection);
+        self.clients += usize::from(connection.is_client());
+        self.connections.insert(id, connection);
+        match is_polled {
+            true => self.serve(id, false),
+            false => self.give_back(id, false),
+        }
+    }
+
+    fn serve(&mut self, id: SocketId, is_readable: bool) {
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
+        self.has_read = true;
+        self.client_bytes -= count_client_bytes(connection);
+        let has_memory = self.client_bytes < MAX_CLIENT_BYTES;
+        let stop = connection.serve(&mut self.tools, is_readable, has_memory);
+        let may_copy = !matches!(stop, Stop::Incomplete(_));
+        self.tools.buffers.trim(&mut connection.received, may_copy);
+        self.client_bytes += count_client_bytes(connection);
+        if is_paused(stop) != is_paused(mem::replace(&mut connection.stop, stop)) {
+            connection.socket.set_reading(!is_paused(stop));
+            if connection.socket.handle().is_none() && !is_paused(stop) {
+                self.plaintext.resumed.push(id);
+            }
+        }
+        match stop {
+            Stop::Incomplete(_) | Stop::Paused => {}
+            Stop::Waiting(until_ms) => {
+                if until_ms < connection.timer_ms {
+                    connection.timer_ms = until_ms;
+                    self.timers.push(Reverse((until_ms, id)));
+                }
+            }
+            Stop::Refused => self.give_back_when_idle(id),
+            Stop::Ended => self.give_back(id, false),
+        }
+    }
+
+    fn give_back_when_idle(&mut self, id: SocketId) {
+        let is_idle = self.tools.shared.with(|state| {
+            if !state.borrower.is_revoked(id) {
+                state.borrower.revoke(id);
+            }
+            state.borrower.is_idle(id)
+        });
+        if is_idle {
+            self.give_back(id, true);
+        }
+    }
+
+    /// Unless it `is_open`, the other end is gone, or Python closes it.
+    fn give_back(&mut self, id: SocketId, is_open: bool) {
+        let Some(mut connection) = self.connections.remove(&id) else {
+            return;
+        };
+        self.client_bytes -= count_client_bytes(&connection);
+        self.clients -= usize::from(connection.is_client());
+        // First the last responses are queued, and then nothing more is.
+        let shared = &self.tools.shared;
+        shared.act(|_| ());
+        let requests = shared.with(|state| state.remove_socket(id));
+        connection.socket.stop_polling();
+        let mut returned = Returned {
+            socket: id,
+            is_open,
+            unread: Vec::new(),
+            unsent: connection.socket.take_unsent(),
+            requests,
+            session: None,
+        };
+        if connection.is_client() {
+            returned.unread = connection.received.bytes.to_vec();
+        }
+        self.tools.buffers.release(&mut connection.received);
+        if let Kind::Consumer(_, consumer) = connection.kind {
+            returned.session = consumer.subscription.session;
+        }
+        shared.act(|state| state.add_returned(returned));
+    }
+
+    fn sweep(&mut self, now_ms: i64) {
+        self.swept_ms = now_ms;
+        if !mem::take(&mut self.has_read) {
+            self.tools.buffers.free();
+        }
+        for (&id, connection) in &self.connections {
+            let is_reading = matches!(connection.stop, Stop::Incomplete(_));
+            if is_reading && connection.is_client() && now_ms - connection.active_ms >= IDLE_MS {
+                self.tools.shared.with(|state| state.borrower.revoke(id));
+            }
+        }
+    }
+}
+
+fn is_paused(stop: Stop) -> bool {
+    !matches!(stop, Stop::Incomplete(_) | Stop::Waiting(_))
+}
+
+fn count_client_bytes(connection: &Connection) -> usize {
+    connection.received.allocated * usize::from(connection.is_client())
+}

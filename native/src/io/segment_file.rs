@@ -1,0 +1,175 @@
+//! Carries out the writes to one segment, through the page cache or past it.
+
+#![forbid(unsafe_code)]
+
+use std::io::{self, IoSlice};
+use std::os::fd::{AsFd, OwnedFd, RawFd};
+use std::time::{Duration, Instant};
+
+use rustix::fs::{self, FallocateFlags, Mode, OFlags};
+use rustix::io::{Errno, retry_on_intr};
+
+use super::appends::write_all;
+use crate::lending::writes::{Failure, Write};
+
+/// ext4 and XFS, which keep the page cache coherent with direct writes.
+const DIRECT_FILE_SYSTEMS: [u32; 2] = [0xEF53, 0x5846_5342];
+/// A failed preallocation with one of these is left to the write, as in `log.disk.reserve`.
+const NO_ROOM: [Errno; 6] = [
+    Errno::NOSPC,
+    Errno::DQUOT,
+    Errno::FBIG,
+    Errno::OPNOTSUPP,
+    Errno::INVAL,
+    Errno::NOSYS,
+];
+const PAGE_BYTES: usize = 4096;
+const ALIGNED_BYTES: usize = 1 << 20;
+static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
+
+pub struct SegmentFile {
+    handle: OwnedFd,
+    may_be_direct: bool,
+    is_direct: bool,
+    /// Position and bytes of the incomplete block at the end of the last direct write.
+    last_block: (u64, Vec<u8>),
+}
+
+/// Memory for direct writes; each thread has one.
+#[derive(Default)]
+pub struct Aligned(Vec<u8>);
+
+impl Aligned {
+    fn get(&mut self) -> &mut [u8] {
+        if self.0.is_empty() {
+            self.0 = vec![0; ALIGNED_BYTES + PAGE_BYTES];
+        }
+        let begin = self.0.as_ptr().align_offset(PAGE_BYTES);
+        &mut self.0[begin..begin + ALIGNED_BYTES]
+    }
+}
+
+impl SegmentFile {
+    /// Opens the same file again: O_DIRECT would apply to Python's reads on a duplicate.
+    pub fn open(handle: RawFd) -> io::Result<Self> {
+        let flags = OFlags::RDWR | OFlags::CLOEXEC;
+        let handle = fs::open(format!("/proc/self/fd/{handle}"), flags, Mode::empty())?;
+        let kind = fs::fstatfs(&handle)?.f_type as u32;
+        Ok(Self {
+            handle,
+            may_be_direct: DIRECT_FILE_SYSTEMS.contains(&kind),
+            is_direct: false,
+            last_block: (0, Vec::new()),
+        })
+    }
+
+    /// Returns how long the sync took, too.
+    pub fn run(&mut self, write: &Write, aligned: &mut Aligned) -> (Option<Failure>, Duration) {
+        if let Err(error) = self
+            .reserve(write)
+            .and_then(|()| self.write(write, aligned))
+        {
+            return (Some(Failure::Write(error.raw_os_error())), Duration::ZERO);
+        }
+        let began = Instant::now();
+        let error = retry_on_intr(|| fs::fdatasync(&self.handle)).err();
+        let failure = error.map(|error| Failure::Sync(error.raw_os_error()));
+        (failure, began.elapsed())
+    }
+
+    fn reserve(&self, write: &Write) -> Result<(), Errno> {
+        if write.reserve.is_empty() {
+            return Ok(());
+        }
+        let (at, size) = (write.reserve.start, write.reserve.end - write.reserve.start);
+        match retry_on_intr(|| fs::fallocate(&self.handle, FallocateFlags::empty(), at, size)) {
+            Err(error) if NO_ROOM.contains(&error) => Ok(()),
+            result => result,
+        }
+    }
+
+    fn write(&mut self, write: &Write, aligned: &mut Aligned) -> Result<(), Errno> {
+        if let Some(block_bytes) = write.block_bytes.filter(|_| self.may_be_direct) {
+            match self.write_directly(write, block_bytes, aligned.get()) {
+                Err(Errno::INVAL) => self.may_be_direct = false, // the disk has larger blocks
+                result => return result,
+            }
+        }
+        self.set_direct(false)?;
+        let slices = list_pieces(write).map(IoSlice::new).collect();
+        write_all(self.handle.as_fd(), slices, write.position)
+    }
+
+    fn write_directly(
+        &mut self,
+        write: &Write,
+        block: u64,
+        memory: &mut [u8],
+    ) -> Result<(), Errno> {
+        let mut position = write.position / block * block;
+        let front = (write.position - position) as usize;
+        if (self.last_block.0, self.last_block.1.len()) != (position, front) {
+            self.read_last_block(position, front)?;
+        }
+        self.set_direct(true)?;
+        let front = std::mem::take(&mut self.last_block.1);
+        let mut filled = 0;
+        for mut piece in std::iter::once(front.as_slice()).chain(list_pieces(write)) {
+            while !piece.is_empty() {
+                if filled == memory.len() {
+                    self.write_blocks(write, block, memory, position)?;
+                    (position, filled) = (position + filled as u64, 0);
+                }
+                let (now, later) = piece.split_at(piece.len().min(memory.len() - filled));
+                memory[filled..filled + now.len()].copy_from_slice(now);
+                (piece, filled) = (later, filled + now.len());
+            }
+        }
+        self.write_blocks(write, block, &memory[..filled], position)
+    }
+
+    /// Keeps the block in which the batches end, if it is among these.
+    fn write_blocks(
+        &mut self,
+        write: &Write,
+        block: u64,
+        data: &[u8],
+        at: u64,
+    ) -> Result<(), Errno> {
+        let end = write.padding.start;
+        let begin = end / block * block;
+        if begin >= at && end <= at + data.len() as u64 {
+            let last = &data[(begin - at) as usize..(end - at) as usize];
+            self.last_block = (begin, last.to_vec());
+        }
+        write_all(self.handle.as_fd(), vec![IoSlice::new(data)], at)
+    }
+
+    fn read_last_block(&mut self, position: u64, size: usize) -> Result<(), Errno> {
+        self.set_direct(false)?;
+        let mut bytes = vec![0; size];
+        if retry_on_intr(|| rustix::io::pread(&self.handle, &mut bytes[..], position))? != size {
+            return Err(Errno::IO);
+        }
+        self.last_block = (position, bytes);
+        Ok(())
+    }
+
+    fn set_direct(&mut self, is_direct: bool) -> Result<(), Errno> {
+        if is_direct != self.is_direct {
+            let mut flags = OFlags::empty();
+            flags.set(OFlags::DIRECT, is_direct);
+            fs::fcntl_setfl(&self.handle, flags)?;
+            self.is_direct = is_direct;
+        }
+        Ok(())
+    }
+}
+
+/// The batches, then the zeros.
+fn list_pieces(write: &Write) -> impl Iterator<Item = &[u8]> {
+    let size = (write.padding.end - write.padding.start) as usize;
+    let begins = (0..size).step_by(PAGE_BYTES);
+    let zeros = begins.map(move |begin| &ZEROS[..PAGE_BYTES.min(size - begin)]);
+    write.batches.iter().map(|batch| &batch[..]).chain(zeros)
+}

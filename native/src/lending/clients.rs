@@ -1,0 +1,79 @@
+//! The requests in progress of one lent connection: responses leave in the order of the requests.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::wire::produce::Response;
+
+/// As `ConnectionLimits.max_in_flight`.
+const MAX_REQUESTS: usize = 64;
+const MAX_BYTES: usize = 8 << 20;
+
+struct Pending {
+    response: Response,
+    /// Batches without a result.
+    missing: usize,
+    request_bytes: usize,
+}
+
+#[derive(Default)]
+pub struct Client {
+    pending: VecDeque<Pending>,
+    /// The number of the first pending request.
+    answered: u64,
+    bytes: usize,
+    /// It starts no further request, and goes back to Python when all are answered.
+    pub is_revoked: bool,
+    /// Its connection is not read until a response has left.
+    pub is_paused: bool,
+}
+
+impl Client {
+    pub fn count_requests(&self) -> u64 {
+        self.answered + self.pending.len() as u64
+    }
+
+    /// Of a request that was answered at once.
+    pub fn count_response(&mut self) {
+        self.answered += 1;
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.pending.len() >= MAX_REQUESTS || self.bytes >= MAX_BYTES
+    }
+
+    pub fn add(&mut self, response: Response, batches: usize, request_bytes: usize) {
+        self.bytes += request_bytes;
+        self.pending.push_back(Pending {
+            response,
+            missing: batches,
+            request_bytes,
+        });
+    }
+
+    /// Records the result of one batch; returns the responses that can leave now.
+    pub fn answer(&mut self, request: u64, batch: usize, error_code: i16) -> Vec<Bytes> {
+        let number = request.checked_sub(self.answered);
+        if let Some(pending) = number.and_then(|at| self.pending.get_mut(at as usize)) {
+            pending.missing = pending.missing.saturating_sub(1);
+            if error_code != 0 {
+                pending.response.fail(batch, error_code);
+            }
+        }
+        let ready = self.pending.iter().take_while(|it| it.missing == 0).count();
+        self.answered += ready as u64;
+        let mut responses = Vec::new();
+        for pending in self.pending.drain(..ready) {
+            self.bytes -= pending.request_bytes;
+            if !pending.response.bytes.is_empty() {
+                responses.push(pending.response.bytes.into());
+            }
+        }
+        responses
+    }
+}

@@ -1,0 +1,69 @@
+//! The newest batches of a lent log, for consumers at its end: in the buffers where they arrived.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+
+use super::terms::SocketId;
+use crate::wire::batch::Header;
+
+/// Of one log.
+const MAX_BYTES: u64 = 4 << 20;
+/// A batch leaves when all logs together have got so many bytes after it. That also limits the
+/// receive buffers that a few small batches keep in use.
+const MAX_AGE_BYTES: u64 = 16 << 20;
+/// Batches are kept for so long after a consumer's last request.
+const KEEP_MS: i64 = 2_000;
+
+#[derive(Clone)]
+pub struct Cached {
+    pub header: Header,
+    pub data: Bytes,
+    pub position: u64,
+    /// The bytes that all logs had got before it.
+    serial: u64,
+}
+
+#[derive(Default)]
+pub struct Recent {
+    batches: VecDeque<Cached>,
+    keep_until_ms: Option<i64>,
+    /// Consumers that wait for the next commit.
+    pub waiting: BTreeSet<SocketId>,
+    /// The high watermark that they have seen.
+    pub seen_offset: i64,
+    /// The bytes that all logs have got.
+    pub serial: u64,
+}
+
+impl Recent {
+    pub fn add(&mut self, header: Header, data: &Bytes, position: u64) {
+        if self.keep_until_ms.is_some() {
+            self.batches.push_back(Cached {
+                header,
+                data: data.clone(),
+                position,
+                serial: self.serial,
+            });
+        }
+    }
+
+    pub fn evict(&mut self, end_position: u64, now_ms: i64) {
+        if self.keep_until_ms.take_if(|it| *it <= now_ms).is_some() {
+            self.batches.clear();
+        }
+        let is_old = |batch: &Cached| {
+            end_position - batch.position > MAX_BYTES || self.serial - batch.serial > MAX_AGE_BYTES
+        };
+        let count = self.batches.partition_point(is_old);
+        self.batches.drain(..count);
+    }
+
+    /// Those from the one that holds `offset` on: none, unless that one is here.
+    pub fn list_from(&mut self, offset: i64, now_ms: i64) -> impl Iterator<Item = &Cached> {
+        self.keep_until_ms = Some(now_ms + KEEP_MS);
+        let first = (self.batches).partition_point(|it| it.header.next_offset() <= offset);
+        let is_here = (self.batches.get(first)).is_some_and(|it| it.header.base_offset <= offset);
+        self.batches.range(first..).take_while(move |_| is_here)
+    }
+}

@@ -1,0 +1,116 @@
+//! What Python lends, and what it gets back. `quorate_native.pyi` describes the fields.
+
+use bytes::Bytes;
+
+use super::summary::{IndexTail, Summary};
+use crate::wire::fields::TopicId;
+
+pub type LoanId = u64;
+/// Of a client's connection, or of a link: the connection to another broker.
+pub type SocketId = u64;
+
+pub struct Terms {
+    pub group: Bytes,
+    pub term: i32,
+    pub last_index: i64,
+    pub synced_index: i64,
+    pub commit_index: i64,
+    pub next_offset: i64,
+    pub role: Role,
+    pub segment: Segment,
+    pub limits: Limits,
+}
+
+pub enum Role {
+    Leader(Leader),
+    /// With the link from its leader.
+    Follower(SocketId),
+}
+
+pub struct Leader {
+    pub topic: TopicId,
+    pub partition: i32,
+    pub start_offset: i64,
+    /// So many voters, this one included, commit an entry.
+    pub majority: usize,
+    /// As many replicas are in sync as the topic asks for.
+    pub takes_acks_all: bool,
+    /// The voters that were sent the whole log. Python serves the others.
+    pub followers: Vec<Follower>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Follower {
+    pub link: SocketId,
+    pub received: i64,
+    pub matched: i64,
+    /// Since the last report.
+    pub has_replied: bool,
+}
+
+/// The active segment. A loan never begins another one.
+pub struct Segment {
+    pub size: u64,
+    pub allocated: u64,
+    pub first_timestamp: i64,
+    pub index: IndexTail,
+}
+
+#[derive(Clone, Copy)]
+pub struct Limits {
+    pub segment_bytes: u64,
+    pub segment_ms: i64,
+    pub preallocate_bytes: u64,
+    /// Direct I/O writes whole blocks of this size.
+    pub block_bytes: u64,
+    /// Of one append to a follower.
+    pub append_bytes: usize,
+    /// What the own disk, or a follower, may lack.
+    pub lag_bytes: u64,
+    /// The loan must end when an entry has waited so long for a disk or a majority.
+    pub stall_ms: i64,
+    /// Likewise, after this time without an entry.
+    pub idle_ms: i64,
+}
+
+/// What has happened since the last report.
+pub struct Report {
+    pub loan: LoanId,
+    /// Settled entries: committed, and on this disk.
+    pub summary: Option<Summary>,
+    /// The entries behind those: settled ones, and after a recall all the others.
+    pub batches: Vec<Bytes>,
+    pub synced_index: i64,
+    pub commit_index: i64,
+    pub followers: Vec<Follower>,
+    pub allocated: u64,
+    pub has_appended: bool,
+    pub produced_bytes: u64,
+    pub produced_records: i64,
+    pub must_end: bool,
+}
+
+/// The exact end of a loan.
+pub struct Recalled {
+    pub report: Report,
+    /// The followers were sent the entries up to here.
+    pub sent_index: i64,
+    /// By follower: bytes of those that it has not acknowledged.
+    pub inflight_bytes: Vec<u64>,
+    /// The end of a write that is still under way; an `EndedWrite` follows.
+    pub writing_to: Option<u64>,
+    pub waiters: Vec<Waiter>,
+}
+
+/// One batch of a request that is not answered yet.
+#[derive(Clone, Copy)]
+pub struct Waiter {
+    pub ticket: Ticket,
+    pub last_index: i64,
+    /// acks=all; else it waits for this disk only.
+    pub needs_commit: bool,
+    pub deadline_ms: i64,
+}
+
+/// Client, number of the request, number of the batch.
+pub type Ticket = (SocketId, u64, usize);

@@ -1,0 +1,108 @@
+//! Plans the writes to the active segment. The reference is `quorate_broker.log.jobs`.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use super::terms::{Limits, LoanId};
+
+/// A young segment reserves as much as it holds, so that a thousand small partitions stay small.
+const LEAST_PREALLOCATION: u64 = 64 << 10;
+/// Shorter writes go to blocks that were filled with zeros before, so that their sync changes no
+/// metadata. Longer ones share that cost among enough bytes, and need the disk's bandwidth.
+const SHORT_WRITE_BYTES: u64 = 128 << 10;
+/// Zeros are written for so many writes like the present one.
+const ZEROED_WRITES: u64 = 32;
+
+/// After a consumer had to read the file, writes go through the page cache for so long.
+const CACHE_MISS_MS: i64 = 10_000;
+
+/// Reserve, write, sync: in this order, and one at a time for a file.
+pub struct Write {
+    pub loan: LoanId,
+    /// To be preallocated, if there is space.
+    pub reserve: Range<u64>,
+    pub position: u64,
+    pub batches: Vec<Bytes>,
+    /// Zeros that follow the batches.
+    pub padding: Range<u64>,
+    /// With direct I/O: the size of a block. The first one is written from its begin.
+    pub block_bytes: Option<u64>,
+}
+
+#[derive(Clone, Copy)]
+pub enum Failure {
+    Write(i32),
+    Sync(i32),
+}
+
+/// How far the file is prepared.
+pub struct Space {
+    pub allocated: u64,
+    zeroed: u64,
+    /// A moving average of the writes.
+    mean_bytes: u64,
+    /// No consumer reads a follower's file, as a rule.
+    is_follower: bool,
+    pub is_direct: bool,
+    buffered_until_ms: i64,
+}
+
+impl Space {
+    pub fn new(allocated: u64, is_follower: bool) -> Self {
+        Self {
+            allocated,
+            zeroed: 0,
+            mean_bytes: 0,
+            is_follower,
+            is_direct: false,
+            buffered_until_ms: i64::MIN,
+        }
+    }
+
+    pub fn record_cache_miss(&mut self, now_ms: i64) {
+        self.buffered_until_ms = now_ms + CACHE_MISS_MS;
+    }
+
+    pub fn plan(
+        &mut self,
+        loan: LoanId,
+        at: u64,
+        batches: Vec<Bytes>,
+        limits: &Limits,
+        now_ms: i64,
+    ) -> Write {
+        let size: u64 = batches.iter().map(|batch| batch.len() as u64).sum();
+        let end = at + size;
+        let chunk = limits.preallocate_bytes.min(end.max(LEAST_PREALLOCATION));
+        let mut padded = end;
+        if size < SHORT_WRITE_BYTES && end > self.zeroed {
+            let ahead = (size * ZEROED_WRITES).max(LEAST_PREALLOCATION).min(chunk);
+            padded = (end + ahead).min(limits.segment_bytes).max(end);
+        }
+        self.mean_bytes = (7 * self.mean_bytes + size) / 8;
+        // Long writes cost about as much in the page cache, where a later consumer finds them.
+        let gains = self.is_follower || self.mean_bytes < SHORT_WRITE_BYTES;
+        let is_direct = self.is_direct && gains && chunk > 0 && now_ms >= self.buffered_until_ms;
+        if is_direct {
+            padded = padded.next_multiple_of(limits.block_bytes);
+        }
+        self.zeroed = self.zeroed.max(padded);
+        let mut reserve = 0..0;
+        if padded > self.allocated {
+            let target = (end + chunk).min(limits.segment_bytes).max(padded);
+            if target > end {
+                reserve = self.allocated..target;
+            }
+            self.allocated = target;
+        }
+        Write {
+            loan,
+            reserve,
+            position: at,
+            batches,
+            padding: end..padded,
+            block_bytes: is_direct.then_some(limits.block_bytes),
+        }
+    }
+}

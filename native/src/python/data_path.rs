@@ -1,0 +1,188 @@
+//! The class `DataPath`: a borrower with threads, sockets and files.
+
+use std::num::NonZeroUsize;
+use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::sync::Arc;
+
+use pyo3::buffer::PyBuffer;
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
+use pyo3::types::PyBytes;
+
+use super::Contiguous;
+use super::borrower::{Borrower, Driver};
+use super::values::{PackedSession, copy, join, pack_session, read_grant, read_subscription};
+use crate::io::connection::{Kind, Session};
+use crate::io::consumer::Consumer;
+use crate::io::engine::{Engine, lock};
+use crate::lending::terms::{LoanId, Recalled, SocketId, Terms};
+use crate::lending::{self, Lock};
+
+impl Driver for Engine {
+    fn call(&self, _: Python, input: &mut dyn FnMut(&mut lending::Borrower)) -> PyResult<()> {
+        self.shared.lock(input);
+        Ok(())
+    }
+
+    fn lend(&self, _: Python, terms: Terms, handle: i32) -> PyResult<LoanId> {
+        Ok(Engine::lend(self, terms, handle)?)
+    }
+
+    fn recall(&self, _: Python, loan: LoanId) -> PyResult<Option<Recalled>> {
+        Ok(self.shared.with(|state| {
+            state.close_file(loan);
+            state.borrower.recall(loan)
+        }))
+    }
+
+    fn end_turn(&self, _: Python) -> PyResult<()> {
+        self.shared.act(|_| ());
+        Ok(())
+    }
+}
+
+type Frames = Vec<(SocketId, Py<PyBytes>)>;
+
+/// Handle, unread bytes, the end of its session, the longest frame.
+#[derive(FromPyObject)]
+struct Client(Option<RawFd>, PyBackedBytes, i64, usize);
+
+impl Client {
+    fn session(&self) -> Session {
+        Session {
+            expires_ms: self.2,
+            max_frame_bytes: self.3,
+        }
+    }
+}
+
+#[pyclass(frozen, get_all)]
+struct Returned {
+    socket: SocketId,
+    is_open: bool,
+    unread: Py<PyBytes>,
+    unsent: Py<PyBytes>,
+    requests: u64,
+    session: Option<PackedSession>,
+}
+
+#[pyclass(frozen, extends = Borrower)]
+pub struct DataPath(Arc<Engine>);
+
+#[pymethods]
+impl DataPath {
+    #[new]
+    fn new(
+        network_threads: NonZeroUsize,
+        disk_threads: NonZeroUsize,
+    ) -> PyResult<PyClassInitializer<Self>> {
+        let engine = Arc::new(Engine::new(network_threads.get(), disk_threads.get())?);
+        Ok(PyClassInitializer::from(Borrower(engine.clone())).add_subclass(Self(engine)))
+    }
+
+    fn fileno(&self) -> RawFd {
+        self.0.event().as_raw_fd()
+    }
+
+    fn resize(&self, disk_threads: NonZeroUsize) {
+        self.0.resize(disk_threads.get());
+    }
+
+    fn encrypted_fileno(&self) -> RawFd {
+        lock(&self.0.encrypted).inbox.event.as_raw_fd()
+    }
+
+    fn adopt_producer(&self, client: Client, grant: &Bound<PyAny>) -> PyResult<SocketId> {
+        let kind = Kind::Producer(client.session(), read_grant(grant)?);
+        self.adopt(client.0, kind, client.1)
+    }
+
+    fn adopt_consumer(&self, client: Client, subscription: &Bound<PyAny>) -> PyResult<SocketId> {
+        let (subscription, handles) = read_subscription(subscription)?;
+        let files = handles.into_iter().map(|it| duplicate(it).map(Arc::new));
+        let consumer = Consumer {
+            subscription,
+            files: files.collect::<PyResult<_>>()?,
+            arrived_ms: None,
+            is_prefetched: false,
+        };
+        let kind = Kind::Consumer(client.session(), Box::new(consumer));
+        self.adopt(client.0, kind, client.1)
+    }
+
+    fn adopt_link(&self, handle: Option<RawFd>, unread: PyBackedBytes) -> PyResult<SocketId> {
+        self.adopt(handle, Kind::Link, unread)
+    }
+
+    fn feed(&self, socket: SocketId, plaintext: PyBuffer<u8>) -> PyResult<bool> {
+        let plaintext = Contiguous::new(plaintext)?;
+        Ok(lock(&self.0.encrypted).feed(socket, plaintext.as_slice()))
+    }
+
+    fn take_plaintext(&self, py: Python) -> PyResult<(Frames, Vec<SocketId>)> {
+        let plaintext = lock(&self.0.encrypted).take_plaintext();
+        let sends = plaintext.sends.iter();
+        let sends = sends.map(|(socket, pieces)| Ok((*socket, join(py, pieces)?)));
+        Ok((sends.collect::<PyResult<_>>()?, plaintext.resumed))
+    }
+
+    fn take_fetched_bytes(&self) -> u64 {
+        (self.0.shared).lock(|borrower| std::mem::take(&mut borrower.fetched_bytes))
+    }
+
+    fn send(&self, link: SocketId, buffers: Vec<PyBuffer<u8>>) -> PyResult<()> {
+        let buffers = buffers.into_iter().map(Contiguous::new);
+        let buffers = buffers.collect::<PyResult<Vec<_>>>()?;
+        let slices: Vec<_> = buffers.iter().map(Contiguous::as_slice).collect();
+        self.0.send(link, slices.concat().into());
+        Ok(())
+    }
+
+    fn close_socket(&self, socket: SocketId) {
+        self.0.close_socket(socket);
+    }
+
+    fn take_received(&self, py: Python) -> PyResult<(Frames, Vec<Returned>)> {
+        // First, so that what comes after the next line is announced again.
+        let _ = rustix::io::read(self.0.event(), &mut [0; 8]);
+        let (frames, returned) = self.0.shared.act(|state| state.take_received());
+        let frames = frames.iter().map(|(link, it)| (*link, copy(py, it)));
+        let returned = returned.iter().map(|it| {
+            Ok(Returned {
+                socket: it.socket,
+                is_open: it.is_open,
+                unread: copy(py, &it.unread),
+                unsent: join(py, if it.is_open { &it.unsent } else { &[] })?,
+                requests: it.requests,
+                session: it.session.as_ref().map(pack_session),
+            })
+        });
+        Ok((frames.collect(), returned.collect::<PyResult<_>>()?))
+    }
+
+    /// The threads never take the interpreter lock, so waiting for them cannot deadlock.
+    fn close(&self) {
+        self.0.close();
+    }
+}
+
+impl DataPath {
+    fn adopt(
+        &self,
+        handle: Option<RawFd>,
+        kind: Kind,
+        unread: PyBackedBytes,
+    ) -> PyResult<SocketId> {
+        let handle = handle.map(duplicate).transpose()?;
+        Ok(self.0.adopt(handle, kind, unread.to_vec())?)
+    }
+}
+
+fn duplicate(handle: RawFd) -> PyResult<OwnedFd> {
+    if handle < 0 {
+        return Err(PyValueError::new_err(format!("{handle} is no open file")));
+    }
+    // SAFETY: it is not negative, and the caller keeps it open during the call.
+    Ok(unsafe { BorrowedFd::borrow_raw(handle) }.try_clone_to_owned()?)
+}

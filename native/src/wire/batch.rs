@@ -1,0 +1,145 @@
+//! Record batches. The references are `quorate_broker.wire.batch` and `partition.admission`.
+
+use super::reader::Reader;
+use super::{compression, records};
+
+pub const HEADER_SIZE: usize = 61;
+const LENGTH_END: usize = 12;
+const CRC_FROM: usize = 21;
+const MAGIC: u8 = 2;
+const CODEC: i16 = 0x07;
+const CODEC_AND_TIMESTAMP_TYPE: i16 = 0x0F;
+/// No further batch of a request is unpacked behind so many bytes.
+const MAX_UNPACKED_BYTES: usize = 16 << 20;
+
+/// Of a plain batch: one with all its records and their times, outside of any transaction.
+#[derive(Clone, Copy, Debug)]
+pub struct Header {
+    pub base_offset: i64,
+    pub leader_epoch: i32,
+    crc: u32,
+    attributes: i16,
+    base_timestamp: i64,
+    pub max_timestamp: i64,
+    /// None unless its producer is idempotent.
+    pub sequence: Option<Sequence>,
+    pub count: i64,
+}
+
+/// A place in the numbering of a producer's records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sequence {
+    pub producer_id: i64,
+    pub epoch: i16,
+    pub number: i32,
+}
+
+/// What a topic asks of a batch.
+#[derive(Clone, Copy, Debug)]
+pub struct Rules {
+    pub max_message_bytes: usize,
+    pub needs_keys: bool,
+    pub max_behind_ms: i64,
+    pub max_ahead_ms: i64,
+    /// The only one that it keeps; None: the producer's.
+    pub codec: Option<i16>,
+}
+
+impl Header {
+    /// None unless `batch` is exactly one plain batch. Its checksum is not verified.
+    pub fn parse(batch: &[u8]) -> Option<Self> {
+        let mut fields = Reader(batch);
+        let base_offset = fields.read_i64()?;
+        let length = usize::try_from(fields.read_i32()?).ok()?;
+        let leader_epoch = fields.read_i32()?;
+        let magic = fields.read_u8()?;
+        let crc = fields.read_u32()?;
+        let attributes = fields.read_i16()?;
+        let last_offset_delta = i64::from(fields.read_i32()?);
+        let base_timestamp = fields.read_i64()?;
+        let max_timestamp = fields.read_i64()?;
+        let sequence = Sequence {
+            producer_id: fields.read_i64()?,
+            epoch: fields.read_i16()?,
+            number: fields.read_i32()?,
+        };
+        let count = i64::from(fields.read_i32()?);
+        let has_producer = sequence.producer_id >= 0;
+        let is_plain = magic == MAGIC
+            && LENGTH_END + length == batch.len()
+            && attributes & !CODEC_AND_TIMESTAMP_TYPE == 0
+            && count > 0
+            && count == last_offset_delta + 1
+            && max_timestamp >= 0
+            && (!has_producer || (sequence.epoch >= 0 && sequence.number >= 0));
+        is_plain.then_some(Self {
+            base_offset,
+            leader_epoch,
+            crc,
+            attributes,
+            base_timestamp,
+            max_timestamp,
+            sequence: has_producer.then_some(sequence),
+            count,
+        })
+    }
+
+    /// The same, and its checksum holds.
+    pub fn verify(batch: &[u8]) -> Option<Self> {
+        Self::parse(batch).filter(|header| crc32c::crc32c(&batch[CRC_FROM..]) == header.crc)
+    }
+
+    pub fn next_offset(&self) -> i64 {
+        self.base_offset.saturating_add(self.count)
+    }
+
+    pub fn is_zstd(&self) -> bool {
+        self.attributes & CODEC == compression::ZSTD
+    }
+
+    /// Where the producer's next batch begins.
+    pub fn next_sequence(&self) -> Option<Sequence> {
+        self.sequence.map(|first| Sequence {
+            number: ((i64::from(first.number) + self.count) & i64::from(i32::MAX)) as i32,
+            ..first
+        })
+    }
+}
+
+/// The size of the batch that begins with these bytes.
+pub fn read_size(begin: &[u8]) -> Option<usize> {
+    let mut fields = Reader(begin);
+    fields.take(8)?;
+    Some(LENGTH_END + fields.read_u32()? as usize)
+}
+
+/// The header of a produced batch that the topic takes exactly as it is. `unpacked` counts the
+/// bytes of records in its request.
+pub fn admit(batch: &[u8], rules: &Rules, wall_ms: i64, unpacked: &mut usize) -> Option<Header> {
+    if batch.len() > rules.max_message_bytes || *unpacked > MAX_UNPACKED_BYTES {
+        return None;
+    }
+    let header = Header::verify(batch)?;
+    let codec = rules.codec.unwrap_or(header.attributes & CODEC);
+    if header.base_offset != 0 || header.attributes != codec {
+        return None;
+    }
+    let seen = compression::unpack(codec, &batch[HEADER_SIZE..], |plain| {
+        *unpacked += plain.len();
+        let seen = records::skip(plain, 0, 0, header.count);
+        (seen.index == header.count && seen.at == plain.len()).then_some(seen)
+    })??;
+    let oldest_ms = header.base_timestamp.checked_add(seen.least_delta)?;
+    let newest_ms = header.base_timestamp.checked_add(seen.greatest_delta)?;
+    let is_admitted = newest_ms == header.max_timestamp
+        && oldest_ms >= wall_ms.saturating_sub(rules.max_behind_ms)
+        && newest_ms <= wall_ms.saturating_add(rules.max_ahead_ms)
+        && !(rules.needs_keys && seen.has_keyless);
+    is_admitted.then_some(header)
+}
+
+/// Writes the two fields that are the leader's. The checksum covers neither.
+pub fn stamp(batch: &mut [u8], base_offset: i64, leader_epoch: i32) {
+    batch[..8].copy_from_slice(&base_offset.to_be_bytes());
+    batch[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
+}

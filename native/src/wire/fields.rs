@@ -1,0 +1,177 @@
+//! The fields of Kafka's messages that differ between classic and flexible versions.
+
+use bytes::BufMut;
+
+use super::reader::Reader;
+
+pub const PREFIX_SIZE: usize = 4;
+pub type TopicId = [u8; 16];
+
+#[derive(Clone)]
+pub struct TopicName {
+    pub name: Vec<u8>,
+    pub id: TopicId,
+}
+
+/// Of one API: which versions are read, and from which on they are flexible and have topic ids.
+pub struct Api {
+    pub key: i16,
+    pub versions: std::ops::RangeInclusive<i16>,
+    pub flexible_since: i16,
+    pub topic_ids_since: i16,
+}
+
+/// What a response has to know of its request.
+#[derive(Clone, Copy)]
+pub struct Call {
+    pub version: i16,
+    correlation_id: i32,
+    is_flexible: bool,
+    has_topic_ids: bool,
+}
+
+impl Api {
+    /// Whether a frame that begins with these bytes may be a request of it.
+    pub fn may_have(&self, begin: &[u8]) -> bool {
+        let mut fields = Reader(begin.get(PREFIX_SIZE..).unwrap_or_default());
+        fields.read_i16().is_none_or(|key| key == self.key)
+    }
+
+    /// Reads the header of a request of this client. `frame` includes its length.
+    pub fn open<'a>(&self, frame: &'a [u8], client_id: Option<&[u8]>) -> Option<Decoder<'a>> {
+        let mut rest = Reader(frame);
+        rest.take(PREFIX_SIZE)?;
+        let (key, version) = (rest.read_i16()?, rest.read_i16()?);
+        let call = Call {
+            version,
+            correlation_id: rest.read_i32()?,
+            is_flexible: version >= self.flexible_since,
+            has_topic_ids: version >= self.topic_ids_since,
+        };
+        let found_id = match rest.read_i16()? {
+            -1 => None,
+            size => Some(rest.take(size.try_into().ok()?)?),
+        };
+        require(key == self.key && self.versions.contains(&version) && found_id == client_id)?;
+        let mut decoder = Decoder { rest, call };
+        decoder.read_no_tags()?;
+        Some(decoder)
+    }
+}
+
+pub fn require(holds: bool) -> Option<()> {
+    holds.then_some(())
+}
+
+pub struct Decoder<'a> {
+    pub rest: Reader<'a>,
+    pub call: Call,
+}
+
+impl<'a> Decoder<'a> {
+    pub fn read_no_tags(&mut self) -> Option<()> {
+        require(!self.call.is_flexible || self.rest.read_u8()? == 0)
+    }
+
+    pub fn read_null_string(&mut self) -> Option<()> {
+        match self.call.is_flexible {
+            true => require(self.rest.read_u8()? == 0),
+            false => require(self.rest.read_i16()? == -1),
+        }
+    }
+
+    pub fn read_string(&mut self) -> Option<&'a [u8]> {
+        let size = match self.call.is_flexible {
+            true => self.read_size()?,
+            false => self.rest.read_i16()?.try_into().ok()?,
+        };
+        self.rest.take(size)
+    }
+
+    /// Of an array, or of bytes, that are not null.
+    pub fn read_size(&mut self) -> Option<usize> {
+        match self.call.is_flexible {
+            true => self.rest.read_varint()?.checked_sub(1),
+            false => self.rest.read_i32()?.try_into().ok(),
+        }
+    }
+
+    /// Its number among these.
+    pub fn read_topic<'t>(
+        &mut self,
+        mut topics: impl Iterator<Item = &'t TopicName>,
+    ) -> Option<usize> {
+        if self.call.has_topic_ids {
+            let id: TopicId = self.rest.read_array()?;
+            return topics.position(|topic| topic.id == id);
+        }
+        let name = self.read_string()?;
+        topics.position(|topic| topic.name == name)
+    }
+
+    pub fn read_end(&mut self) -> Option<()> {
+        self.read_no_tags()?;
+        require(self.rest.0.is_empty())
+    }
+}
+
+pub struct Encoder {
+    pub bytes: Vec<u8>,
+    call: Call,
+}
+
+impl Encoder {
+    /// With the header of a response, whose length `finish` fills in.
+    pub fn new(call: Call, capacity: usize) -> Self {
+        let bytes = Vec::with_capacity(capacity);
+        let mut encoder = Self { bytes, call };
+        encoder.bytes.put_i32(0);
+        encoder.bytes.put_i32(call.correlation_id);
+        encoder.put_no_tags();
+        encoder
+    }
+
+    /// `elsewhere`: bytes of the frame that are sent from other buffers.
+    pub fn finish(mut self, elsewhere: usize) -> Vec<u8> {
+        self.put_no_tags();
+        let size = (self.bytes.len() + elsewhere - PREFIX_SIZE) as u32;
+        self.bytes[..PREFIX_SIZE].copy_from_slice(&size.to_be_bytes());
+        self.bytes
+    }
+
+    pub fn put_topic(&mut self, topic: &TopicName) {
+        if self.call.has_topic_ids {
+            return self.bytes.put_slice(&topic.id);
+        }
+        match self.call.is_flexible {
+            true => self.put_size(topic.name.len()),
+            false => self.bytes.put_i16(topic.name.len() as i16),
+        }
+        self.bytes.put_slice(&topic.name);
+    }
+
+    pub fn put_null_string(&mut self) {
+        match self.call.is_flexible {
+            true => self.bytes.put_u8(0),
+            false => self.bytes.put_i16(-1),
+        }
+    }
+
+    pub fn put_size(&mut self, size: usize) {
+        if !self.call.is_flexible {
+            return self.bytes.put_i32(size as i32);
+        }
+        let mut left = size + 1;
+        while left >= 0x80 {
+            self.bytes.put_u8(left as u8 | 0x80);
+            left >>= 7;
+        }
+        self.bytes.put_u8(left as u8);
+    }
+
+    pub fn put_no_tags(&mut self) {
+        if self.call.is_flexible {
+            self.bytes.put_u8(0);
+        }
+    }
+}
