@@ -181,6 +181,31 @@ def run_caching(seed: int, write_line: LineWriter | None = None) -> Outcome:
     return attempt(seed, Simulation(seed, write_line, flush_ms=(0, 10, 100)[seed % 3]))
 
 
+def run_lending(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of the core layer with the deciding part of the native data path."""
+    return attempt(seed, Simulation(seed, write_line, lends=True))
+
+
+LENDING_TROUBLES = (
+    "leader lends",
+    "follower lends",
+    "lent with a job in flight",
+    "request taken natively",
+    "acknowledged natively",
+    "Append taken natively",
+    "AppendReply taken natively",
+    "read natively",
+    "direct write",
+    "buffered write",
+    "summary",
+    "batches reported",
+    "waiter returned",
+    "write outlived its loan",
+    "ended within a lent write",
+    "lent write failed",
+    "loan expired",
+)
+LENDING = Layer(run_lending, {100: LENDING_TROUBLES, **TROUBLES})
 CORE = Layer(run_core, TROUBLES)
 CACHING = Layer(run_caching, {20: ("ahead of the commit", "elected with cached entries")})
 

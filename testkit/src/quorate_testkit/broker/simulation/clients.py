@@ -115,7 +115,7 @@ class Client:
             elif result is not None and result.code is ErrorCode.INVALID_PRODUCER_EPOCH:
                 self._world.seen["fenced"] += 1
 
-        return lambda: host.give(lambda process: process.produce(made.content, answer))
+        return lambda: host.produce(made.content, answer)
 
     def _make(self) -> Batch:
         world = self._world
@@ -150,7 +150,7 @@ class Client:
             elif process is None:
                 refuse(answer)
             else:
-                host.give(lambda process: process.produce(made.content, answer))
+                host.produce(made.content, answer)
 
         def answer(result: ProposeResult | KafkaError | None) -> None:
             if isinstance(result, ProposeResult):

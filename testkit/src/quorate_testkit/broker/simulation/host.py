@@ -20,6 +20,7 @@ from quorate_broker.raft.messages import Message, Peer
 from quorate_testkit.broker.simdisk import PowerCutError, SimDisk
 from quorate_testkit.broker.simulation.checkers import Known, must
 from quorate_testkit.broker.simulation.clock import Event, HostClock
+from quorate_testkit.broker.simulation.lending import LendingProcess
 from quorate_testkit.broker.simulation.observed import (
     GROUP,
     JOURNAL_PATH,
@@ -29,7 +30,7 @@ from quorate_testkit.broker.simulation.observed import (
     hard_state,
 )
 from quorate_testkit.broker.simulation.process import Input, Process, holds
-from quorate_testkit.broker.simulation.world import World
+from quorate_testkit.broker.simulation.world import Answer, World
 
 _SLOW_US = 400_000
 _ASIDE = "/data/retired/topic-0"
@@ -55,6 +56,8 @@ class Host:
         self.disk.misread = self._misread
         self.process: Process | None = None
         self.paused_until_us = 0
+        self.pauses_only_python = world.options.lends and dice.random() < 0.7
+        """The threads of a native data path go on during a pause."""
         self.short_until_us = 0
         self.slow_until_us = 0
         self.has_faults = True
@@ -218,7 +221,9 @@ class Host:
         world.trace(f"{self.node} starts in term {hard.term} at {log.last_index}")
         self._log = log
         try:
-            process = Process(world, self, journal, log)
+            process = (LendingProcess if world.options.lends else Process)(
+                world, self, journal, log
+            )
         except (OSError, CorruptLogError) as error:
             self._cannot_start(error)
         else:
@@ -309,6 +314,7 @@ class Host:
         if process is None or not self.has_faults:
             return
         process.is_closing = True
+        process.prepare_stop()
         if process.is_failed or process.is_busy:
             return
         try:
@@ -347,7 +353,7 @@ class Host:
         log = process.log
         if log.recovery.corrupt is None:
             index = log.synced_index
-            self._ended = (index, log.term_at(index) or 0)
+            self._ended = max((index, log.term_at(index) or 0), log.lent_synced)
         self.process = None
         self.paused_until_us = 0
         self.disk.fault = None
@@ -367,10 +373,21 @@ class Host:
 
     def receive(self, sender: Peer, to: Peer, message: Message) -> None:
         """As between real brokers, a message never reaches another incarnation of its recipient."""
-        if to == self.peer:
-            self.give(lambda process: process.receive(sender, message))
-        else:
+        if to != self.peer:
             self._world.seen["message to the one before"] += 1
+        elif not ((running := self._native_threads) and running.take_message(sender, message)):
+            self.give(lambda process: process.receive(sender, message))
+
+    def produce(self, content: bytes, answer: Answer) -> None:
+        """A client's batch arrives."""
+        if not ((running := self._native_threads) and running.take_request(content, answer)):
+            self.give(lambda process: process.produce(content, answer))
+
+    @property
+    def _native_threads(self) -> Process | None:
+        """The process, if threads other than Python's would run now."""
+        is_paused = self._world.scheduler.now_us < self.paused_until_us
+        return self.process if self.pauses_only_python or not is_paused else None
 
     def wipe(self) -> None:
         """Replaces the disk by an empty one: a new incarnation with the same node id."""

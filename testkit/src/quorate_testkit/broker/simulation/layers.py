@@ -84,6 +84,7 @@ TRANSACTIONS = Layer(
 LAYERS = {
     "core": batch.CORE,
     "caching": batch.CACHING,
+    "lending": batch.LENDING,
     "whole": WHOLE,
     "transactions": TRANSACTIONS,
 }

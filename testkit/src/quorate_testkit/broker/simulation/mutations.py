@@ -38,7 +38,8 @@ from quorate_broker.raft.messages import Append, AppendReply, HardState, Message
 from quorate_broker.raft.state import Role, State
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader
-from quorate_testkit.broker.simulation.batch import Outcome, run_core
+from quorate_testkit.broker.simulation import lending_mutations
+from quorate_testkit.broker.simulation.batch import Outcome, run_core, run_lending
 from quorate_testkit.broker.simulation.host import Host
 from quorate_testkit.broker.simulation.observed import JOURNAL_PATH
 
@@ -327,12 +328,13 @@ class _Undoing:
 
 def catching_seeds(mutate: Mutation) -> list[tuple[int, str]]:
     """The first few seeds that detect it, each with the last line of its error."""
+    run = run_lending if mutate in lending_mutations.ALL else run_core
     patch = _Undoing()
     mutate(patch)
     found: list[tuple[int, str]] = []
     try:
         for seed in range(MOST_SEEDS):
-            outcome = run_core(seed)
+            outcome = run(seed)
             if is_caught(outcome):
                 found.append((seed, outcome.error.strip().rpartition("\n")[2]))
             if len(found) == _PINNED:
@@ -346,13 +348,14 @@ def main(names: list[str]) -> int:
     """Returns the number of mutations that were not detected."""
     missed = 0
     chosen = {_FORMER_NAMES.get(name, name) for name in names}
-    for mutate in CORE:
+    for mutate in (*CORE, *lending_mutations.ALL):
         if chosen and mutate.__name__ not in chosen:
             continue
         found = catching_seeds(mutate)
         missed += not found
         seeds = tuple(seed for seed, _ in found)
-        sys.stdout.write(f"    mutations.{mutate.__name__}: {seeds},\n")
+        module = mutate.__module__.rpartition(".")[2].replace("__main__", "mutations")
+        sys.stdout.write(f"    {module}.{mutate.__name__}: {seeds},\n")
         sys.stdout.write("".join(f"        # {seed}: {words[:150]}\n" for seed, words in found))
         sys.stdout.flush()
     return missed

@@ -29,10 +29,16 @@ class ObservedLog(Log):
     appended: dict[int, int]
     """Terms of entries by first index, until their commit was checked: an entry that moves the
     log's start may be deleted with its own segment in the turn in which it is committed."""
+    lent_synced = (-1, 0)
+    """Index and term up to which the present borrower has synced."""
 
-    def _append(self, buf: Buffer, header: BatchHeader) -> None:
+    def end_loan(self, writing_to: int | None) -> None:
+        super().end_loan(writing_to)
+        self.lent_synced = (-1, 0)
+
+    def append_in_place(self, buf: Buffer, header: BatchHeader) -> None:
         first_index, before = self.last_index + 1, self.last_term
-        super()._append(buf, header)
+        super().append_in_place(buf, header)
         self.appended[first_index] = self.last_term
         self.observer(first_index, before, batch.parse_header(buf))
 

@@ -89,6 +89,8 @@ class Options:
     """Probability that a batch is rejected before the replica, for too few in-sync replicas."""
     flush_ms: int = -1
     """Not negative: most processes cache writes, for so long."""
+    lends: bool = False
+    """Most processes lend the ends of their logs to the native data path."""
 
     def describe(self) -> str:
         """All options in one line, since a seed alone has another meaning after the next change."""

@@ -17,7 +17,6 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.jobs import Job
 from quorate_broker.log.journal import JournalJob, StateJournal, Vote
-from quorate_broker.log.log import Log
 from quorate_broker.log.prefetch import Prefetch
 from quorate_broker.log.scrub import Scrub
 from quorate_broker.partition.replica import (
@@ -47,6 +46,7 @@ from quorate_testkit.broker.simulation.world import Answer, World
 
 if TYPE_CHECKING:
     from quorate_testkit.broker.simulation.host import Host
+    from quorate_testkit.broker.simulation.lending import LentWrite
 
 _SCRUB_BYTES = 1 << 20
 
@@ -62,7 +62,7 @@ class Process:
         self.doomed_batches = 0
         self.log = log
         self.journal = journal
-        self.jobs: list[Job | JournalJob] = []
+        self.jobs: list[Job | JournalJob | LentWrite] = []
         """Jobs in progress, the journal's first."""
         self._world = world
         self._host = host
@@ -128,7 +128,18 @@ class Process:
         self._world.cached_writes.process_ended()
         self._fail_waiters()
 
+    def prepare_stop(self) -> None:
+        """Before a clean shutdown."""
+
     # -------------------------------------------------------------------------------------- inputs
+
+    def take_request(self, content: bytes, answer: Answer) -> bool:
+        """Whether a native data path takes a client's batch; else it is for `produce`."""
+        return False
+
+    def take_message(self, sender: Peer, message: Message) -> bool:
+        """The same for `receive`."""
+        return False
 
     def receive(self, sender: Peer, message: Message) -> None:
         try:
@@ -202,6 +213,7 @@ class Process:
             return
         self._world.seen["duplicate batch"] += appended.duplicate
         if appended.last_index <= self.replica.commit_index:
+            self._check()  # a recall may have brought that commit
             answer(appended)  # a duplicate of a committed batch: no later commit would answer it
             return
         self._waiters.append((appended.last_index, appended, answer))
@@ -467,8 +479,10 @@ class Process:
         return True
 
 
-def holds(log: Log, entry: Known) -> bool:
+def holds(log: ObservedLog, entry: Known) -> bool:
     """Whether this log has the entry durably."""
+    if log.is_lent and log.last_index < entry.last_index <= log.lent_synced[0]:
+        return entry.term == log.lent_synced[1]
     return log.synced_index >= entry.last_index and log.term_at(entry.last_index) == entry.term
 
 

@@ -39,10 +39,18 @@ _MOST_EVENTS = 400_000
 class Simulation:
     """One run."""
 
-    def __init__(self, seed: int, write_line: LineWriter | None = None, flush_ms: int = -1) -> None:
+    def __init__(
+        self,
+        seed: int,
+        write_line: LineWriter | None = None,
+        flush_ms: int = -1,
+        lends: bool = False,
+    ) -> None:
         dice = random.Random(seed)
         drawn = drawing.draw(dice, random.Random(~seed))
-        self.options = dataclasses.replace(drawn, flush_ms=flush_ms)
+        self.options = dataclasses.replace(drawn, flush_ms=flush_ms, lends=lends)
+        if lends and seed % 2:  # a loan ends with its segment
+            self.options = dataclasses.replace(self.options, segment_bytes=50 * drawn.segment_bytes)
         self.scheduler = Scheduler()
         self.seen: Counter[str] = Counter()
         self.checkers = Checkers()

@@ -1,0 +1,389 @@
+"""A process that lends the end of its log: the real deciding part of the native extension.
+
+The borrower gets real frames, and its outputs go to the simulated network and disk. It runs on
+while only Python is paused. Logs are lent at any moment that a replica allows, busy or not. Besides
+those of `checkers`, these invariants hold (K):
+
+- a leader knows of every record that its borrower has acknowledged, once it has asked;
+- a leader that transfers its leadership takes no further batch;
+- the borrower does nothing for a recalled loan, nor an election time-out after its last renewal.
+
+Next: `lending_mutations`.
+"""
+
+from __future__ import annotations
+
+import errno
+import functools
+import random
+import uuid
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from quorate_broker import native
+from quorate_broker.api.grants import Grant
+from quorate_broker.cluster.append_rules import PRODUCER, AppendRules
+from quorate_broker.errors import ErrorCode
+from quorate_broker.log.disk import FULL, Disk, reserve
+from quorate_broker.log.journal import StateJournal
+from quorate_broker.net import raft_frames, rpc
+from quorate_broker.partition import loan_terms
+from quorate_broker.partition.lending import Loan
+from quorate_broker.partition.replica import Effects, ProposeResult
+from quorate_broker.raft import encoding
+from quorate_broker.raft.messages import Append, AppendReply, Message, Peer
+from quorate_broker.raft.settings import RaftSettings
+from quorate_broker.wire import batch, frames
+from quorate_broker.wire.apis import ApiKey
+from quorate_broker.wire.messages import produce
+from quorate_testkit.broker.simulation.checkers import Known, known, must
+from quorate_testkit.broker.simulation.observed import GROUP, ObservedLog
+from quorate_testkit.broker.simulation.process import Process
+from quorate_testkit.broker.simulation.world import Answer, World
+
+if TYPE_CHECKING:
+    from quorate_native import SegmentWrite
+
+    from quorate_testkit.broker.simulation.host import Host
+
+TOPIC, TOPIC_ID = "topic", uuid.UUID(int=1)
+ENDLESS = 2**62
+RULES = AppendRules(1 << 20, False, False, ENDLESS, ENDLESS, PRODUCER, -1)
+GRANT = Grant(None, [(TOPIC, TOPIC_ID.bytes, None, RULES)])
+_RAFT = RaftSettings()
+_REPORT_US = 100_000
+_BLOCK_BYTES = 512
+
+
+@dataclass(slots=True)
+class LentWrite:
+    """A write of the borrower, as a job that faults can interrupt.
+
+    Direct I/O also writes the begin of its first block again, as the page cache does for any write;
+    the simulated disk models neither.
+    """
+
+    disk: Disk
+    handle: int
+    write: SegmentWrite
+    error: OSError | None = None
+    is_written: bool = False
+
+    @property
+    def batches(self) -> int:
+        return len(self.write.batches)
+
+    def run(self) -> None:
+        write = self.write
+        try:
+            begin, end = write.reserve
+            if end > begin:
+                reserve(self.disk, self.handle, begin, end - begin)
+            self.disk.pwrite(self.handle, [*write.batches, bytes(write.zeros)], write.position)
+            self.is_written = True
+            self.disk.sync(self.handle)
+        except OSError as error:
+            self.error = error
+            raise
+
+
+@dataclass(frozen=True, slots=True)
+class _Lent:
+    """What the checks need of a loan."""
+
+    id: int
+    term: int
+    handle: int
+    internals: int
+    """An index less its offset."""
+
+
+class LendingProcess(Process):
+    """See the module's head."""
+
+    def __init__(self, world: World, host: Host, journal: StateJournal, log: ObservedLog) -> None:
+        super().__init__(world, host, journal, log)
+        self.borrower = native.extension.Simulation(host.clock.monotonic_ms)
+        self._chance = world.dice.choice((0.0, 0.05, 1.0, 1.0, 1.0))
+        """That it lends when it can. A broker without the extension never does."""
+        self._links: dict[Peer, int] = {}
+        self._requests: dict[int, tuple[int, bytes, Answer]] = {}
+        """By client, each of which sends one: version, batch, and whom to answer."""
+        self._lent: _Lent | None = None
+        """The last loan."""
+        self._renewed_ms = 0
+        self._is_renewing = False
+        self._acked_offset = 0
+
+    def end(self) -> None:
+        super().end()
+        for _, _, answer in self._requests.values():
+            answer(None)
+
+    def prepare_stop(self) -> None:
+        self.replica.lender.recall()
+
+    # ------------------------------------------------------------------------------ the borrower
+
+    def take_request(self, content: bytes, answer: Answer) -> bool:
+        dice = self._world.dice
+        if self._lent is None or dice.random() < 0.2:  # its connection is not lent
+            return False
+        version, client = dice.randint(3, 13), self.borrower.add_client()
+        frame = encode_produce(version, content)
+        if not self.borrower.produce(client, frame, GRANT, self._host.clock.wall_ms()):
+            return False
+        must(self.replica._raft.may_propose, f"K: node {self._node} appends during a transfer")
+        self._requests[client] = version, content, answer
+        self._world.seen["request taken natively"] += 1
+        self._run_borrower()
+        return True
+
+    def take_message(self, sender: Peer, message: Message) -> bool:
+        if self._lent is None or not isinstance(message, Append | AppendReply):
+            return False
+        if self._world.dice.random() < 0.2:  # it comes on a connection that Python reads
+            return False
+        is_taken = self.borrower.receive(self._find_link(sender), encode_frame(message))
+        self._world.seen[f"{type(message).__name__} taken natively"] += is_taken
+        self._run_borrower()
+        return is_taken
+
+    def _find_link(self, peer: Peer) -> int:
+        if peer not in self._links:
+            self._links[peer] = self.borrower.add_link()
+        return self._links[peer]
+
+    def _run_borrower(self) -> None:
+        self.borrower.end_turn()
+        sends, writes, wakes_python = self.borrower.take_outputs()
+        for write in writes:
+            self._start_write(write)
+        for socket, frame in sends:
+            if socket in self._requests:
+                self._answer(frame, *self._requests.pop(socket))
+            else:
+                self._send(next(p for p, link in self._links.items() if link == socket), frame)
+        if wakes_python:
+            self.later(self._world.dice.randint(0, 2_000), self._take_events)
+
+    def _send(self, to: Peer, frame: bytes) -> None:
+        self._check_loan()
+        for message in decode_frame(frame):
+            if isinstance(message, Append):
+                self._check_entries(list(map(bytes, message.entries)))
+                self._check_commit(message.commit)
+            self.transmit(to, message)
+
+    def transmit(self, to: Peer, message: Message) -> None:
+        """A message of the borrower leaves."""
+        self._world.network.send(self._host.peer, to, message)
+
+    def _answer(self, frame: bytes, version: int, content: bytes, answer: Answer) -> None:
+        _, response = frames.decode_response(ApiKey.PRODUCE, version, memoryview(frame)[4:])
+        (result,) = response.responses[0].partition_responses
+        if result.error_code:
+            answer(None)
+            return
+        assert self._lent is not None
+        last_offset = result.base_offset + batch.parse_header(content).last_offset_delta
+        if result.base_offset not in self._world.checkers.canon_offsets:
+            self._check_commit(last_offset + self._lent.internals)
+        self._acked_offset = max(self._acked_offset, last_offset + 1)
+        self._world.seen["acknowledged natively"] += 1
+        answer(ProposeResult(result.base_offset, last_offset, -1))
+
+    def _start_write(self, write: SegmentWrite) -> None:
+        assert self._lent is not None
+        self._check_loan()
+        last = self._check_entries(write.batches)
+        job = LentWrite(self._host.disk, self._lent.handle, write)
+        self.jobs.append(job)
+        self._world.seen["direct write" if write.block_bytes else "buffered write"] += 1
+        self._soon(self._host.sync_us(), functools.partial(self._run_write, job, last))
+
+    def _soon(self, delay_us: int, event: Callable[[], None]) -> None:
+        """As `later`, but for threads that go on while only Python is paused."""
+        if self._host.pauses_only_python:
+            self._world.scheduler.after(delay_us, lambda: None if self.is_over else event())
+        else:
+            self.later(delay_us, event)
+
+    def _run_write(self, job: LentWrite, last: Known) -> None:
+        if self.doom is not None and job.batches >= self.doomed_batches:
+            self._world.seen["ended within a lent write"] += 1
+            self.doom()
+            return
+        numbers = (0, 0)
+        try:
+            job.run()
+        except OSError as error:
+            number = error.errno or errno.EIO
+            numbers = (0, number) if job.is_written else (number, 0)
+            self._world.seen["lent write failed"] += 1
+        self.jobs.remove(job)
+        loan = self.replica.lender.loan
+        if job.error is None and loan is not None and loan.id == job.write.loan:
+            self.log.lent_synced = (last.last_index, last.term)
+        self.borrower.end_write(job.write.loan, *numbers)
+        self._run_borrower()
+
+    # ------------------------------------------------------------------------------------ Python
+
+    @property
+    def is_busy(self) -> bool:
+        return super().is_busy or self.replica.lender.writing_loan is not None
+
+    def produce(self, content: bytes, answer: Answer) -> None:
+        super().produce(content, answer)
+        self.drive()  # also a refused batch may have recalled the loan
+
+    def read(self, dice: random.Random) -> None:
+        replica, lender = self.replica, self.replica.lender
+        self._read_natively(dice)
+        if lender.refresh():
+            self.drive()
+        is_known = not replica.serving or replica.high_watermark >= self._acked_offset
+        must(is_known, f"K: node {self._node} hides what it acknowledged: {self._acked_offset}")
+        if self._world.dice.random() < 0.02:
+            lender.read_ms = self._host.clock.monotonic_ms()
+        super().read(dice)
+
+    def _read_natively(self, dice: random.Random) -> None:
+        loan = self.replica.lender.loan
+        if loan is None or not loan.raft.is_leader or self._lent is None:
+            return
+        offset = dice.randint(max(0, self.log.next_offset - 3), self.log.next_offset + 3)
+        end, batches = self.borrower.read(loan.id, offset, dice.choice((1, 1 << 20))) or (0, [])
+        if batches:
+            self._check_commit(end - 1 + self._lent.internals)
+            self._world.checkers.was_read(
+                self._node, offset, end, [memoryview(one) for one in batches]
+            )
+            self._world.seen["read natively"] += 1
+
+    def _publish(self, effects: Effects) -> None:
+        lender = self.replica.lender
+        for returned in lender.take_waiters():
+            self._world.seen["waiter returned"] += 1
+            answer = functools.partial(_answer_returned, returned.answer)
+            self._waiters.append((returned.last_index, ProposeResult(0, 0, 0), answer))
+        super()._publish(effects)
+        if self.is_failed:
+            self._fail_waiters()
+        if lender.loan is None:
+            self._lend()
+        if self._waiters:
+            lender.watch()
+        if self._lent is not None:
+            self._run_borrower()
+
+    def _lend(self) -> None:
+        dice, log = self._world.dice, self.log
+        if self.is_closing or log.offer_loan() is None or dice.random() >= self._chance:
+            return
+        if self._world.scheduler.now_us > self._world.options.chaos_us + 10 * _REPORT_US:
+            return  # an idle group quiesces
+        place = (TOPIC_ID.bytes, 0, True, dice.random() < 0.5, _BLOCK_BYTES)
+        loan = self.replica.lend(loan_terms.Offer(self.borrower, self._find_link, *place))
+        if loan is not None:
+            self._record_loan(loan)
+
+    def _record_loan(self, loan: Loan) -> None:
+        log = self.log
+        internals = log.last_index + 1 - log.next_offset
+        self._lent = _Lent(loan.id, loan.raft.term, log.active_handle, internals)
+        self._renewed_ms = self._host.clock.monotonic_ms()
+        self._world.seen["leader lends" if loan.raft.is_leader else "follower lends"] += 1
+        self._world.seen["lent with a job in flight"] += log.synced_index < log.last_index
+        self._world.trace(f"{self._node} lends from {log.last_index}")
+        if not self._is_renewing:
+            self._is_renewing = True
+            self.later(_REPORT_US, self._renew)
+
+    def _renew(self) -> None:
+        self._is_renewing = self.replica.lender.loan is not None
+        if self._is_renewing:
+            now_ms = self._host.clock.monotonic_ms()
+            self._world.seen["loan expired"] += now_ms - self._renewed_ms >= _RAFT.election_min_ms
+            self.borrower.renew(loan_terms.choose_lease_ms(_RAFT))
+            self._renewed_ms = now_ms
+            self.later(_REPORT_US, self._renew)
+            self._take_events(of_all=True)
+
+    def _take_events(self, of_all: bool = False) -> None:
+        lender = self.replica.lender
+        for report in self.borrower.take_reports(of_all):
+            if lender.loan is not None and report.loan == lender.loan.id:
+                self._world.seen["summary"] += report.summary is not None
+                self._world.seen["batches reported"] += bool(report.batches)
+                self.replica.apply_report(report, self._host.clock.monotonic_ms())
+        for _, write_errno, sync_errno, _ in self.borrower.take_ended_writes():
+            self._world.seen["write outlived its loan"] += not (write_errno or sync_errno)
+            number = sync_errno or (0 if write_errno in FULL else write_errno)
+            self.replica.lent_write_done(OSError(number, "lent write") if number else None)
+        self.drive()
+        self._host.close_if_asked()
+
+    # ------------------------------------------------------------------------------------ checks
+
+    def _check_loan(self) -> None:
+        must(self.replica.lender.loan is not None, f"K: node {self._node} acts on a recalled loan")
+        age_ms = self._host.clock.monotonic_ms() - self._renewed_ms
+        must(age_ms < _RAFT.election_min_ms, f"K: node {self._node} acts {age_ms} ms unrenewed")
+
+    def _check_entries(self, batches: list[bytes]) -> Known:
+        """Returns the last one."""
+        assert self._lent is not None
+        for data in batches:
+            header = batch.parse_header(data)
+            must(batch.verify_crc(data, header), f"H: node {self._node} passes on bad bytes")
+            entry = known(header.base_offset + self._lent.internals, self._lent.term, header)
+            self._world.checkers.appended(self._node, entry)
+        return entry
+
+    def _check_commit(self, index: int) -> None:
+        """As leader, the borrower takes all entries up to `index` for committed."""
+        assert self._lent is not None
+        checkers = self._world.checkers
+        committed = list(self._list_entries(self._commit_index + 1, index))
+        if committed:
+            checkers.leader_committed(self._node, self._lent.term, committed[-1])
+            checkers.committed(self._node, self._lent.term, committed, self._is_safe)
+
+    def _list_entries(self, index: int, last_index: int) -> Iterator[Known]:
+        assert self._lent is not None
+        while index <= last_index:
+            term = self.log.term_at(index) or self._lent.term
+            entry = self._world.checkers.begun[index, term]
+            yield entry
+            index = entry.last_index + 1
+
+
+def _answer_returned(answer: Callable[[int], None], result: object) -> None:
+    answer(0 if isinstance(result, ProposeResult) else ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+
+def encode_produce(version: int, content: bytes) -> bytes:
+    """A request with acks=all and one batch, its length included."""
+    partitions = [produce.PartitionProduceData(index=0, records=content)]
+    topic = produce.TopicProduceData(name=TOPIC, topic_id=TOPIC_ID, partition_data=partitions)
+    request = produce.ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[topic])
+    return b"".join(frames.encode_request(request, version, 1))
+
+
+def encode_frame(message: Message, group: str = GROUP) -> bytes:
+    """As `net.mesh` sends it."""
+    head, bulk = encoding.encode(message)
+    packed = rpc.RaftHead(group, head)
+    if bulk:
+        return b"".join(rpc.encode(rpc.Kind.RAFT, 0, msgspec.msgpack.encode(packed), bulk))
+    return b"".join(rpc.encode(rpc.Kind.BEATS, 0, msgspec.msgpack.encode([packed])))
+
+
+def decode_frame(frame: bytes) -> list[Message]:
+    """As another broker reads it."""
+    return [message for _, message in raft_frames.read(rpc.parse(memoryview(frame)))]

@@ -1,0 +1,198 @@
+"""Removes the rules of lending one by one: the simulator must detect each mutation.
+
+    python -m quorate_testkit.broker.simulation.mutations [NAME ...]
+
+prints the first seeds that do. Next: `lending`.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from msgspec import structs
+
+from quorate_broker.partition import loan_terms
+from quorate_broker.partition.lending import Lender
+from quorate_broker.partition.replica import Replica
+from quorate_broker.raft import lending
+from quorate_broker.raft.lending import RaftLoan
+from quorate_broker.raft.messages import (
+    Append,
+    Message,
+    Peer,
+    PreVote,
+    PreVoteReply,
+    TimeoutNow,
+    Vote,
+    VoteReply,
+)
+from quorate_testkit.broker.simulation.host import Host
+from quorate_testkit.broker.simulation.lending import LendingProcess
+from quorate_testkit.broker.simulation.process import Process
+
+if TYPE_CHECKING:
+    from quorate_testkit.broker.simulation.mutations import Patch
+
+_IN_FLIGHT = 200
+
+
+def _keep_loan_during(patch: Patch, method: str) -> None:
+    """No recall happens within this method of a replica."""
+
+    def mutated(replica: Replica, *arguments: object) -> object:
+        replica.lender.recall = lambda: None  # type: ignore[method-assign]
+        try:
+            return original(replica, *arguments)
+        finally:
+            del replica.lender.recall
+
+    original = getattr(Replica, method)
+    patch.setattr(Replica, method, mutated)
+
+
+def _keep_loan_for(patch: Patch, is_meant: Callable[[RaftLoan, Message], bool]) -> None:
+    """Raft gets these messages while the log stays lent."""
+
+    def receive(lender: Lender, sender: Peer, message: Message) -> Message | None:
+        if lender.loan is not None and is_meant(lender.loan.raft, message):
+            return message
+        return original(lender, sender, message)
+
+    original = Lender.receive
+    patch.setattr(Lender, "receive", receive)
+
+
+def _change_appends(patch: Patch, change: Callable[[Append, Process], Append]) -> None:
+    """The borrower's appends lack something, so their recipient has to assume it."""
+
+    def transmit(process: LendingProcess, to: Peer, message: Message) -> None:
+        if isinstance(message, Append):
+            sent.append((process._host.peer, message.entries))
+        original_transmit(process, to, message)
+
+    def receive(host: Host, sender: Peer, to: Peer, message: Message) -> None:
+        if isinstance(message, Append) and host.process and (sender, message.entries) in sent:
+            message = change(message, host.process)
+        original_receive(host, sender, to, message)
+
+    sent: deque[tuple[Peer, object]] = deque(maxlen=_IN_FLIGHT)
+    original_transmit, original_receive = LendingProcess.transmit, Host.receive
+    patch.setattr(LendingProcess, "transmit", transmit)
+    patch.setattr(Host, "receive", receive)
+
+
+def leader_lends_before_its_own_term_is_committed(patch: Patch) -> None:
+    patch.setattr(lending, "_has_committed_in_its_term", lambda *_: True)
+
+
+def no_recall_before_a_vote(patch: Patch) -> None:
+    _keep_loan_for(patch, lambda _, message: isinstance(message, PreVote | Vote))
+
+
+def no_recall_before_a_campaign(patch: Patch) -> None:
+    patch.setattr(RaftLoan, "is_ended_by_tick", lambda *_: False)
+    of_campaigns = PreVoteReply | VoteReply | TimeoutNow
+    _keep_loan_for(patch, lambda _, message: isinstance(message, of_campaigns))
+
+
+def no_recall_before_a_new_term(patch: Patch) -> None:
+    _keep_loan_for(patch, lambda loan, message: message.term > loan.term)
+
+
+def no_recall_before_a_truncation(patch: Patch) -> None:
+    """The loan survives all that leads up to it, too."""
+    patch.setattr(RaftLoan, "is_ended_by_tick", lambda *_: False)
+    _keep_loan_during(patch, "peer_lost")
+    _keep_loan_for(patch, lambda loan, message: loan.is_leader and message.term > loan.term)
+
+
+def no_recall_before_a_change_of_members(patch: Patch) -> None:
+    _keep_loan_during(patch, "want_members")
+
+
+def no_recall_before_a_transfer(patch: Patch) -> None:
+    _keep_loan_during(patch, "transfer_leadership")
+
+
+def no_recall_before_the_start_moves(patch: Patch) -> None:
+    _keep_loan_during(patch, "move_start")
+
+
+def borrower_goes_on_after_the_recall(patch: Patch) -> None:
+    def recall(lender: Lender) -> None:
+        if lender.loan is not None:
+            lender.refresh()
+            lender.loan = None
+            lender._log.end_loan(None)
+
+    patch.setattr(Lender, "recall", recall)
+
+
+def recall_drops_the_producers(patch: Patch) -> None:
+    def append_entries(lender: Lender, *arguments: object) -> None:
+        lender._derived.record = lambda *_: None  # type: ignore[method-assign]
+        original(lender, *arguments)
+        del lender._derived.record
+
+    original: Callable[..., None] = Lender._append_entries
+    patch.setattr(Lender, "_append_entries", append_entries)
+
+
+def returned_waiters_are_acknowledged_at_once(patch: Patch) -> None:
+    def take_waiters(lender: Lender) -> list[object]:
+        for waiter in original(lender):
+            waiter.answer(0)
+        return []
+
+    original = Lender.take_waiters
+    patch.setattr(Lender, "take_waiters", take_waiters)
+
+
+def appends_carry_no_term(patch: Patch) -> None:
+    def assume(append: Append, recipient: Process) -> Append:
+        return structs.replace(append, term=max(append.term, recipient.replica.term))
+
+    _change_appends(patch, assume)
+
+
+def appends_carry_no_previous_entry(patch: Patch) -> None:
+    def assume(append: Append, recipient: Process) -> Append:
+        log = recipient.log
+        return structs.replace(append, prev_index=log.last_index, prev_term=log.last_term)
+
+    _change_appends(patch, assume)
+
+
+def appends_carry_no_commit_index(patch: Patch) -> None:
+    """The follower takes all that it has for committed."""
+    _change_appends(patch, lambda append, _: structs.replace(append, commit=2**40))
+
+
+def loan_never_expires(patch: Patch) -> None:
+    patch.setattr(loan_terms, "choose_lease_ms", lambda _: 2**40)
+
+
+def reads_do_not_ask_the_borrower(patch: Patch) -> None:
+    patch.setattr(Lender, "refresh", lambda _: False)
+
+
+ALL: tuple[Callable[[Patch], None], ...] = (
+    leader_lends_before_its_own_term_is_committed,
+    no_recall_before_a_vote,
+    no_recall_before_a_campaign,
+    no_recall_before_a_new_term,
+    no_recall_before_a_truncation,
+    no_recall_before_a_change_of_members,
+    no_recall_before_a_transfer,
+    no_recall_before_the_start_moves,
+    borrower_goes_on_after_the_recall,
+    recall_drops_the_producers,
+    returned_waiters_are_acknowledged_at_once,
+    appends_carry_no_term,
+    appends_carry_no_previous_entry,
+    appends_carry_no_commit_index,
+    loan_never_expires,
+    reads_do_not_ask_the_borrower,
+)

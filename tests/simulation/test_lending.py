@@ -1,0 +1,46 @@
+"""The native data path under all faults of the core layer, and that each of its rules is needed.
+
+Pin other seeds as `test_mutations.py` says.
+"""
+
+import itertools
+
+import pytest
+
+from quorate_testkit.broker.simulation import lending_mutations, mutations
+from quorate_testkit.broker.simulation.batch import LENDING, Batch, run_lending, run_twice
+
+SEEDS = 150
+PINNED = {
+    lending_mutations.leader_lends_before_its_own_term_is_committed: (75,),
+    lending_mutations.no_recall_before_a_vote: (122,),
+    lending_mutations.no_recall_before_a_campaign: (0,),
+    lending_mutations.no_recall_before_a_new_term: (0,),
+    lending_mutations.no_recall_before_a_truncation: (23,),
+    lending_mutations.no_recall_before_a_change_of_members: (3,),
+    lending_mutations.no_recall_before_a_transfer: (80,),
+    lending_mutations.no_recall_before_the_start_moves: (0,),
+    lending_mutations.borrower_goes_on_after_the_recall: (1,),
+    lending_mutations.recall_drops_the_producers: (1,),
+    lending_mutations.returned_waiters_are_acknowledged_at_once: (1,),
+    lending_mutations.appends_carry_no_term: (189,),
+    lending_mutations.appends_carry_no_previous_entry: (93,),
+    lending_mutations.appends_carry_no_commit_index: (1,),
+    lending_mutations.loan_never_expires: (23,),
+    lending_mutations.reads_do_not_ask_the_borrower: (1,),
+}
+
+
+def test_seeds_with_lent_logs_find_nothing():
+    found = Batch()
+    for seed in range(SEEDS):
+        found.add(run_lending(seed) if seed >= 10 else run_twice(LENDING, seed))
+    assert [f"seed {each.seed}: {each.error}" for each in found.failures] == []
+    assert found.unseen(LENDING) == []
+
+
+@pytest.mark.parametrize("mutate", lending_mutations.ALL, ids=lambda mutate: mutate.__name__)
+def test_a_removed_rule_of_lending_is_caught(mutate, monkeypatch):
+    seeds = itertools.chain(PINNED[mutate], range(mutations.MOST_SEEDS))
+    mutate(monkeypatch)
+    assert any(mutations.is_caught(run_lending(seed)) for seed in seeds)
