@@ -1,6 +1,7 @@
-"""The native parser under libFuzzer and AddressSanitizer.
+"""The native parsers under libFuzzer and AddressSanitizer.
 
-`test_fuzz.py` (target `walks`) compares its results with those of the reference in Python.
+`test_fuzz.py` (target `walks`) and `broker/node/data_path/test_admission.py` compare their results
+with those of the reference in Python.
 """
 
 import os
@@ -11,7 +12,12 @@ import subprocess
 
 import pytest
 
+from quorate_broker.raft.messages import Append, AppendReply
+from quorate_broker.wire import batch, frames
+from quorate_broker.wire.compression import Codec
 from quorate_testbed import native
+from quorate_testkit.broker.kafka_client import fetch_request, some_batch
+from quorate_testkit.broker.simulation import lending
 
 CORPUS = pathlib.Path(__file__).parent / "corpus" / "walks"
 TARGET = f"{platform.machine()}-unknown-linux-gnu"
@@ -26,13 +32,32 @@ FLAGS = (
 RUNS = 3_000_000
 
 
+def list_examples():
+    """By parser: the first byte of an input chooses it."""
+    records = batch.records(some_batch(b"one", b"two" * 20))
+    request = fetch_request(lending.TOPIC)
+    request.topics[0].topic_id = lending.TOPIC_ID
+    messages = (Append(1, 2, 1, 2, (some_batch(),)), AppendReply(1, 2, 2))
+    return [
+        [path.read_bytes() for path in CORPUS.iterdir()],
+        [batch.build(records, timestamp_ms=1, attributes=codec) for codec in Codec],
+        [lending.encode_produce(version, some_batch()) for version in (3, 9, 13)],
+        [b"".join(frames.encode_request(request, version, 1)) for version in (4, 12, 18)],
+        [lending.encode_frame(message) for message in messages],
+    ]
+
+
 @pytest.mark.full
-def test_no_input_makes_the_native_parser_panic_or_read_outside_of_it(tmp_path):
+@pytest.mark.timeout(1200)
+def test_no_input_makes_a_native_parser_panic_or_read_outside_of_it(tmp_path):
+    for parser, examples in enumerate(list_examples()):
+        for number, example in enumerate(examples):
+            (tmp_path / f"{parser}-{number}").write_bytes(bytes([parser]) + example)
     # RUSTC_BOOTSTRAP lets a stable compiler take the sanitizer's option.
     variables = {"RUSTFLAGS": " ".join(FLAGS), "RUSTC_BOOTSTRAP": "1"}
     command = ["cargo", "run", "--quiet", "--release", "--locked", "--target", TARGET]
     command += ["--manifest-path", native.SOURCES / "fuzz" / "Cargo.toml", "--"]
-    command += [f"-runs={RUNS}", "-seed=1", "-max_len=2048", tmp_path, CORPUS]
+    command += [f"-runs={RUNS}", "-seed=1", "-max_len=2048", tmp_path]
     done = subprocess.run(
         command,
         env=os.environ | native.cargo_variables() | variables,
@@ -44,4 +69,4 @@ def test_no_input_makes_the_native_parser_panic_or_read_outside_of_it(tmp_path):
     assert done.returncode == 0, done.stderr[-4_000:]
     covered = re.search(rf"#{RUNS}\s+DONE\s+cov: (\d+)", done.stderr)
     assert covered is not None, done.stderr[-4_000:]
-    assert int(covered[1]) > 50
+    assert int(covered[1]) > 1_000

@@ -13,6 +13,7 @@ import os
 import pathlib
 import sys
 import time
+import urllib.request
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -120,3 +121,17 @@ def _address(text: str) -> Address:
     if isinstance(host, ipaddress.IPv6Address) and host.ipv4_mapped is not None:
         host = host.ipv4_mapped
     return str(host), int(port, 16)
+
+
+def read_metric(admin_url: str, name: str) -> float:
+    """Of a broker's metric without labels; 0 where it has none. Raises OSError."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"{admin_url}/metrics", timeout=10) as response:
+        lines = response.read().decode().splitlines()
+    return sum(float(line.split()[1]) for line in lines if line.startswith(f"{name} "))
+
+
+def native_bytes(admin_url: str) -> tuple[int, int]:
+    """What a broker's native data path has taken from producers, and given to consumers."""
+    produced = read_metric(admin_url, "quorate_native_produced_bytes_total")
+    return int(produced), int(read_metric(admin_url, "quorate_native_fetched_bytes_total"))

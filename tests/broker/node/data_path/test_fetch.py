@@ -1,0 +1,251 @@
+"""Fetch on the native data path: the rules of the reference hold, whoever answers."""
+
+import asyncio
+import os
+import random
+
+import pytest
+
+from quorate_broker.errors import ErrorCode
+from quorate_broker.wire import batch
+from quorate_broker.wire.messages import delete_records, fetch
+from quorate_testkit.broker import real_node
+from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProducer
+from quorate_testkit.broker.kafka_client import fetch_request, produce_request, some_batch, until
+
+PARTITIONS = 3
+
+
+def run(folder, test, *settings):
+    async def main():
+        async with real_node.running(folder, *settings) as broker:
+            topic = await broker.create_topic("t", PARTITIONS, segment_bytes=str(1 << 20))
+            producer = BusyProducer(broker, await broker.connect(), topic)
+            await test(broker, producer, BusyConsumer(broker, await broker.connect(), topic))
+
+    asyncio.run(main())
+
+
+class Model:
+    """What was written, and a consumer that checks each response against it."""
+
+    def __init__(self, dice, topic, version, has_session):
+        self.dice, self.topic, self.version = dice, topic, version
+        self.batches = [{} for _ in range(PARTITIONS)]
+        self.ends, self.offsets = [0] * PARTITIONS, [0] * PARTITIONS
+        self.session = (0, 0 if has_session else -1)
+        self.in_session = {}
+        """By partition: what the broker was asked, and the high watermark that it has named."""
+
+    async def produce(self, client):
+        indexes = self.dice.sample(range(PARTITIONS), self.dice.randint(1, PARTITIONS))
+        for index in indexes:
+            values = [self.dice.randbytes(self.dice.choice((5, 3_000)))] * self.dice.randint(1, 3)
+            made = some_batch(*values)
+            await client.ask(produce_request("t", made, partition=index), VERSION)
+            self.batches[index][self.ends[index]] = bytes(made[16:])
+            self.ends[index] += len(values)
+
+    async def fetch(self, client):
+        dice, (session_id, epoch) = self.dice, self.session
+        indexes = dice.sample(range(PARTITIONS), dice.choice((1, 2, 3, 3)))
+        wanted = {
+            index: (self.offsets[index], dice.choice((1, 9_000, 1 << 20))) for index in indexes
+        }
+        known = self.in_session if epoch > 0 else {}
+        listed = [i for i in indexes if i not in known or known[i][0] != wanted[i]]
+        request = self._make_request({i: wanted[i] for i in listed}, known.keys() - wanted.keys())
+        response = await client.ask(request, self.version)
+        assert response.error_code == 0
+        answers = {one.partition_index: one for it in response.responses for one in it.partitions}
+        for index in wanted.keys() - answers.keys():
+            assert known[index][1] == self.ends[index], "only a session leaves out, and no news"
+        self._check(request, wanted, answers)
+        if epoch >= 0:
+            assert response.session_id == (session_id or response.session_id) != 0
+            self.session = response.session_id, epoch + 1
+            self.in_session = {index: (wanted[index], self.ends[index]) for index in wanted}
+
+    def _make_request(self, wanted, forgotten):
+        name = {"topic": self.topic.name, "topic_id": self.topic.id}
+        partitions = [
+            fetch.FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=most)
+            for index, (offset, most) in wanted.items()
+        ]
+        return fetch.FetchRequest(
+            max_bytes=self.dice.choice((1, 12_000, 1 << 24)),
+            isolation_level=self.dice.randint(0, 1),
+            session_id=self.session[0],
+            session_epoch=self.session[1],
+            topics=[fetch.FetchTopic(partitions=partitions, **name)] * bool(partitions),
+            forgotten_topics_data=[fetch.ForgottenTopic(partitions=[*forgotten], **name)]
+            * bool(forgotten),
+        )
+
+    def _check(self, request, wanted, answers):
+        has_more = any(self.offsets[index] < self.ends[index] for index in wanted)
+        sizes = []
+        for index, answer in answers.items():
+            ends = (answer.error_code, answer.high_watermark, answer.last_stable_offset)
+            assert ends == (0, self.ends[index], self.ends[index])
+            found = list(batch.headers(answer.records))
+            for at, header in found:
+                assert header.base_offset == self.offsets[index]
+                data = bytes(answer.records[at + 16 : at + header.size])
+                assert data == self.batches[index][header.base_offset]
+                self.offsets[index] = header.next_offset
+            assert len(answer.records) <= wanted[index][1] or len(found) == 1
+            sizes += [header.size for _, header in found]
+        assert bool(sizes) == has_more
+        assert sum(sizes) <= request.max_bytes or len(sizes) == 1
+
+
+@pytest.mark.parametrize("natively", [True, False], ids=["native", "python"])
+@pytest.mark.parametrize(
+    ("version", "has_session"), [(4, False), (7, True), (11, False), (12, True), (18, True)]
+)
+def test_every_response_has_the_next_batches_within_its_limits(
+    tmp_path, natively, version, has_session
+):
+    async def test(broker, producer, consumer):
+        model = Model(random.Random(version), producer.topic, version, has_session)
+        for _ in range(300):  # it is behind at first, and at the end of the log later
+            await model.produce(producer.client)
+        for _ in range(250):
+            await model.produce(producer.client)
+            for _ in range(2):
+                await model.fetch(consumer.client)
+        traffic = broker.traffic
+        assert (traffic.native_fetched_bytes > 0) == natively
+        read = zip(model.batches, model.offsets, strict=True)
+        sizes = [16 + len(one) for held, end in read for at, one in held.items() if at < end]
+        assert traffic.fetched_bytes == sum(sizes)
+
+    run(tmp_path, test, f"native.enable={natively}")
+
+
+async def reach_the_end(producer, consumer):
+    """Both are lent, and the consumer has read all."""
+    await consumer.become_lent(producer)
+    end = await producer.become_lent()
+    while consumer.offset < end:
+        await consumer.fetch()
+
+
+def test_a_fetch_at_the_end_waits_for_the_next_record(tmp_path):
+    async def test(broker, producer, consumer):
+        answered_natively = False
+        while not answered_natively:
+            await reach_the_end(producer, consumer)
+            before = broker.traffic.native_fetched_bytes
+            waiting = asyncio.create_task(consumer.fetch(max_wait_ms=5_000))
+            assert not (await asyncio.wait([waiting], timeout=0.05))[0]
+            offset = (await producer.produce()).base_offset
+            assert batch.parse_header((await waiting).records).base_offset == offset
+            answered_natively = broker.traffic.native_fetched_bytes > before
+
+    run(tmp_path, test)
+
+
+def test_a_fetch_without_a_record_is_answered_after_its_wait(tmp_path):
+    async def test(broker, producer, consumer):
+        await reach_the_end(producer, consumer)
+        began = asyncio.get_running_loop().time()
+        answer = await consumer.fetch(max_wait_ms=100)
+        assert asyncio.get_running_loop().time() - began >= 0.099
+        assert (answer.error_code, answer.high_watermark) == (0, consumer.offset)
+        assert not answer.records
+
+    run(tmp_path, test)
+
+
+async def fill(broker, producer, count=100):
+    """A log that is not lent any more."""
+    for _ in range(count):
+        await producer.produce()
+    await until(lambda: broker.partition(producer.topic).replica.lender.loan is None)
+
+
+def test_a_consumer_of_a_log_that_is_not_lent_sees_the_next_record_at_once(tmp_path):
+    async def test(broker, producer, consumer):
+        await fill(broker, producer)
+        await consumer.become_lent()
+        end = (await producer.produce()).base_offset + 1
+        assert (await consumer.fetch()).high_watermark == end
+
+    run(tmp_path, test)
+
+
+@pytest.mark.parametrize("is_lent", [True, False], ids=["lent", "idle"])
+def test_deleted_records_are_not_served_any_more(tmp_path, is_lent):
+    async def test(broker, producer, consumer):
+        await fill(broker, producer)
+        if is_lent:
+            await producer.become_lent()
+        await consumer.become_lent()
+        partitions = [delete_records.DeleteRecordsPartition(partition_index=0, offset=99)]
+        topics = [delete_records.DeleteRecordsTopic(name="t", partitions=partitions)]
+        request = delete_records.DeleteRecordsRequest(topics=topics, timeout_ms=10_000)
+        await (await broker.connect()).ask(request, 1)
+        assert (await consumer.fetch()).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+
+    run(tmp_path, test)
+
+
+@pytest.mark.parametrize("at", [7, 15, 30, 100], ids=["offset", "epoch", "header", "record"])
+def test_a_rotten_batch_is_never_served(tmp_path, at):
+    async def test(broker, producer, consumer):
+        await fill(broker, producer, 400)
+        log = broker.partition(producer.topic).replica.log
+        await consumer.become_lent()
+        log.drop_cached(log.last_index)
+        cursor = log.find_cursor(0)
+        position = next(
+            position
+            for position, header in batch.headers(os.pread(cursor.handle, log.size_bytes, 0))
+            if header.base_offset == consumer.offset + 3
+        )
+        flipped = os.pread(cursor.handle, 1, position + at)[0] ^ 1
+        os.pwrite(cursor.handle, bytes([flipped]), position + at)
+        codes = [(await consumer.fetch()).error_code for _ in range(4)]
+        assert codes == [0, 0, 0, ErrorCode.KAFKA_STORAGE_ERROR]
+
+    run(tmp_path, test)
+
+
+def test_bytes_that_are_not_in_memory_are_served_all_the_same(tmp_path):
+    async def test(broker, producer, consumer):
+        await fill(broker, producer)
+        await consumer.become_lent()
+        log = broker.partition(producer.topic).replica.log
+        log.disk.drop_pages(log.active_handle)
+        before, offset = broker.traffic.native_fetched_bytes, consumer.offset
+        answer = await consumer.fetch()
+        assert batch.parse_header(answer.records).base_offset == offset
+        assert broker.traffic.native_fetched_bytes == before + len(answer.records)
+
+    run(tmp_path, test)
+
+
+@pytest.mark.parametrize(
+    ("change", "code"),
+    [
+        ({"fetch_offset": 1_000_000}, ErrorCode.OFFSET_OUT_OF_RANGE),
+        ({"fetch_offset": -1}, ErrorCode.OFFSET_OUT_OF_RANGE),
+        ({"fetch_offset": 0}, ErrorCode.NONE),
+        ({"current_leader_epoch": 0}, ErrorCode.FENCED_LEADER_EPOCH),
+        ({"current_leader_epoch": 9}, ErrorCode.UNKNOWN_LEADER_EPOCH),
+        ({"partition": 9}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+    ],
+    ids=str,
+)
+def test_python_answers_what_does_not_continue_a_subscription(tmp_path, change, code):
+    async def test(broker, producer, consumer):
+        await consumer.become_lent(producer)
+        request = fetch_request("t", consumer.offset)
+        for name, value in change.items():
+            setattr(request.topics[0].partitions[0], name, value)
+        response = await consumer.client.ask(request, VERSION)
+        assert response.responses[0].partitions[0].error_code == code
+
+    run(tmp_path, test)

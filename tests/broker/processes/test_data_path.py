@@ -1,0 +1,193 @@
+"""The native data path on three real brokers, with a real client at full speed."""
+
+import contextlib
+import signal
+import threading
+
+import confluent_kafka
+import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from quorate_broker.wire import batch
+from quorate_testkit.broker import processes, usage
+from quorate_testkit.broker.certificates import Authority
+from quorate_testkit.broker.processes import eventually
+
+pytestmark = pytest.mark.process
+PARTITIONS = 3
+STEP = 3_000
+PATIENCE_S = 120
+
+
+class Load:
+    """An idempotent producer that numbers the records of each partition, and a consumer."""
+
+    def __init__(self, settings, codec):
+        self.sent, self.acked = 0, 0
+        self.errors = []
+        self.read = [[] for _ in range(PARTITIONS)]
+        self._settings = settings | {"log_level": 0}
+        self._codec = codec
+        self._is_writing = self._is_reading = True
+        self._threads = [threading.Thread(target=run) for run in (self._write, self._read)]
+        for thread in self._threads:
+            thread.start()
+
+    def _write(self):
+        own = {"enable.idempotence": True, "batch.size": 4_096, "compression.type": self._codec}
+        producer = confluent_kafka.Producer(self._settings | own)
+        while self._is_writing:
+            if len(producer) < 300:
+                number, index = divmod(self.sent, PARTITIONS)
+                producer.produce("t", b"%-300d" % number, None, index, self._delivered)
+                self.sent += 1
+            producer.poll(0 if len(producer) < 300 else 0.01)
+        producer.flush(PATIENCE_S)
+
+    def _delivered(self, error, _):
+        self.acked += error is None
+        self.errors += [error] * (error is not None)
+
+    def _read(self):
+        consumer = confluent_kafka.Consumer(self._settings | {"group.id": "none"})
+        consumer.assign([confluent_kafka.TopicPartition("t", i, 0) for i in range(PARTITIONS)])
+        while self._is_reading:
+            for message in consumer.consume(1_000, 0.05):
+                if message.error() is None:
+                    self.read[message.partition()].append(int(message.value()))
+        consumer.close()
+
+    def go_on(self):
+        wanted = self.acked + STEP
+        eventually(lambda: self.acked >= wanted, "more acknowledged records", PATIENCE_S)
+
+    def check(self):
+        """Every record was acknowledged, and read once and in order."""
+        self._is_writing = False
+        self._threads[0].join()
+        assert (self.errors, self.acked) == ([], self.sent)
+        eventually(lambda: sum(map(len, self.read)) >= self.sent, "all records read", PATIENCE_S)
+        assert self.read == [
+            list(range(len(range(i, self.sent, PARTITIONS)))) for i in range(PARTITIONS)
+        ]
+
+    def close(self):
+        self._is_writing = self._is_reading = False
+        for thread in self._threads:
+            thread.join()
+
+
+@contextlib.contextmanager
+def loaded(cluster, settings, codec):
+    try:
+        cluster.start()
+        cluster.wait_ready()
+        admin = AdminClient(settings)
+        admin.create_topics([NewTopic("t", PARTITIONS, 3)])["t"].result(60)
+        with contextlib.closing(Load(settings, codec)) as load:
+            yield load
+            load.check()
+        eventually(lambda: len(set(map(read_logs, cluster.nodes.values()))) == 1, "equal replicas")
+    finally:
+        cluster.stop()
+    for node in cluster.nodes.values():
+        assert "Traceback" not in node.log_file.read_text()
+
+
+def read_logs(node):
+    logs = []
+    for index in range(PARTITIONS):
+        folders = (node.directory / "data" / "groups").glob(f"*-{index}")
+        paths = sorted(
+            path
+            for one in folders
+            if not one.name.startswith("00000000-")
+            for path in one.glob("*.log")
+        )
+        for data in (path.read_bytes() for path in paths):
+            end = 0
+            while any(data[end : end + batch.HEADER_SIZE]):  # zeros: not written yet
+                end += batch.parse_header(data, end).size
+            logs.append(data[:end])
+    return b"".join(logs)
+
+
+def wait_until_lent(cluster, node_ids):
+    """All their replicas, those that lead and those that follow."""
+
+    def count_lent(node_id):
+        return usage.read_metric(cluster.url(node_id), "quorate_native_lent_logs")
+
+    eventually(lambda: {*map(count_lent, node_ids)} == {PARTITIONS}, "all logs lent", PATIENCE_S)
+
+
+def wait_for_native_bytes(cluster, direction):
+    def has_any():
+        return any(usage.native_bytes(cluster.url(one))[direction] for one in cluster.running)
+
+    eventually(has_any, "requests answered natively", PATIENCE_S)
+
+
+def secure(cluster, folder):
+    """TLS for clients and between brokers; returns the clients' settings."""
+    authority = Authority(folder / "tls")
+    for node_id in cluster.brokers:
+        own = authority.issue(f"broker-{node_id}", hosts=(f"URI:quorate://c/brokers/{node_id}",))
+        cluster.own_settings[node_id] = [
+            "rpc.ssl.mode=require",
+            f"rpc.ssl.keystore.location={own.certificate}",
+            f"rpc.ssl.keystore.key.location={own.key}",
+            f"rpc.ssl.truststore.location={authority.certificate}",
+        ]
+    bootstrap = cluster.add_tls_listener("tls", "SSL", authority.issue("server"))
+    trust = {"security.protocol": "SSL", "ssl.ca.location": str(authority.certificate)}
+    return {"bootstrap.servers": bootstrap, **trust}
+
+
+@pytest.mark.parametrize(
+    ("has_tls", "codec"), [(False, "none"), (True, "zstd")], ids=["plain", "tls"]
+)
+def test_no_record_is_lost_or_repeated_when_brokers_die_hang_and_stop(tmp_path, has_tls, codec):
+    cluster = processes.Cluster(tmp_path)
+    settings = secure(cluster, tmp_path) if has_tls else {"bootstrap.servers": cluster.bootstrap}
+    with loaded(cluster, settings, codec) as load:
+        wait_until_lent(cluster, cluster.brokers)
+        for direction in (0,) if has_tls else (0, 1):
+            wait_for_native_bytes(cluster, direction)
+        killed = cluster.partition_leader("t")
+        cluster.kill(killed)
+        wait_until_lent(cluster, cluster.running)
+        load.go_on()
+        cluster.start(killed)
+        cluster.wait_ready(killed)
+        wait_until_lent(cluster, cluster.brokers)
+        stopped = cluster.partition_leader("t")
+        cluster.signal(stopped, signal.SIGSTOP)
+        eventually(lambda: has_other_leader(cluster, stopped), "another leader", PATIENCE_S)
+        cluster.signal(stopped, signal.SIGCONT)
+        load.go_on()
+        cluster.signal(stopped, signal.SIGTERM)
+        assert cluster.wait_ended(stopped) == 0
+        load.go_on()
+        cluster.start(stopped)
+
+
+def has_other_leader(cluster, node_id):
+    other = next(one for one in cluster.brokers if one != node_id)
+    state = cluster.get(other, "/v1/partitions/kafka/t/0")
+    return state is not None and state["leader_id"] not in (-1, node_id)
+
+
+def test_brokers_with_and_without_the_extension_lead_and_follow_each_other(tmp_path):
+    cluster = processes.Cluster(tmp_path)
+    cluster.own_settings[2] = ["native.enable=false"]
+    with loaded(cluster, {"bootstrap.servers": cluster.bootstrap}, "lz4") as load:
+        wait_until_lent(cluster, (1, 3))
+        wait_for_native_bytes(cluster, 0)
+        load.go_on()
+        for target in (2, 1):
+            path = f"/v1/partitions/kafka/t/0/transfer_leadership?target={target}"
+            while (leader := cluster.partition_leader("t")) != target:
+                cluster.post(leader, path)
+            wait_until_lent(cluster, (1, 3))
+            load.go_on()
