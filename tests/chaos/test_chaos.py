@@ -13,7 +13,7 @@ import sys
 import pytest
 
 from quorate_testkit.broker.chaos import report
-from quorate_testkit.broker.chaos.faults import FAULTS
+from quorate_testkit.broker.chaos.faults import FAULTS, SABOTAGE
 
 pytestmark = pytest.mark.process
 
@@ -43,6 +43,23 @@ def test_transactions_are_whole_or_nothing_whatever_happens(tmp_path: pathlib.Pa
     assert ended is not None, said
     committed, aborted = map(int, ended.groups())
     assert min(committed, 10 * aborted) >= 10, f"{ended[0]}\n{said}"
+
+
+def test_the_native_data_path_loses_nothing_in_power_cuts_and_partitions(
+    tmp_path: pathlib.Path,
+) -> None:
+    faults = "power-all,power-one,kill-leader,partition-leader,transfers"
+    said = run(tmp_path / "run", 1, SEED, "--native", "--faults", faults)
+    assert re.search(r"native data path: [1-9]\d* bytes in", said), said
+
+
+@pytest.mark.full
+@pytest.mark.timeout(2400)
+def test_the_native_data_path_loses_nothing_in_twenty_minutes_of_trouble(
+    tmp_path: pathlib.Path,
+) -> None:
+    said = run(tmp_path / "run", 20, LONG_SEED, "--native")
+    assert f"kinds of faults: {len(FAULTS) - len(SABOTAGE)} of" in said
 
 
 @pytest.mark.full

@@ -17,7 +17,8 @@ any reason. Needs root and the tools of `__main__.TOOLS`.
 
 Packets are delayed and reordered by NFQUEUE, since some kernels have no netem. The brokers run by
 `broker.sabotaged`, which slows down syncs, makes writes fail and shifts the wall clock; all other
-faults are injected from outside. The previous version is taken from the repository's history.
+faults are injected from outside. With `--native` only those are, and the brokers run as users start
+them, with the native data path. The previous version is taken from the repository's history.
 Duplicated packets are left out, since TCP drops them.
 Read next: `runner`.
 """

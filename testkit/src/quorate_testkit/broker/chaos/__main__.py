@@ -12,7 +12,7 @@ import tempfile
 
 from quorate_testkit.broker import repository
 from quorate_testkit.broker.chaos import availability, report, slowness
-from quorate_testkit.broker.chaos.faults import FAULTS
+from quorate_testkit.broker.chaos.faults import FAULTS, SABOTAGE
 from quorate_testkit.broker.chaos.runner import Plan, Run
 
 TOOLS = ("ip", "nft", "iptables", "unshare", "nsenter", "setpriv", "mkfs.ext4", "mount", "fsfreeze")
@@ -40,18 +40,23 @@ def main(arguments: list[str]) -> int:
     kinds = tuple(options.faults.split(",")) if options.faults else _possible()
     if options.transactions:
         kinds = tuple(kind for kind in kinds if kind != "mixed-versions")
+    if options.native:
+        kinds = tuple(kind for kind in kinds if kind not in SABOTAGE)
     plan = Plan(
         seed,
         options.minutes,
         kinds,
         live_within_s=options.live_within,
         transactions=options.transactions,
+        native=options.native,
     )
     print(f"seed {seed}, everything in {folder}")
     result = Run(plan, folder).run()
     target = pathlib.Path(options.report or folder / "report.html")
     target.write_text(report.page(result), encoding="utf-8")
     print(report.summary(result))
+    if options.native:
+        print(f"native data path: {result.native_bytes[0]} bytes in, {result.native_bytes[1]} out")
     print(f"report: {target}")
     return 1 if result.violations else 0
 
@@ -64,6 +69,9 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--live-within", type=float, default=10, help="seconds to serve again (10)")
     parser.add_argument(
         "--transactions", action="store_true", help="some clients use them; no mixed versions"
+    )
+    parser.add_argument(
+        "--native", action="store_true", help="with the native data path; only faults from outside"
     )
     parser.add_argument("--availability", type=int, default=0, metavar="ROUNDS", help="only that")
     parser.add_argument("--slow-disk", type=float, default=0, metavar="SECONDS", help="only that")

@@ -371,6 +371,8 @@ FAULTS: Mapping[str, Fault] = {
     "mixed-versions": Fault(mixed_versions, (3.0, 10.0), rows=(19,)),
     "transfers": Fault(transfers, (1.0, 3.0), rows=(17,)),
 }
+SABOTAGE = frozenset({"disk-slow", "sync-fails", "write-fails", "clock-jump"})
+"""These replace a broker's disk and clock, with which it runs no native data path."""
 DISK_FAILS = frozenset({"disk-full", "sync-fails", "write-fails"})
 """A broker may exit under these faults, but under no others."""
 SURVIVED = frozenset(

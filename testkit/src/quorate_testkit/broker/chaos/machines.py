@@ -21,7 +21,7 @@ from typing import Any
 
 import msgspec
 
-from quorate_testkit.broker import repository
+from quorate_testkit.broker import repository, usage
 from quorate_testkit.broker.chaos.disks import Disks
 from quorate_testkit.broker.chaos.network import (
     ADMIN_PORT,
@@ -250,6 +250,13 @@ class Machines:
                 return json.load(response)
         except (OSError, ValueError):
             return None
+
+    def native_bytes(self, node_id: int) -> tuple[int, int]:
+        """What its native data path has taken from producers, and given to consumers."""
+        try:
+            return usage.native_bytes(self._url(node_id))
+        except OSError:
+            return 0, 0
 
     def post(self, node_id: int, path: str) -> bool:
         request = urllib.request.Request(self._url(node_id) + path, method="POST")

@@ -49,6 +49,8 @@ class Plan:
     live_within_s: float = 10.0
     transactions: bool = False
     """Among the clients' work. They need the newest feature level, so no older version runs."""
+    native: bool = False
+    """The brokers have the system's own disk and clock, and so the native data path."""
 
 
 @dataclasses.dataclass(slots=True)
@@ -86,6 +88,8 @@ class Result:
     memory_mb: tuple[int, ...] = ()
     """Resident memory of each broker at the end."""
     commit: str = ""
+    native_bytes: tuple[int, int] = (0, 0)
+    """The most that one process has taken from producers, and given to consumers, natively."""
 
 
 class Run:
@@ -99,12 +103,18 @@ class Run:
         self._commit = repository.commit()
         lag = f"replica.lag.time.max.ms={LAG_S * 1000:.0f}"
         segment = f"log.segment.bytes={SEGMENT_BYTES}"
-        self._machines = Machines(folder, settings=[lag, segment], newest_level=plan.transactions)
+        self._machines = Machines(
+            folder,
+            settings=[lag, segment],
+            sabotage=not plan.native,
+            newest_level=plan.transactions,
+        )
         _write_down(READERS, folder / "readers.log")
         self._workload = Workload(
             self._machines.bootstrap, PARTITIONS, plan.per_second, transactions=plan.transactions
         )
         self._phases: list[Phase] = []
+        self._native_bytes = (0, 0)
         self._violations: list[Violation] = []
 
     def run(self) -> Result:
@@ -129,7 +139,14 @@ class Run:
                 self._keep_evidence()
             seconds = self._workload.now_s()
             return Result(
-                self._plan, self._phases, found, self._workload, seconds, memory_mb, self._commit
+                self._plan,
+                self._phases,
+                found,
+                self._workload,
+                seconds,
+                memory_mb,
+                self._commit,
+                self._native_bytes,
             )
         finally:
             self._machines.close()
@@ -163,6 +180,7 @@ class Run:
             raise RuntimeError("the cluster takes no writes before any trouble")
 
     def _trouble(self) -> None:
+        self._measure_native_bytes()
         scene = Scene(self._machines, self._source, PARTITIONS)
         kinds = self._draw()
         phase = Phase(kinds, "", self._workload.now_s(), os.getloadavg()[0])
@@ -176,6 +194,14 @@ class Run:
         self._machines.heal()
         phase.healed_s = self._workload.now_s()
         self._recover(phase)
+
+    def _measure_native_bytes(self) -> None:
+        for node_id in self._machines.answering if self._plan.native else ():
+            found = self._machines.native_bytes(node_id)
+            self._native_bytes = (
+                max(found[0], self._native_bytes[0]),
+                max(found[1], self._native_bytes[1]),
+            )
 
     def _draw(self) -> tuple[str, ...]:
         if not self._deck:
