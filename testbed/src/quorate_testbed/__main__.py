@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from quorate_testbed import binaries, images, install, suite, terminal
+from quorate_testbed import binaries, images, install, native, suite, terminal
 from quorate_testbed import cluster as clusters
 from quorate_testbed import demo as demos
 from quorate_testbed.progress import BedError, console
@@ -85,12 +85,21 @@ def demo(name: str = NAME) -> None:
 
 
 @app.command()
-def context(image: str, directory: Path) -> None:
-    """Write an image's build context, for a docker build by hand."""
+def context(image: str, directory: Path, architecture: str = "") -> None:
+    """Write an image's build context, for a docker build by hand: for this machine, or for the
+    architecture amd64 or arm64."""
     if image not in images.IMAGES:
         raise BedError(f"no image {image!r}; there are {', '.join(images.IMAGES)}")
-    images.make_context(images.IMAGES[image], directory)
-    console.print(f"docker build -f {images.IMAGES[image].dockerfile} {directory}")
+    if architecture and architecture not in images.MACHINES:
+        raise BedError(f"no architecture {architecture!r}; there are {', '.join(images.MACHINES)}")
+    machine = images.MACHINES.get(architecture, native.MACHINE)
+    if architecture and images.IMAGES[image].program:
+        raise BedError(f"the image {image!r} is built for this machine only; omit --architecture")
+    if images.IMAGES[image].has_extension and machine != native.MACHINE:
+        native.build(machine)  # its error says what is missing
+    images.make_context(images.IMAGES[image], directory, machine)
+    platform = f" --platform linux/{architecture}" * bool(architecture)
+    console.print(f"docker build{platform} -f {images.IMAGES[image].dockerfile} {directory}")
 
 
 def main() -> None:

@@ -7,7 +7,6 @@ inputs changes; its reference stays the same.
 """
 
 import os
-import platform
 import re
 import shutil
 import threading
@@ -21,7 +20,9 @@ from quorate_testbed.progress import step
 from quorate_testbed.shell import run
 
 PYTHON = "3.13"
-PLATFORM = f"{platform.machine()}-manylinux_2_28"
+MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
+"""By the names that container engines have for them."""
+LIBC = "manylinux_2_28"
 REGISTRY = "docker.io/library"
 SCRIPT = """#!/opt/quorate/bin/python3
 import sys
@@ -140,7 +141,7 @@ def _stamp(name: str) -> Path:
     return paths.cache() / "images" / f"{name}.key"
 
 
-def make_context(image: Image, directory: Path) -> Path:
+def make_context(image: Image, directory: Path, machine: str = native.MACHINE) -> Path:
     """Write the image's build context to `directory`; an older one is replaced."""
     if directory.exists():
         shutil.rmtree(directory)
@@ -149,15 +150,17 @@ def make_context(image: Image, directory: Path) -> Path:
         (directory / "programs").mkdir()
         shutil.copy(binaries.program(image.program), directory / "programs" / image.program)
     if image.project:
-        _copy_tree(_dependencies(image), directory / "dependencies")
+        _copy_tree(_dependencies(image, machine), directory / "dependencies")
     if image.package:
-        _install(directory / "package", [str(paths.REPOSITORY / image.package.split("_")[1])])
+        _install(
+            directory / "package", [str(paths.REPOSITORY / image.package.split("_")[1])], machine
+        )
         script = directory / "bin" / image.project
         script.parent.mkdir()
         script.write_text(SCRIPT.format(package=image.package))
         script.chmod(0o755)
     if image.has_extension:
-        native.install(directory / "package")
+        native.install(directory / "package", machine)
     for path in [directory, *directory.rglob("*")]:
         os.utime(path, (EPOCH_S, EPOCH_S), follow_symlinks=False)
     return directory
@@ -194,7 +197,7 @@ def _key(image: Image, root: str) -> str:
         return paths.hash_files(files, paths.REPOSITORY, _key(IMAGES[image.on], root))
     if image.program:
         return paths.hash_files(files, paths.REPOSITORY, root, binaries.program(image.program).name)
-    recipe = (SCRIPT, PYTHON, PLATFORM, root, _requirements(image))
+    recipe = (SCRIPT, PYTHON, f"{native.MACHINE}-{LIBC}", root, _requirements(image))
     extension = [native.identify()] if image.has_extension else []
     return paths.hash_files(files, paths.REPOSITORY, *recipe, *extension)
 
@@ -214,22 +217,24 @@ def _requirements(image: Image) -> str:
     return run(command, directory=paths.REPOSITORY)
 
 
-def _dependencies(image: Image) -> Path:
+def _dependencies(image: Image, machine: str) -> Path:
     """A directory with the locked packages unpacked, from the cache where it is there."""
     wanted = _requirements(image)
-    directory = paths.cache() / "dependencies" / paths.hash_files([], paths.REPOSITORY, wanted)
+    directory = (
+        paths.cache() / "dependencies" / paths.hash_files([], paths.REPOSITORY, wanted, machine)
+    )
     if not directory.exists():
         temporary = directory.with_name(f"{directory.name}.{threading.get_native_id()}")
         requirements = temporary.with_suffix(".txt")
         requirements.parent.mkdir(exist_ok=True)
         requirements.write_text(wanted)
-        _install(temporary, ["--requirement", str(requirements)])
+        _install(temporary, ["--requirement", str(requirements)], machine)
         requirements.unlink()
         temporary.rename(directory)
     return directory
 
 
-def _install(target: Path, what: list[str]) -> None:
+def _install(target: Path, what: list[str], machine: str) -> None:
     """Unpack wheels for the image's Python, whatever Python runs here."""
     only = [
         "--no-deps",
@@ -237,7 +242,7 @@ def _install(target: Path, what: list[str]) -> None:
         "--python-version",
         PYTHON,
         "--python-platform",
-        PLATFORM,
+        f"{machine}-{LIBC}",
     ]
     run([binaries.uv(), "pip", "install", "-q", "--target", target, *only, *what], timeout_s=900)
     shutil.rmtree(target / "bin", ignore_errors=True)  # their first line names a Python of here
