@@ -3,12 +3,14 @@
 Pin other seeds as `test_mutations.py` says.
 """
 
+import gc
 import itertools
 
 import pytest
 
 from quorate_testkit.broker.simulation import lending_mutations, mutations
 from quorate_testkit.broker.simulation.batch import LENDING, Batch, run_lending, run_twice
+from quorate_testkit.broker.simulation.lending import LendingProcess
 
 SEEDS = 150
 PINNED = {
@@ -37,6 +39,20 @@ def test_seeds_with_lent_logs_find_nothing():
         found.add(run_lending(seed) if seed >= 10 else run_twice(LENDING, seed))
     assert [f"seed {each.seed}: {each.error}" for each in found.failures] == []
     assert found.unseen(LENDING) == []
+
+
+def test_a_node_whose_write_failed_while_python_was_paused_is_started_again():
+    assert not run_lending(1926).error
+
+
+def test_a_seed_leaves_no_process_in_memory():
+    def count_processes():
+        gc.collect()
+        return sum(type(one) is LendingProcess for one in gc.get_objects())
+
+    before = count_processes()
+    run_lending(0)
+    assert count_processes() <= before
 
 
 @pytest.mark.parametrize("mutate", lending_mutations.ALL, ids=lambda mutate: mutate.__name__)

@@ -74,6 +74,8 @@ class Faults:
         world.network.clogged.clear()
         for host in world.hosts:
             host.heal()
+            if host.process is not None and host.process.has_failed_unaware:
+                host.kill()
             while host.is_failed or not host.is_up:
                 host.kill()
                 host.start()

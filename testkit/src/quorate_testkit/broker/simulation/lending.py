@@ -17,6 +17,7 @@ import errno
 import functools
 import random
 import uuid
+import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -106,7 +107,8 @@ class LendingProcess(Process):
 
     def __init__(self, world: World, host: Host, journal: StateJournal, log: ObservedLog) -> None:
         super().__init__(world, host, journal, log)
-        self.borrower = native.extension.Simulation(host.clock.monotonic_ms)
+        clock = weakref.proxy(host.clock)  # the collector sees no cycle through the extension
+        self.borrower = native.extension.Simulation(lambda: clock.monotonic_ms())
         self._chance = world.dice.choice((0.0, 0.05, 1.0, 1.0, 1.0))
         """That it lends when it can. A broker without the extension never does."""
         self._links: dict[Peer, int] = {}
@@ -224,6 +226,7 @@ class LendingProcess(Process):
             number = error.errno or errno.EIO
             numbers = (0, number) if job.is_written else (number, 0)
             self._world.seen["lent write failed"] += 1
+            self.has_failed_unaware |= job.is_written or number not in FULL
         self.jobs.remove(job)
         loan = self.replica.lender.loan
         if job.error is None and loan is not None and loan.id == job.write.loan:
@@ -324,6 +327,7 @@ class LendingProcess(Process):
         for _, write_errno, sync_errno, _ in self.borrower.take_ended_writes():
             self._world.seen["write outlived its loan"] += not (write_errno or sync_errno)
             number = sync_errno or (0 if write_errno in FULL else write_errno)
+            self.has_failed_unaware &= not number
             self.replica.lent_write_done(OSError(number, "lent write") if number else None)
         self.drive()
         self._host.close_if_asked()
