@@ -138,12 +138,14 @@ def test_expired_records_go_before_older_ones_that_are_still_wanted() -> None:
         for partition, age_ms in ((wanted, 3 * day_ms), (brief, day_ms)):
             for _ in range(100):
                 await produce(partition, (b"k", VALUE), timestamp_ms=now_ms - age_ms)
+        await single.disk_space.measure()
+        assert not single.disk_space.is_scarce, "no pass begins before all is written"
         shrink(single.disk, 2 * RESERVE - 1)
         await single.until(lambda: brief.start_offset >= 90)
         await single.until(lambda: not single.disk_space.wanted_bytes)
         assert wanted.start_offset == 0
 
-    run(test, DROP)
+    run(test, DROP, capacity=8 << 20)
 
 
 def test_nothing_goes_while_free_space_cannot_be_read(caplog: pytest.LogCaptureFixture) -> None:
