@@ -1,4 +1,4 @@
-"""Fetch on the native data path: the rules of the reference hold, whoever answers."""
+"""Fetch follows the same rules on the native data path as in Python."""
 
 import asyncio
 import os

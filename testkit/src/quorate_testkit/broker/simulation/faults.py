@@ -74,7 +74,7 @@ class Faults:
         world.network.clogged.clear()
         for host in world.hosts:
             host.heal()
-            if host.process is not None and host.process.has_failed_unaware:
+            if host.process is not None and host.process.has_unreported_failure:
                 host.kill()
             while host.is_failed or not host.is_up:
                 host.kill()

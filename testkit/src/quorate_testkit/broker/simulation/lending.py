@@ -113,7 +113,7 @@ class LendingProcess(Process):
         """That it lends when it can. A broker without the extension never does."""
         self._links: dict[Peer, int] = {}
         self._requests: dict[int, tuple[int, bytes, Answer]] = {}
-        """By client, each of which sends one: version, batch, and whom to answer."""
+        """By client, each of which sends one: version, batch, and the response callback."""
         self._lent: _Lent | None = None
         """The last loan."""
         self._renewed_ms = 0
@@ -226,7 +226,7 @@ class LendingProcess(Process):
             number = error.errno or errno.EIO
             numbers = (0, number) if job.is_written else (number, 0)
             self._world.seen["lent write failed"] += 1
-            self.has_failed_unaware |= job.is_written or number not in FULL
+            self.has_unreported_failure |= job.is_written or number not in FULL
         self.jobs.remove(job)
         loan = self.replica.lender.loan
         if job.error is None and loan is not None and loan.id == job.write.loan:
@@ -327,7 +327,7 @@ class LendingProcess(Process):
         for _, write_errno, sync_errno, _ in self.borrower.take_ended_writes():
             self._world.seen["write outlived its loan"] += not (write_errno or sync_errno)
             number = sync_errno or (0 if write_errno in FULL else write_errno)
-            self.has_failed_unaware &= not number
+            self.has_unreported_failure &= not number
             self.replica.lent_write_done(OSError(number, "lent write") if number else None)
         self.drive()
         self._host.close_if_asked()

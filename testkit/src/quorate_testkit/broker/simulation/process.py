@@ -55,8 +55,8 @@ class Process:
     """Lives from `begin` to the host's `end`. Disk faults belong to the host."""
 
     def __init__(self, world: World, host: Host, journal: StateJournal, log: ObservedLog) -> None:
-        self.has_failed_unaware = False
-        """A native write has failed, and Python has not been told yet."""
+        self.has_unreported_failure = False
+        """A native write has failed, and Python has not received the error yet."""
         self.is_over = False
         self.is_closing = False
         self.doom: Event | None = None
