@@ -321,8 +321,7 @@ class TestFraming:
                 client.writer.write(struct.pack(">i", 500_000) + b"x" * 1000)
                 await until(lambda: server.budget.used > 0)
                 await client.close()
-                await until(lambda: server.connections == 0)
-                assert server.budget.used == 0
+                await until(lambda: server.connections == server.budget.used == 0)
 
         asyncio.run(run())
 
@@ -582,8 +581,7 @@ class TestBackPressure:
                     assert server.budget.used <= limits.buffer_budget_bytes
                 for client in clients:
                     await client.close()
-                await until(lambda: server.connections == 0)
-                assert server.budget.used == 0
+                await until(lambda: server.connections == server.budget.used == 0)
                 assert not server.budget.has_waiters
             assert len(partition.batches) == 8
 

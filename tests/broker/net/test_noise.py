@@ -77,8 +77,7 @@ async def survives(server: Server, noise: list[bytes]) -> None:
     await polite.close()
     noisy.writer.transport.abort()
     await noisy.close()
-    await until(lambda: server.connections == 0)
-    assert server.budget.used == 0
+    await until(lambda: server.connections == server.budget.used == 0)
 
 
 @settings(max_examples=150)

@@ -25,6 +25,7 @@ from quorate_broker.raft import encoding
 from quorate_broker.raft.messages import Message, Peer
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import InlineWorkers
+from quorate_testkit.broker.steady_clock import SteadyClock
 
 
 class Network:
@@ -163,6 +164,7 @@ class InProcessCluster:
 
     def __init__(self, count: int, *overrides: str) -> None:
         self.network = Network()
+        self.clock = SteadyClock(SystemClock())
         self.disks = {i: SimDisk(random.Random(i)) for i in range(1, count + 1)}
         self.stop = asyncio.Event()
         seeds = "seeds=" + ",".join(f"{i}@node-{i}:33145" for i in self.disks)
@@ -174,7 +176,7 @@ class InProcessCluster:
         listener = 'listeners=[{name="plain", host="127.0.0.1", port=1, authentication="none"}]'
         own = [f"node.id={node_id}", "data.dir=/data", listener, *chosen]
         world = Environment(
-            clock=SystemClock(),
+            clock=self.clock,
             random=random.Random(node_id),
             disk=self.disks[node_id],
             workers=InlineWorkers,
@@ -225,6 +227,7 @@ async def running_cluster(count: int, *overrides: str) -> AsyncIterator[InProces
     """Nodes that are ready; they are stopped at the end of the block."""
     cluster = InProcessCluster(count, *overrides)
     async with asyncio.TaskGroup() as tasks:
+        ticking = tasks.create_task(cluster.clock.run())
         for node in cluster.nodes.values():
             tasks.create_task(node.run())
         try:
@@ -234,6 +237,7 @@ async def running_cluster(count: int, *overrides: str) -> AsyncIterator[InProces
                 yield cluster
         finally:
             cluster.stop.set()
+            ticking.cancel()
 
 
 def run_with_topic(
