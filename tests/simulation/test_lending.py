@@ -45,6 +45,10 @@ def test_a_node_whose_write_failed_while_python_was_paused_is_started_again():
     assert not run_lending(1926).error
 
 
+def test_clients_write_again_when_a_slow_follower_has_worked_off_a_backlog():
+    assert not run_lending(2136).error
+
+
 def test_a_seed_leaves_no_process_in_memory():
     def count_processes():
         gc.collect()

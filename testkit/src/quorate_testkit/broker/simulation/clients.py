@@ -23,6 +23,9 @@ from quorate_testkit.broker.simulation.process import refuse
 from quorate_testkit.broker.simulation.world import World
 
 _TIMEOUT_US = 1_500_000
+_PATIENT_AFTER_US = 4_000_000
+"""From so long after the faults it waits four times as long: where a follower is slow, repeating
+would otherwise keep the backlog longer than the time-out for good."""
 _LULL_US = 4_000_000
 _SEQUENCES = 1 << 31
 _NEXT_ID = 100
@@ -138,7 +141,9 @@ class Client:
     def _send(self, made: Batch) -> None:
         world, host, attempt = self._world, self._target, self._round
         process = host.process
-        world.scheduler.after(_TIMEOUT_US, lambda: self._on_result(made, attempt, None))
+        is_patient = world.scheduler.now_us >= world.options.chaos_us + _PATIENT_AFTER_US
+        timeout_us = 4 * _TIMEOUT_US if is_patient else _TIMEOUT_US
+        world.scheduler.after(timeout_us, lambda: self._on_result(made, attempt, None))
         if attempt == self._broken_round or self._is_lost():
             self._broken_round = attempt
             return
