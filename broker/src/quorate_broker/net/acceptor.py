@@ -93,7 +93,9 @@ class PeerAcceptor:
             return
         self._registry.record_traffic(connection.peer)
         match frame.kind:
-            case Kind.RAFT | Kind.BEATS if frame.kind is Kind.RAFT or connection.version >= 2:
+            case Kind.BEATS if connection.version < 2:
+                raise rpc.FrameError(f"BEATS in version {connection.version} of the protocol")
+            case Kind.RAFT | Kind.BEATS:
                 if self._local.cluster_id:
                     raft_frames.deliver(self._handler, connection.peer, frame)
             case Kind.SOFT:
