@@ -9,6 +9,8 @@ use std::os::fd::BorrowedFd;
 use bytes::BytesMut;
 use rustix::io::{Errno, retry_on_intr};
 
+/// Direct I/O needs addresses and positions that are multiples of it.
+pub const PAGE_BYTES: usize = 4096;
 const CHUNK_BYTES: usize = 256 << 10;
 /// A buffer with less room is not worth a read.
 const LEAST_ROOM: usize = 32 << 10;
@@ -45,6 +47,16 @@ impl Buffers {
         larger.bytes.extend_from_slice(&received.bytes);
         self.release(received);
         *received = larger;
+    }
+
+    /// Room for so many bytes, from the begin of a page on.
+    pub fn take_aligned(&mut self, size: usize) -> BytesMut {
+        let mut buffer = self.take(size + PAGE_BYTES);
+        let begin = buffer.bytes.as_ptr().align_offset(PAGE_BYTES);
+        let mut aligned = buffer.bytes.split_off(begin);
+        buffer.bytes = aligned.split_off(size);
+        self.release(&mut buffer);
+        aligned
     }
 
     fn take(&mut self, least: usize) -> Received {

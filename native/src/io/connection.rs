@@ -12,8 +12,9 @@ use bytes::Buf;
 use rustix::io::Errno;
 
 use super::buffers::{Buffers, Received};
-use super::consumer::{Consumer, Prefetcher, Reads};
+use super::consumer::{Consumer, Reads};
 use super::engine::{Shared, monotonic_ms, wall_ms};
+use super::loader::Loader;
 use super::socket::Socket;
 use crate::lending::subscription::Outcome;
 use crate::lending::{self, Verdict};
@@ -61,7 +62,7 @@ pub enum Stop {
 pub struct Tools {
     pub shared: Arc<Shared>,
     pub buffers: Buffers,
-    pub prefetcher: Prefetcher,
+    pub loader: Loader,
 }
 
 pub struct Connection {
@@ -203,27 +204,24 @@ impl Connection {
         let arrived_ms = *consumer.arrived_ms.get_or_insert(now_ms);
         let mut reads = Reads {
             files: &consumer.files,
+            loads: &mut consumer.loads,
+            socket: &self.socket,
             buffers: &mut tools.buffers,
-            may_block: std::mem::take(&mut consumer.is_prefetched),
-            cold: Vec::new(),
+            loader: &mut tools.loader,
+            expected: Vec::new(),
         };
         let request = (id, &self.received.bytes[..size]);
         let session = consumer.subscription.session.clone();
         match (consumer.subscription).serve(request, now_ms - arrived_ms, shared, &mut reads) {
             None => Some(Stop::Refused),
             Some(Outcome::Wait(wait_ms)) => Some(Stop::Waiting(arrived_ms + i64::from(wait_ms))),
-            Some(Outcome::Cold) => {
-                consumer.is_prefetched = tools.prefetcher.start(reads.cold, self.socket.clone());
-                Some(match consumer.is_prefetched {
-                    true => Stop::Paused,
-                    false => Stop::Refused,
-                })
-            }
+            Some(Outcome::Cold) => Some(Stop::Paused),
             Some(Outcome::Respond { frame, records }) => {
                 if !shared.act(|it| it.borrower.respond(id, frame, records)) {
                     consumer.subscription.session = session;
                     return Some(Stop::Refused);
                 }
+                reads.read_ahead();
                 consumer.arrived_ms = None;
                 self.received.bytes.advance(size);
                 if records > 0 {

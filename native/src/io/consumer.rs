@@ -1,120 +1,94 @@
 //! Reads the files of a consumer's subscription, without making a network thread wait for the disk.
+//!
+//! What is in the page cache is copied at once. Anything else is loaded by another thread, and then
+//! so are the bytes of the next request, while the consumer is busy with this response.
 
-use std::os::fd::{AsRawFd, OwnedFd};
-use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex};
-use std::thread;
+#![forbid(unsafe_code)]
+
+use std::sync::Arc;
 
 use super::buffers::{Buffers, Received};
-use super::engine::lock;
-use super::network::Command;
+use super::loader::{Extent, Load, Loader};
+use super::read_file::ReadFile;
 use super::socket::Socket;
-use crate::lending::subscription::{Files, Read, Subscription};
+use crate::lending::subscription::{Cursor, Files, Read, Subscription};
 
-const PREFETCH_THREADS: usize = 2;
-const PREFETCH_STEP: usize = 256 << 10;
-
-/// Bytes of a file.
-type Extent = (Arc<OwnedFd>, u64, usize);
+/// Of one consumer: no more is loaded before it asks.
+const MAX_AHEAD_BYTES: usize = 16 << 20;
 
 pub struct Consumer {
     pub subscription: Subscription,
-    /// Duplicates of Python's.
-    pub files: Vec<Arc<OwnedFd>>,
+    pub files: Vec<Arc<ReadFile>>,
     /// When the request at the front of the buffer arrived.
     pub arrived_ms: Option<i64>,
-    /// Its bytes were prefetched: if they are still not in memory, the read waits for them.
-    pub is_prefetched: bool,
+    /// Under way or done, and not sent yet.
+    pub loads: Vec<Arc<Load>>,
 }
 
 /// The reads for one attempt at a response.
 pub struct Reads<'a> {
-    pub files: &'a [Arc<OwnedFd>],
+    pub files: &'a [Arc<ReadFile>],
+    pub loads: &'a mut Vec<Arc<Load>>,
+    pub socket: &'a Arc<Socket>,
     pub buffers: &'a mut Buffers,
-    pub may_block: bool,
-    pub cold: Vec<Extent>,
+    pub loader: &'a mut Loader,
+    /// What the request after this one will read.
+    pub expected: Vec<Extent>,
 }
 
 impl Files for Reads<'_> {
-    fn read(&mut self, file: usize, position: u64, size: usize) -> Option<Read> {
-        let file = self.files.get(file)?;
-        let mut buffer = Received::default();
-        self.buffers.make_room(&mut buffer, size);
-        let is_read = read_exactly(file, &mut buffer, position, size, self.may_block);
-        let bytes = buffer.bytes.split().freeze();
-        self.buffers.release(&mut buffer);
-        if is_read || self.may_block {
-            return is_read.then_some(Read::Done(bytes));
+    fn read(&mut self, cursor: Cursor, least: usize, size: usize, end: u64) -> Option<Read> {
+        let (file, position) = (self.files.get(cursor.file)?, cursor.position);
+        let mut loads = self.loads.iter();
+        if let Some(load) = loads.rfind(|load| load.covers(file, position, least)) {
+            return load.read(position, size);
         }
-        self.cold.push((Arc::clone(file), position, size));
-        Some(Read::Cold)
-    }
-}
-
-fn read_exactly(
-    file: &OwnedFd,
-    into: &mut Received,
-    at: u64,
-    size: usize,
-    may_block: bool,
-) -> bool {
-    let room = &mut into.bytes.spare_capacity_mut()[..size];
-    let vector = libc::iovec {
-        iov_base: room.as_mut_ptr().cast(),
-        iov_len: size,
-    };
-    let flags = if may_block { 0 } else { libc::RWF_NOWAIT };
-    // SAFETY: the vector describes `room`, which is writable.
-    let read = unsafe { libc::preadv2(file.as_raw_fd(), &vector, 1, at as libc::off_t, flags) };
-    let is_whole = usize::try_from(read) == Ok(size);
-    if is_whole {
-        // SAFETY: the kernel has initialized so many bytes of the spare capacity.
-        unsafe { into.bytes.set_len(into.bytes.len() + size) };
-    }
-    is_whole
-}
-
-type Task = (Vec<Extent>, Arc<Socket>);
-
-/// Threads that read bytes into the page cache, and then resume a socket. They start when first
-/// needed, and end with it.
-#[derive(Default)]
-pub struct Prefetcher(Option<Sender<Task>>);
-
-impl Prefetcher {
-    /// False where no thread can be started.
-    pub fn start(&mut self, extents: Vec<Extent>, socket: Arc<Socket>) -> bool {
-        let tasks = self.0.get_or_insert_with(|| {
-            let (sender, receiver) = mpsc::channel();
-            let receiver = Arc::new(Mutex::new(receiver));
-            for number in 0..PREFETCH_THREADS {
-                let receiver = Arc::clone(&receiver);
-                let builder = thread::Builder::new().name(format!("prefetch-{number}"));
-                let _ = builder.spawn(move || prefetch(&receiver));
-            }
-            sender
-        });
-        tasks.send((extents, socket)).is_ok()
-    }
-}
-
-fn prefetch(tasks: &Mutex<Receiver<Task>>) {
-    loop {
-        let Ok((extents, socket)) = lock(tasks).recv() else {
-            return;
-        };
-        for (file, position, size) in extents {
-            let (end, mut byte) = (position + size as u64, [0]);
-            let advice = rustix::fs::Advice::WillNeed;
-            // One call reads ahead no more than the disk's largest request.
-            for begin in (position..end).step_by(PREFETCH_STEP) {
-                let size = std::num::NonZeroU64::new(PREFETCH_STEP as u64);
-                let _ = rustix::fs::fadvise(&file, begin, size, advice);
-            }
-            for last in (position..end).rev().step_by(PREFETCH_STEP) {
-                let _ = rustix::io::pread(&file, &mut byte, last); // waits for its page
+        let is_direct = file.prefers_direct(position + size as u64, end);
+        if !is_direct {
+            let mut buffer = Received::default();
+            self.buffers.make_room(&mut buffer, size);
+            let is_read = file.read_cached(&mut buffer.bytes, position, size);
+            let bytes = buffer.bytes.split().freeze();
+            self.buffers.release(&mut buffer);
+            if is_read {
+                return Some(Read::Done(bytes));
             }
         }
-        socket.inbox.post(Command::Resume(socket.id));
+        let load = self.start((Arc::clone(file), position, size), is_direct)?;
+        load.read(position, size)
+    }
+
+    fn expect(&mut self, file: usize, position: u64, size: usize) {
+        let file = self.files.get(file).cloned();
+        self.expected.extend(file.map(|it| (it, position, size)));
+    }
+}
+
+impl Reads<'_> {
+    /// The response is sent: drops its loads, and begins those that follow them.
+    pub fn read_ahead(mut self) {
+        for extent in std::mem::take(&mut self.expected) {
+            let (file, position, size) = &extent;
+            let is_of_file = |load: &Arc<Load>| Arc::ptr_eq(&load.extent.0, file);
+            let Some(last) = self.loads.iter().rfind(|load| is_of_file(load)) else {
+                continue;
+            };
+            let is_direct = last.is_direct;
+            self.loads.retain(|load| !is_of_file(load));
+            if is_direct {
+                file.record_direct_read(*position);
+            }
+            let ahead: usize = self.loads.iter().map(|load| load.extent.2).sum();
+            // The kernel reads ahead of the others.
+            if is_direct && *size > 0 && ahead + size <= MAX_AHEAD_BYTES && self.loader.has_room() {
+                self.start(extent, is_direct);
+            }
+        }
+    }
+
+    fn start(&mut self, extent: Extent, is_direct: bool) -> Option<Arc<Load>> {
+        let load = (self.loader).start(extent, is_direct, self.buffers, self.socket)?;
+        self.loads.push(Arc::clone(&load));
+        Some(load)
     }
 }

@@ -5,6 +5,8 @@ mod buffers;
 pub mod connection;
 pub mod consumer;
 pub mod engine;
+mod loader;
 mod network;
+pub mod read_file;
 mod segment_file;
 mod socket;

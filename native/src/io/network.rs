@@ -100,7 +100,7 @@ impl Network {
             tools: Tools {
                 shared,
                 buffers: Default::default(),
-                prefetcher: Default::default(),
+                loader: Default::default(),
             },
             inbox: Arc::new(Inbox::new()?),
             connections: HashMap::new(),

@@ -3,13 +3,14 @@
 #![forbid(unsafe_code)]
 
 use std::io::{self, IoSlice};
-use std::os::fd::{AsFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd, RawFd};
 use std::time::{Duration, Instant};
 
 use rustix::fs::{self, FallocateFlags, Mode, OFlags};
 use rustix::io::{Errno, retry_on_intr};
 
 use super::appends::write_all;
+use super::buffers::PAGE_BYTES;
 use crate::lending::writes::{Failure, Write};
 
 /// ext4 and XFS, which keep the page cache coherent with direct writes.
@@ -23,7 +24,6 @@ const NO_ROOM: [Errno; 6] = [
     Errno::INVAL,
     Errno::NOSYS,
 ];
-const PAGE_BYTES: usize = 4096;
 const ALIGNED_BYTES: usize = 1 << 20;
 static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
 
@@ -54,10 +54,9 @@ impl SegmentFile {
     pub fn open(handle: RawFd) -> io::Result<Self> {
         let flags = OFlags::RDWR | OFlags::CLOEXEC;
         let handle = fs::open(format!("/proc/self/fd/{handle}"), flags, Mode::empty())?;
-        let kind = fs::fstatfs(&handle)?.f_type as u32;
         Ok(Self {
+            may_be_direct: supports_direct_io(handle.as_fd()),
             handle,
-            may_be_direct: DIRECT_FILE_SYSTEMS.contains(&kind),
             is_direct: false,
             last_block: (0, Vec::new()),
         })
@@ -164,6 +163,10 @@ impl SegmentFile {
         }
         Ok(())
     }
+}
+
+pub fn supports_direct_io(file: BorrowedFd) -> bool {
+    fs::fstatfs(file).is_ok_and(|it| DIRECT_FILE_SYSTEMS.contains(&(it.f_type as u32)))
 }
 
 /// The batches, then the zeros.

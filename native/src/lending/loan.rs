@@ -92,10 +92,7 @@ impl Loan {
             recent: Recent::default(),
             lent_index: terms.last_index,
             producers: HashMap::new(),
-            space: Space::new(
-                terms.segment.allocated,
-                matches!(terms.role, Role::Follower(_)),
-            ),
+            space: Space::new(terms.segment.allocated),
             writing: has_job.then_some(Writing(terms.last_index, None)),
             sent_index: terms.last_index,
             inflight: VecDeque::new(),

@@ -64,6 +64,7 @@ pub struct Subscription {
     pub version: i16,
     pub max_bytes: usize,
     pub ignores_racks: bool,
+    pub allows_direct_io: bool,
 }
 
 pub enum Outcome {
@@ -84,8 +85,11 @@ pub enum Read {
 
 /// The segments of a subscription.
 pub trait Files {
-    /// Exactly so many bytes. None: Python meets the error, too.
-    fn read(&mut self, file: usize, position: u64, size: usize) -> Option<Read>;
+    /// At least `least` bytes and at most `size`. None: Python has to read them.
+    fn read(&mut self, cursor: Cursor, least: usize, size: usize, end: u64) -> Option<Read>;
+
+    /// The next request will read these, as a rule; none at the end of the records.
+    fn expect(&mut self, file: usize, position: u64, size: usize);
 }
 
 /// What a loan knows of the committed end of its log.
@@ -279,19 +283,20 @@ fn read_file(
     files: &mut impl Files,
 ) -> Option<Found> {
     require(cursor.offset <= offsets.start)?;
-    let (mut found, mut least) = (Found::default(), LEAST_READ_BYTES);
+    let (mut found, mut least) = (Found::default(), HEADER_SIZE);
     for _ in 0..MAX_READS {
         let left = usize::try_from(end.checked_sub(cursor.position)?).ok()?;
-        let size = left.min(limit.max(least));
-        require((HEADER_SIZE..=MAX_RESPONSE_BYTES).contains(&size))?;
-        let Read::Done(chunk) = files.read(cursor.file, cursor.position, size)? else {
+        let size = left.min(limit.max(least).max(LEAST_READ_BYTES));
+        require((least..=MAX_RESPONSE_BYTES).contains(&size))?;
+        let Read::Done(chunk) = files.read(cursor, least, size, end)? else {
             (found.is_cold, found.size) = (true, size.min(limit));
             return Some(found);
         };
         let mut at = 0;
+        least = HEADER_SIZE;
         while let Some(size) = batch::read_size(&chunk[at..]) {
             let Some(data) = chunk[at..].get(..size) else {
-                least = size.max(LEAST_READ_BYTES);
+                least = size.max(HEADER_SIZE);
                 break;
             };
             let is_next = |header: &Header| {
@@ -314,6 +319,7 @@ fn read_file(
         if found.size > 0 {
             found.records.push(chunk.slice(at - found.size..at));
             found.cursor = Some(cursor);
+            files.expect(cursor.file, cursor.position, size.min(left - at));
             return Some(found);
         }
     }

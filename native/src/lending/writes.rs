@@ -40,21 +40,15 @@ pub enum Failure {
 pub struct Space {
     pub allocated: u64,
     zeroed: u64,
-    /// A moving average of the writes.
-    mean_bytes: u64,
-    /// No consumer reads a follower's file, as a rule.
-    is_follower: bool,
     pub is_direct: bool,
     buffered_until_ms: i64,
 }
 
 impl Space {
-    pub fn new(allocated: u64, is_follower: bool) -> Self {
+    pub fn new(allocated: u64) -> Self {
         Self {
             allocated,
             zeroed: 0,
-            mean_bytes: 0,
-            is_follower,
             is_direct: false,
             buffered_until_ms: i64::MIN,
         }
@@ -80,10 +74,7 @@ impl Space {
             let ahead = (size * ZEROED_WRITES).max(LEAST_PREALLOCATION).min(chunk);
             padded = (end + ahead).min(limits.segment_bytes).max(end);
         }
-        self.mean_bytes = (7 * self.mean_bytes + size) / 8;
-        // Long writes cost about as much in the page cache, where a later consumer finds them.
-        let gains = self.is_follower || self.mean_bytes < SHORT_WRITE_BYTES;
-        let is_direct = self.is_direct && gains && chunk > 0 && now_ms >= self.buffered_until_ms;
+        let is_direct = self.is_direct && chunk > 0 && now_ms >= self.buffered_until_ms;
         if is_direct {
             padded = padded.next_multiple_of(limits.block_bytes);
         }

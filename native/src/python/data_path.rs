@@ -16,6 +16,7 @@ use super::values::{PackedSession, copy, join, pack_session, read_grant, read_su
 use crate::io::connection::{Kind, Session};
 use crate::io::consumer::Consumer;
 use crate::io::engine::{Engine, lock};
+use crate::io::read_file::ReadFile;
 use crate::lending::terms::{LoanId, Recalled, SocketId, Terms};
 use crate::lending::{self, Lock};
 
@@ -100,12 +101,15 @@ impl DataPath {
 
     fn adopt_consumer(&self, client: Client, subscription: &Bound<PyAny>) -> PyResult<SocketId> {
         let (subscription, handles) = read_subscription(subscription)?;
-        let files = handles.into_iter().map(|it| duplicate(it).map(Arc::new));
+        let files = handles.into_iter().map(|handle| {
+            let file = ReadFile::new(duplicate(handle)?, subscription.allows_direct_io);
+            Ok(Arc::new(file))
+        });
         let consumer = Consumer {
-            subscription,
             files: files.collect::<PyResult<_>>()?,
+            subscription,
             arrived_ms: None,
-            is_prefetched: false,
+            loads: Vec::new(),
         };
         let kind = Kind::Consumer(client.session(), Box::new(consumer));
         self.adopt(client.0, kind, client.1)

@@ -43,6 +43,7 @@ class ReadGrant(NamedTuple):
     topics: list[tuple[str, bytes]]
     max_bytes: int
     ignores_racks: bool
+    allows_direct_io: bool
 
 
 class Source(NamedTuple):
@@ -65,6 +66,7 @@ class Subscription(NamedTuple):
     topics: list[tuple[str, bytes]]
     max_bytes: int
     ignores_racks: bool
+    allows_direct_io: bool
     client_id: str | None
     version: int
     sources: list[Source]
@@ -86,9 +88,8 @@ def grant_reads(context: Context, call: Call, wanted: Iterable[uuid.UUID]) -> Re
     granted = _list_granted(context, call, Operation.READ, wanted)
     settings = context.settings
     topics = [(topic.name, topic.id.bytes) for topic in granted]
-    return ReadGrant(
-        topics, settings.fetch_max_bytes, settings.replica_selector_class != RACK_AWARE
-    )
+    ignores_racks = settings.replica_selector_class != RACK_AWARE
+    return ReadGrant(topics, settings.fetch_max_bytes, ignores_racks, settings.log_direct_io_enable)
 
 
 def _list_granted(

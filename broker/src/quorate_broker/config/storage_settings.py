@@ -125,8 +125,9 @@ class StorageSettings(SecuritySettings):
         "log.direct.io.enable",
         Kind.BOOLEAN,
         True,
-        "The native data path writes followers' logs, and short writes of leaders, past the "
-        "page cache (O_DIRECT; ext4 and XFS), unless a consumer has just read from their files",
+        "The native data path writes logs past the page cache (O_DIRECT; ext4 and XFS), unless a "
+        "consumer has just read from their files; the first consumer that is behind reads past "
+        "it, too",
         needs_restart=True,
     )
     disk_threads: int = broker(

@@ -98,3 +98,10 @@ async def running(folder: pathlib.Path, *overrides: str) -> AsyncIterator[RealNo
                 await client.close()
             broker.stop.set()
             await task
+
+
+def has_direct_io(path: pathlib.Path) -> bool:
+    """Whether the data path uses it on the file system of this folder."""
+    mounts = [line.split() for line in pathlib.Path("/proc/mounts").read_text().splitlines()]
+    _, kind = max((at, kind) for _, at, kind, *_ in mounts if path.is_relative_to(at))
+    return kind in ("ext4", "xfs")

@@ -199,16 +199,16 @@ def is_direct(handle):
     return bool(int(dict(line.split(":", 1) for line in lines)["flags"], 8) & os.O_DIRECT)
 
 
-def has_direct_io(path):
-    mounts = [line.split() for line in pathlib.Path("/proc/mounts").read_text().splitlines()]
-    _, kind = max((at, kind) for _, at, kind, *_ in mounts if path.is_relative_to(at))
-    return kind in ("ext4", "xfs")
-
-
 @pytest.mark.parametrize("is_enabled", [True, False])
-def test_short_writes_go_past_the_page_cache_until_a_consumer_reads_the_file(tmp_path, is_enabled):
+def test_writes_go_past_the_page_cache_until_a_consumer_reads_the_file(tmp_path, is_enabled):
     async def test(producer, _):
-        assert is_direct(find_lent_handle(producer)) == (is_enabled and has_direct_io(tmp_path))
+        expected = is_enabled and real_node.has_direct_io(tmp_path)
+        assert is_direct(find_lent_handle(producer)) == expected
+        for _ in range(4):
+            await producer.produce(some_batch(bytes(500_000)))
+        await producer.become_lent()
+        await producer.produce(some_batch(bytes(500_000)))
+        assert is_direct(find_lent_handle(producer)) == expected
         await partition_of(producer).prefetch(0, 1)
         partition_of(producer).kick()
         await producer.broker.connect()

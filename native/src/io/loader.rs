@@ -1,0 +1,135 @@
+//! Threads that wait for the disk on behalf of one network thread's consumers.
+
+#![forbid(unsafe_code)]
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+use bytes::{Bytes, BytesMut};
+
+use super::buffers::{Buffers, PAGE_BYTES};
+use super::engine::lock;
+use super::network::Command;
+use super::read_file::ReadFile;
+use super::socket::Socket;
+use crate::lending::subscription::Read;
+
+const THREADS: usize = 2;
+/// Of all loads. Beyond it Python serves the request; half of it may be read ahead.
+const MAX_BYTES: usize = 64 << 20;
+
+/// File, position and size.
+pub type Extent = (Arc<ReadFile>, u64, usize);
+
+enum State {
+    /// With whether a request waits for it.
+    Loading(bool),
+    /// None: the read has failed.
+    Done(Option<Bytes>),
+}
+
+/// Bytes on their way from a file to a consumer.
+pub struct Load {
+    pub extent: Extent,
+    pub is_direct: bool,
+    state: Mutex<State>,
+    total_bytes: Arc<AtomicUsize>,
+}
+
+impl Load {
+    pub fn covers(&self, file: &Arc<ReadFile>, position: u64, size: usize) -> bool {
+        let (own, begin, own_size) = &self.extent;
+        Arc::ptr_eq(own, file)
+            && *begin <= position
+            && position + size as u64 <= begin + *own_size as u64
+    }
+
+    /// Up to `size` bytes from a position that it `covers`. After `Read::Cold` its socket will be resumed.
+    pub fn read(&self, position: u64, size: usize) -> Option<Read> {
+        match &mut *lock(&self.state) {
+            State::Loading(is_awaited) => {
+                *is_awaited = true;
+                Some(Read::Cold)
+            }
+            State::Done(bytes) => {
+                let at = (position - self.extent.1) as usize;
+                Some(Read::Done(
+                    bytes.as_ref()?.slice(at..self.extent.2.min(at + size)),
+                ))
+            }
+        }
+    }
+}
+
+impl Drop for Load {
+    fn drop(&mut self) {
+        self.total_bytes.fetch_sub(self.extent.2, Ordering::Relaxed);
+    }
+}
+
+type Task = (Arc<Load>, BytesMut, Arc<Socket>);
+
+/// Its threads start when they are first needed, and end with it.
+#[derive(Default)]
+pub struct Loader {
+    tasks: Option<Sender<Task>>,
+    total_bytes: Arc<AtomicUsize>,
+}
+
+impl Loader {
+    /// For bytes that no request has asked for yet.
+    pub fn has_room(&self) -> bool {
+        self.total_bytes.load(Ordering::Relaxed) < MAX_BYTES / 2
+    }
+
+    /// None without memory, or where no thread can be started.
+    pub fn start(
+        &mut self,
+        extent: Extent,
+        is_direct: bool,
+        buffers: &mut Buffers,
+        socket: &Arc<Socket>,
+    ) -> Option<Arc<Load>> {
+        if self.total_bytes.load(Ordering::Relaxed) >= MAX_BYTES {
+            return None;
+        }
+        self.total_bytes.fetch_add(extent.2, Ordering::Relaxed);
+        let memory = buffers.take_aligned(extent.2 + 2 * PAGE_BYTES);
+        let load = Arc::new(Load {
+            extent,
+            is_direct,
+            state: Mutex::new(State::Loading(false)),
+            total_bytes: Arc::clone(&self.total_bytes),
+        });
+        let task = (Arc::clone(&load), memory, Arc::clone(socket));
+        let tasks = self.tasks.get_or_insert_with(start_threads);
+        tasks.send(task).is_ok().then_some(load)
+    }
+}
+
+fn start_threads() -> Sender<Task> {
+    let (sender, receiver) = mpsc::channel();
+    let receiver = Arc::new(Mutex::new(receiver));
+    for number in 0..THREADS {
+        let receiver = Arc::clone(&receiver);
+        let builder = thread::Builder::new().name(format!("loader-{number}"));
+        let _ = builder.spawn(move || run_tasks(&receiver));
+    }
+    sender
+}
+
+fn run_tasks(tasks: &Mutex<Receiver<Task>>) {
+    loop {
+        let Ok((load, memory, socket)) = lock(tasks).recv() else {
+            return;
+        };
+        let (file, position, size) = &load.extent;
+        let bytes = file.read(memory, *position, *size, load.is_direct);
+        let before = std::mem::replace(&mut *lock(&load.state), State::Done(bytes));
+        if matches!(before, State::Loading(true)) {
+            socket.inbox.post(Command::Resume(socket.id));
+        }
+    }
+}

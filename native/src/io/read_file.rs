@@ -1,0 +1,145 @@
+//! A segment that a consumer reads: from the page cache, through it, or past it.
+//!
+//! The first consumer of records that are on disk only reads past the cache, since filling new
+//! pages costs more than all the rest. A second one fills it, for any others.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
+use std::sync::Mutex;
+use std::time::SystemTime;
+
+use bytes::{Buf, Bytes, BytesMut};
+use rustix::fs::{self, Mode, OFlags};
+use rustix::io::{Errno, retry_on_intr};
+
+use super::buffers::PAGE_BYTES;
+use super::engine::lock;
+use super::segment_file::supports_direct_io;
+
+/// Further than the kernel reads ahead.
+const LOOK_AHEAD_BYTES: u64 = 32 << 20;
+const MAX_REMEMBERED_FILES: usize = 10_000;
+
+/// Device, inode and time of creation: the number of an inode is used again.
+type Identity = (u64, u64, Option<SystemTime>);
+
+/// By file: how far it was read past the cache.
+static READ_DIRECTLY: Mutex<BTreeMap<Identity, u64>> = Mutex::new(BTreeMap::new());
+
+pub struct ReadFile {
+    /// A duplicate of Python's.
+    handle: File,
+    /// None: it is never read past the cache.
+    identity: Option<Identity>,
+}
+
+impl ReadFile {
+    pub fn new(handle: OwnedFd, allows_direct_io: bool) -> Self {
+        let may_be_direct = allows_direct_io && supports_direct_io(handle.as_fd());
+        let handle = File::from(handle);
+        let metadata = handle.metadata().ok().filter(|_| may_be_direct);
+        let identity = metadata.map(|it| (it.dev(), it.ino(), it.created().ok()));
+        Self { handle, identity }
+    }
+
+    /// For a read up to `position`, of a file whose records go on to `end`.
+    pub fn prefers_direct(&self, position: u64, end: u64) -> bool {
+        self.identity.is_some_and(|identity| {
+            let read_to = lock(&READ_DIRECTLY).get(&identity).copied();
+            read_to < Some(position) && !self.is_cached(end.min(position + LOOK_AHEAD_BYTES) - 1)
+        })
+    }
+
+    pub fn record_direct_read(&self, end: u64) {
+        let mut files = lock(&READ_DIRECTLY);
+        if files.len() >= MAX_REMEMBERED_FILES {
+            files.clear();
+        }
+        if let Some(identity) = self.identity {
+            let read_to = files.entry(identity).or_default();
+            *read_to = end.max(*read_to);
+        }
+    }
+
+    /// Unlike a read, this makes the kernel load nothing. True where it does not say.
+    fn is_cached(&self, position: u64) -> bool {
+        let (page, mut state) = (rustix::param::page_size(), 1u8);
+        let (file, at) = (self.handle.as_raw_fd(), position - position % page as u64);
+        // SAFETY: the page is mapped at a new address, never accessed, and unmapped again; `state`
+        // has room for the one byte that describes it.
+        unsafe {
+            let (none, access) = (std::ptr::null_mut(), libc::PROT_NONE);
+            let mapped = libc::mmap(none, page, access, libc::MAP_SHARED, file, at as _);
+            if mapped != libc::MAP_FAILED {
+                libc::mincore(mapped, page, &mut state);
+                libc::munmap(mapped, page);
+            }
+        }
+        state & 1 == 1
+    }
+
+    /// Appends so many bytes, unless that would wait for the disk.
+    pub fn read_cached(&self, into: &mut BytesMut, position: u64, size: usize) -> bool {
+        let room = &mut into.spare_capacity_mut()[..size];
+        let vector = libc::iovec {
+            iov_base: room.as_mut_ptr().cast(),
+            iov_len: size,
+        };
+        let (file, at) = (self.handle.as_raw_fd(), position as libc::off_t);
+        // SAFETY: the vector describes `room`, which is writable.
+        let read = unsafe { libc::preadv2(file, &vector, 1, at, libc::RWF_NOWAIT) };
+        let is_whole = usize::try_from(read) == Ok(size);
+        if is_whole {
+            // SAFETY: the kernel has initialized so many bytes of the spare capacity.
+            unsafe { into.set_len(into.len() + size) };
+        }
+        is_whole
+    }
+
+    /// Waits for the disk. `memory` is empty, begins with a page, and has room for whole pages.
+    pub fn read(
+        &self,
+        mut memory: BytesMut,
+        position: u64,
+        size: usize,
+        is_direct: bool,
+    ) -> Option<Bytes> {
+        let front = (position % PAGE_BYTES as u64) as usize;
+        let (at, pages) = (
+            position - front as u64,
+            (front + size).next_multiple_of(PAGE_BYTES),
+        );
+        let is_read = is_direct && self.read_directly(&mut memory, at, pages).is_ok();
+        if !is_read {
+            read_pages(self.handle.as_fd(), &mut memory, at, pages).ok()?;
+        }
+        memory.truncate(front + size);
+        (memory.len() == front + size).then(|| {
+            memory.advance(front);
+            memory.freeze()
+        })
+    }
+
+    /// Opens the same file again: O_DIRECT would apply to Python's reads on a duplicate.
+    fn read_directly(&self, into: &mut BytesMut, at: u64, size: usize) -> Result<(), Errno> {
+        let path = format!("/proc/self/fd/{}", self.handle.as_raw_fd());
+        let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+        read_pages(
+            fs::open(path, flags, Mode::empty())?.as_fd(),
+            into,
+            at,
+            size,
+        )
+    }
+}
+
+/// Fewer bytes at the end of the file.
+fn read_pages(file: BorrowedFd, into: &mut BytesMut, at: u64, size: usize) -> Result<(), Errno> {
+    let room = &mut into.spare_capacity_mut()[..size];
+    let read = retry_on_intr(|| Ok(rustix::io::pread(file, &mut *room, at)?.0.len()))?;
+    // SAFETY: the kernel has initialized so many bytes of the spare capacity.
+    unsafe { into.set_len(into.len() + read) };
+    Ok(())
+}

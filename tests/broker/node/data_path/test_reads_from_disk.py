@@ -1,0 +1,108 @@
+"""The native data path serves consumers whose records are in no cache."""
+
+import asyncio
+import os
+import pathlib
+import random
+
+import pytest
+
+from quorate_broker.wire import batch
+from quorate_broker.wire.messages import fetch
+from quorate_testkit.broker import real_node
+from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProducer
+from quorate_testkit.broker.kafka_client import produce_request, some_batch, until
+
+
+def run(folder, test, is_direct, partitions=1):
+    async def main():
+        async with real_node.running(folder, f"log.direct.io.enable={is_direct}") as broker:
+            topic = await broker.create_topic("t", partitions)
+            await test(broker, BusyProducer(broker, await broker.connect(), topic))
+
+    asyncio.run(main())
+
+
+def drop_pages(folder):
+    for path in folder.rglob("*.log"):
+        with path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def count_bytes_from_disk():
+    lines = pathlib.Path("/proc/self/io").read_text().splitlines()
+    return int(dict(line.split(":") for line in lines)["read_bytes"])
+
+
+async def fetch_some(client, dice, offsets):
+    """Moves `offsets` on; returns the batches by partition and offset."""
+    wanted = [
+        fetch.FetchPartition(
+            partition=index,
+            fetch_offset=offset,
+            partition_max_bytes=dice.choice((1, 70_000, 300_000)),
+        )
+        for index, offset in enumerate(offsets)
+    ]
+    dice.shuffle(wanted)
+    topics = [fetch.FetchTopic(topic="t", partitions=wanted)]
+    request = fetch.FetchRequest(max_bytes=dice.choice((100_000, 1 << 24)), topics=topics)
+    found = {}
+    for answer in (await client.ask(request, VERSION)).responses[0].partitions:
+        assert answer.error_code == 0
+        index = answer.partition_index
+        for at, header in batch.headers(answer.records):
+            assert header.base_offset == offsets[index]
+            found[index, header.base_offset] = bytes(answer.records[at + 16 : at + header.size])
+            offsets[index] = header.next_offset
+    return found
+
+
+@pytest.mark.parametrize("is_direct", [True, False], ids=["direct", "buffered"])
+@pytest.mark.parametrize("seed", range(3))
+def test_batches_of_any_size_arrive_whole_and_in_order(tmp_path, is_direct, seed):
+    async def test(broker, producer):
+        dice, written, ends = random.Random(seed), {}, [0, 0, 0]
+
+        async def write():
+            index, size = dice.randrange(3), dice.choice((1, 4_000, 4_096, 60_000, 200_000))
+            made = some_batch(dice.randbytes(size))
+            await producer.client.ask(produce_request("t", made, partition=index), VERSION)
+            written[index, ends[index]] = bytes(made[16:])
+            ends[index] += 1
+
+        for _ in range(300):
+            await write()
+        client, read, offsets = await broker.connect(), {}, [0, 0, 0]
+        while offsets != ends:
+            if dice.random() < 0.5:
+                await write()
+            drop_pages(tmp_path)
+            read |= await fetch_some(client, dice, offsets)
+        assert read == written
+        assert broker.traffic.native_fetched_bytes > 0
+
+    run(tmp_path, test, is_direct, partitions=3)
+
+
+@pytest.mark.parametrize("is_direct", [True, False], ids=["direct", "buffered"])
+def test_the_first_consumer_reads_past_the_page_cache_and_the_second_fills_it(tmp_path, is_direct):
+    batches, size = 200, 100_000
+
+    async def test(broker, producer):
+        for _ in range(batches):
+            await producer.produce(some_batch(bytes(size)))
+        await until(lambda: broker.partition(producer.topic).replica.lender.loan is None)
+        has_used_the_disk = []
+        for number in range(3):
+            consumer = BusyConsumer(broker, await broker.connect(), producer.topic)
+            await consumer.become_lent()
+            if number == 0:
+                drop_pages(tmp_path)
+            before = count_bytes_from_disk()
+            while consumer.offset < batches:
+                await consumer.fetch()
+            has_used_the_disk.append(count_bytes_from_disk() - before > batches * size // 2)
+        assert has_used_the_disk[1:] == [is_direct and real_node.has_direct_io(tmp_path), False]
+
+    run(tmp_path, test, is_direct)
