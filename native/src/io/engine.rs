@@ -52,6 +52,8 @@ pub struct State {
     files: HashMap<LoanId, File>,
     writes: VecDeque<(Write, File)>,
     writers: Vec<JoinHandle<()>>,
+    /// Those that have not left.
+    running_writers: usize,
     /// Writers that have no write.
     free_writers: usize,
     most_writers: usize,
@@ -92,6 +94,10 @@ impl State {
         (self.is_python_woken, self.frame_bytes) = (false, 0);
         self.borrower.outputs.resumed.append(&mut self.paused_links);
         (mem::take(&mut self.frames), mem::take(&mut self.returned))
+    }
+
+    fn has_surplus_writers(&self) -> bool {
+        self.running_writers > self.most_writers.max(1)
     }
 
     pub fn close_file(&mut self, loan: LoanId) {
@@ -163,7 +169,7 @@ impl Shared {
     fn start_needed_writers(&self, state: &mut State) {
         // Where the system refuses another thread, the existing ones do the work.
         while state.free_writers < state.writes.len()
-            && state.writers.len() < state.most_writers
+            && state.running_writers < state.most_writers
             && !state.is_closed
             && self.start_writer(state).is_ok()
         {}
@@ -171,8 +177,10 @@ impl Shared {
 
     fn start_writer(&self, state: &mut State) -> io::Result<()> {
         let shared = self.this.upgrade().ok_or(io::ErrorKind::NotConnected)?;
-        let builder = thread::Builder::new().name(format!("segments-{}", state.writers.len()));
+        let builder = thread::Builder::new().name(format!("segments-{}", state.running_writers));
+        state.writers.retain(|writer| !writer.is_finished());
         state.writers.push(builder.spawn(move || shared.write())?);
+        state.running_writers += 1;
         state.free_writers += 1;
         Ok(())
     }
@@ -190,7 +198,8 @@ impl Shared {
             };
             drop((write, file));
             let take_next = |state: &mut State| {
-                let next = state.writes.pop_front();
+                let stays = !state.has_surplus_writers();
+                let next = stays.then(|| state.writes.pop_front()).flatten();
                 state.free_writers += usize::from(next.is_none());
                 next
             };
@@ -200,10 +209,15 @@ impl Shared {
 
     fn wait_for_write(&self) -> Option<(Write, File)> {
         let mut state = lock(&self.state);
-        while state.writes.is_empty() && !state.is_closed {
+        while state.writes.is_empty() && !state.is_closed && !state.has_surplus_writers() {
             state = (self.has_writes.wait(state)).unwrap_or_else(PoisonError::into_inner);
         }
         state.free_writers -= 1;
+        if state.has_surplus_writers() {
+            state.running_writers -= 1;
+            self.has_writes.notify_one(); // it may have been woken for a write
+            return None;
+        }
         state.writes.pop_front()
     }
 }
@@ -248,9 +262,12 @@ impl Engine {
         self.shared.event.as_fd()
     }
 
-    /// Threads that have started stay.
+    /// Writers beyond that number end, each after its write.
     pub fn resize(&self, disk_threads: usize) {
-        self.shared.act(|state| state.most_writers = disk_threads);
+        let most = |state: &mut State| mem::replace(&mut state.most_writers, disk_threads);
+        if self.shared.act(most) > disk_threads {
+            self.shared.has_writes.notify_all();
+        }
     }
 
     pub fn lend(&self, terms: Terms, handle: RawFd) -> io::Result<LoanId> {
@@ -259,7 +276,7 @@ impl Engine {
             if state.is_closed {
                 return Err(io::ErrorKind::NotConnected.into());
             }
-            if state.writers.is_empty() {
+            if state.running_writers == 0 {
                 self.shared.start_writer(state)?;
             }
             let loan = state.borrower.lend(terms);

@@ -1,6 +1,8 @@
 """A change of rights, quotas or settings applies to the next request, also on a lent connection."""
 
 import asyncio
+import contextlib
+import pathlib
 
 import pytest
 
@@ -11,8 +13,8 @@ from quorate_broker.wire.messages import acls, delete_topics
 from quorate_broker.wire.messages import alter_client_quotas as quotas
 from quorate_broker.wire.messages import incremental_alter_configs as configs
 from quorate_testkit.broker import real_node
-from quorate_testkit.broker.busy_clients import BusyConsumer, BusyProducer
-from quorate_testkit.broker.kafka_client import some_batch
+from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProducer
+from quorate_testkit.broker.kafka_client import produce_request, some_batch
 
 AUTHORIZER = (
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -169,3 +171,33 @@ def test_a_transactional_batch_without_a_transaction_is_refused(tmp_path):
         assert code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
 
     run(tmp_path, test)
+
+
+def count_writers():
+    names = []
+    for path in pathlib.Path("/proc/self/task").glob("*/comm"):
+        with contextlib.suppress(OSError):  # it has just ended
+            names.append(path.read_text())
+    return sum(name.startswith("segments-") for name in names)
+
+
+def test_fewer_disk_threads_end_writers_and_the_rest_goes_on(tmp_path):
+    async def main():
+        async with real_node.running(tmp_path) as broker, asyncio.timeout(30):
+            await broker.create_topic("t", 4)
+            client = await broker.connect()
+
+            async def write():
+                request = produce_request("t", *[some_batch(b"value")] * 4)
+                (topic,) = (await client.ask(request, VERSION)).responses
+                assert [one.error_code for one in topic.partition_responses] == [0] * 4
+
+            while count_writers() < 2:
+                await write()
+            await (await broker.connect()).ask(set_config(BROKER, "disk.threads", "1"), 1)
+            before = broker.traffic.native_produced_bytes
+            while count_writers() > 1 or broker.traffic.native_produced_bytes < before + 10_000:
+                await write()
+            assert count_writers() == 1
+
+    asyncio.run(main())
