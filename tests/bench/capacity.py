@@ -37,6 +37,10 @@ SIZES = ((1, 10), (100, 10), (1_000, 10), (10_000, 10), (1, 500), (1, 5_000))
 """Partitions and connections."""
 IN_FLIGHT = 8
 PATIENCE_S = 300
+CLIENT_TIMEOUT_MS = 30_000
+"""The default of Kafka's clients."""
+REPORT_S = 0.2
+"""Metrics lag behind the data path by less."""
 
 
 class Connections:
@@ -86,7 +90,9 @@ class Connections:
 
 def make_requests(partitions: int, content: bytearray) -> list[bytes]:
     places = (divmod(number, TOPIC_PARTITIONS) for number in range(partitions))
-    requests = (produce_request(f"t{topic}", content, partition=index) for topic, index in places)
+    requests = [produce_request(f"t{topic}", content, partition=index) for topic, index in places]
+    for request in requests:
+        request.timeout_ms = CLIENT_TIMEOUT_MS
     return [b"".join(frames.encode_request(request, VERSION, 1)) for request in requests]
 
 
@@ -131,11 +137,13 @@ def measure_size(partitions: int, count: int, options: argparse.Namespace) -> st
     ):
         send_steadily(connections, requests, max(2 * options.rate, partitions, count), options.rate)
         pid, url = cluster.pid(1), cluster.url(1)
+        time.sleep(REPORT_S)
         native_bytes = usage.native_bytes(url)[0]
         cpu_s, began_s = usage.tree_cpu_seconds(pid), time.perf_counter()
         send_steadily(connections, requests, total, options.rate)
         cpu_s, took_s = usage.tree_cpu_seconds(pid) - cpu_s, time.perf_counter() - began_s
         memory_mb = usage.tree_resident_bytes(pid) / 1e6
+        time.sleep(REPORT_S)
         share = (usage.native_bytes(url)[0] - native_bytes) / (total * len(content))
     return (
         f"| {partitions:,} | {count:,} | {total / took_s:,.0f} | {cpu_s / total * 1e6:.0f} µs "
