@@ -32,8 +32,8 @@ pub struct Reads<'a> {
     pub socket: &'a Arc<Socket>,
     pub buffers: &'a mut Buffers,
     pub loader: &'a mut Loader,
-    /// What the request after this one will read.
-    pub expected: Vec<Extent>,
+    /// What the request after this one will read, each with the end of its file's records.
+    pub expected: Vec<(Extent, u64)>,
 }
 
 impl Files for Reads<'_> {
@@ -58,30 +58,28 @@ impl Files for Reads<'_> {
         load.read(position, size)
     }
 
-    fn expect(&mut self, file: usize, position: u64, size: usize) {
-        let file = self.files.get(file).cloned();
-        self.expected.extend(file.map(|it| (it, position, size)));
+    fn expect(&mut self, cursor: Cursor, size: usize, end: u64) {
+        let file = self.files.get(cursor.file).cloned();
+        (self.expected).extend(file.map(|it| ((it, cursor.position, size), end)));
     }
 }
 
 impl Reads<'_> {
-    /// The response is sent: drops its loads, and begins those that follow them.
+    /// The response is sent: drops its loads, and begins the direct ones that follow them. The
+    /// kernel reads ahead of the others.
     pub fn read_ahead(mut self) {
-        for extent in std::mem::take(&mut self.expected) {
-            let (file, position, size) = &extent;
-            let is_of_file = |load: &Arc<Load>| Arc::ptr_eq(&load.extent.0, file);
-            let Some(last) = self.loads.iter().rfind(|load| is_of_file(load)) else {
-                continue;
-            };
-            let is_direct = last.is_direct;
+        for ((file, position, size), end) in std::mem::take(&mut self.expected) {
+            let is_of_file = |load: &Arc<Load>| Arc::ptr_eq(&load.extent.0, &file);
+            let was_direct = self.loads.iter().any(|it| is_of_file(it) && it.is_direct);
             self.loads.retain(|load| !is_of_file(load));
-            if is_direct {
-                file.record_direct_read(*position);
+            if !was_direct {
+                continue;
             }
+            file.record_direct_read(position);
             let ahead: usize = self.loads.iter().map(|load| load.extent.2).sum();
-            // The kernel reads ahead of the others.
-            if is_direct && *size > 0 && ahead + size <= MAX_AHEAD_BYTES && self.loader.has_room() {
-                self.start(extent, is_direct);
+            let has_room = ahead + size <= MAX_AHEAD_BYTES && self.loader.has_room();
+            if size > 0 && has_room && file.prefers_direct(position + size as u64, end) {
+                self.start((file, position, size), true);
             }
         }
     }

@@ -89,7 +89,7 @@ pub trait Files {
     fn read(&mut self, cursor: Cursor, least: usize, size: usize, end: u64) -> Option<Read>;
 
     /// The next request will read these, as a rule; none at the end of the records.
-    fn expect(&mut self, file: usize, position: u64, size: usize);
+    fn expect(&mut self, cursor: Cursor, size: usize, end: u64);
 }
 
 /// What a loan knows of the committed end of its log.
@@ -319,7 +319,7 @@ fn read_file(
         if found.size > 0 {
             found.records.push(chunk.slice(at - found.size..at));
             found.cursor = Some(cursor);
-            files.expect(cursor.file, cursor.position, size.min(left - at));
+            files.expect(cursor, size.min(left - at), end);
             return Some(found);
         }
     }

@@ -13,6 +13,8 @@ from quorate_testkit.broker import real_node
 from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProducer
 from quorate_testkit.broker.kafka_client import produce_request, some_batch, until
 
+BATCHES, BATCH_BYTES = 400, 50_000
+
 
 def run(folder, test, is_direct, partitions=1):
     async def main():
@@ -85,24 +87,48 @@ def test_batches_of_any_size_arrive_whole_and_in_order(tmp_path, is_direct, seed
     run(tmp_path, test, is_direct, partitions=3)
 
 
+async def fill(broker, producer):
+    for _ in range(BATCHES):
+        await producer.produce(some_batch(bytes(BATCH_BYTES)))
+    await until(lambda: broker.partition(producer.topic).replica.lender.loan is None)
+
+
+async def start_consumer(broker, topic):
+    consumer = BusyConsumer(broker, await broker.connect(), topic)
+    await consumer.become_lent()
+    return consumer
+
+
+async def read_all(consumer):
+    """Returns whether most of it came from the disk."""
+    before = count_bytes_from_disk()
+    while consumer.offset < BATCHES:
+        await consumer.fetch()
+    return count_bytes_from_disk() - before > BATCHES * BATCH_BYTES // 2
+
+
 @pytest.mark.parametrize("is_direct", [True, False], ids=["direct", "buffered"])
 def test_the_first_consumer_reads_past_the_page_cache_and_the_second_fills_it(tmp_path, is_direct):
-    batches, size = 200, 100_000
-
     async def test(broker, producer):
-        for _ in range(batches):
-            await producer.produce(some_batch(bytes(size)))
-        await until(lambda: broker.partition(producer.topic).replica.lender.loan is None)
-        has_used_the_disk = []
-        for number in range(3):
-            consumer = BusyConsumer(broker, await broker.connect(), producer.topic)
-            await consumer.become_lent()
-            if number == 0:
-                drop_pages(tmp_path)
-            before = count_bytes_from_disk()
-            while consumer.offset < batches:
-                await consumer.fetch()
-            has_used_the_disk.append(count_bytes_from_disk() - before > batches * size // 2)
-        assert has_used_the_disk[1:] == [is_direct and real_node.has_direct_io(tmp_path), False]
+        await fill(broker, producer)
+        first = await start_consumer(broker, producer.topic)
+        drop_pages(tmp_path)
+        await read_all(first)
+        has_second_waited = await read_all(await start_consumer(broker, producer.topic))
+        assert has_second_waited == (is_direct and real_node.has_direct_io(tmp_path))
+        assert not await read_all(await start_consumer(broker, producer.topic))
 
     run(tmp_path, test, is_direct)
+
+
+def test_of_two_consumers_that_start_together_the_slower_one_fills_the_page_cache(tmp_path):
+    async def test(broker, producer):
+        await fill(broker, producer)
+        both = [await start_consumer(broker, producer.topic) for _ in range(2)]
+        drop_pages(tmp_path)
+        await asyncio.gather(*(consumer.fetch() for consumer in both))
+        for consumer in both:
+            await read_all(consumer)
+        assert not await read_all(await start_consumer(broker, producer.topic))
+
+    run(tmp_path, test, is_direct=True)
