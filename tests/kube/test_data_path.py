@@ -1,7 +1,8 @@
 """Brokers in pods, with their image's extension and rights, serve busy clients natively."""
 
+from quorate_testbed import kube
 from quorate_testbed.polling import eventually
-from quorate_testbed.product import BrokerCluster
+from quorate_testbed.product import Api, BrokerCluster
 
 RECORDS = 2_000
 WRITE_AND_READ = """
@@ -27,7 +28,13 @@ print(json.dumps([line.decode() for line in lines if line.startswith(b"quorate_n
 """
 
 
-def test_records_are_written_and_read_on_the_native_data_path(three: BrokerCluster) -> None:
+def test_records_are_written_and_read_on_the_native_data_path(
+    kubectl: kube.Kubectl, api: Api
+) -> None:
+    three = BrokerCluster(kubectl, api, "roomy")
+    three.apply(storage={"size": "1Gi"})  # on a smaller disk no log is lent
+    three.client.start()
+    three.settle()
     urls = [f"http://{three.host(number)}:9644/public_metrics" for number in three.broker_ids()]
 
     def count_native_bytes() -> list[float]:

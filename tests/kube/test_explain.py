@@ -34,14 +34,15 @@ def test_a_broker_that_does_not_run_is_explained_while_the_others_serve(
     with three.kill(down, hold=True):
 
         def explained() -> str:
+            """Kubernetes reports that the pod is not ready before it reports why."""
             said = run(three, "kubectl quorate explain quickstart", tmp_path)
             assert f"waits: BrokerDown: {three.pod_of(down)}" in said, said
+            (line,) = [one for one in said.splitlines() if "waits: BrokerDown" in one]
+            assert "container broker, image " in line or "kubectl describe pod" in line, line
             return said
 
-        said = eventually(explained, deadline_s=60, what="its reason")
+        eventually(explained, deadline_s=60, what="its reason")
         assert product.condition(three.status(), "Ready")["status"] == "True"
-        (line,) = [one for one in said.splitlines() if "waits: BrokerDown" in one]
-        assert "container broker, image " in line or "kubectl describe pod" in line, line
 
 
 def test_the_leadership_goes_to_a_broker_that_has_just_been_killed(
