@@ -1,7 +1,7 @@
 //! Reads the files of a consumer's subscription, without making a network thread wait for the disk.
 //!
-//! What is in the page cache is copied at once. Anything else is loaded by another thread, and then
-//! so are the bytes of the next request, while the consumer is busy with this response.
+//! What is in the page cache is copied at once. Anything else is loaded by another thread. After
+//! a direct read, so are the bytes of the next request, while the consumer handles this response.
 
 #![forbid(unsafe_code)]
 
@@ -54,13 +54,23 @@ impl Files for Reads<'_> {
                 return Some(Read::Done(bytes));
             }
         }
-        let load = self.start((Arc::clone(file), position, size), is_direct)?;
-        load.read(position, size)
+        let extent = Extent {
+            file: Arc::clone(file),
+            position,
+            size,
+        };
+        self.start(extent, is_direct)?.read(position, size)
     }
 
     fn expect(&mut self, cursor: Cursor, size: usize, end: u64) {
-        let file = self.files.get(cursor.file).cloned();
-        (self.expected).extend(file.map(|it| ((it, cursor.position, size), end)));
+        if let Some(file) = self.files.get(cursor.file) {
+            let extent = Extent {
+                file: Arc::clone(file),
+                position: cursor.position,
+                size,
+            };
+            self.expected.push((extent, end));
+        }
     }
 }
 
@@ -68,18 +78,19 @@ impl Reads<'_> {
     /// The response is sent: drops its loads, and begins the direct ones that follow them. The
     /// kernel reads ahead of the others.
     pub fn read_ahead(mut self) {
-        for ((file, position, size), end) in std::mem::take(&mut self.expected) {
-            let is_of_file = |load: &Arc<Load>| Arc::ptr_eq(&load.extent.0, &file);
+        for (next, end) in std::mem::take(&mut self.expected) {
+            let (file, position, size) = (&next.file, next.position, next.size);
+            let is_of_file = |load: &Arc<Load>| Arc::ptr_eq(&load.extent.file, file);
             let was_direct = self.loads.iter().any(|it| is_of_file(it) && it.is_direct);
             self.loads.retain(|load| !is_of_file(load));
             if !was_direct {
                 continue;
             }
             file.record_direct_read(position);
-            let ahead: usize = self.loads.iter().map(|load| load.extent.2).sum();
+            let ahead: usize = self.loads.iter().map(|load| load.extent.size).sum();
             let has_room = ahead + size <= MAX_AHEAD_BYTES && self.loader.has_room();
             if size > 0 && has_room && file.prefers_direct(position + size as u64, end) {
-                self.start((file, position, size), true);
+                self.start(next, true);
             }
         }
     }

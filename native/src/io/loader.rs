@@ -20,8 +20,12 @@ const THREADS: usize = 2;
 /// Of all loads. Beyond it Python serves the request; half of it may be read ahead.
 const MAX_BYTES: usize = 64 << 20;
 
-/// File, position and size.
-pub type Extent = (Arc<ReadFile>, u64, usize);
+/// Bytes of a file.
+pub struct Extent {
+    pub file: Arc<ReadFile>,
+    pub position: u64,
+    pub size: usize,
+}
 
 enum State {
     /// With whether a request waits for it.
@@ -40,13 +44,14 @@ pub struct Load {
 
 impl Load {
     pub fn covers(&self, file: &Arc<ReadFile>, position: u64, size: usize) -> bool {
-        let (own, begin, own_size) = &self.extent;
-        Arc::ptr_eq(own, file)
-            && *begin <= position
-            && position + size as u64 <= begin + *own_size as u64
+        let own = &self.extent;
+        Arc::ptr_eq(&own.file, file)
+            && own.position <= position
+            && position + size as u64 <= own.position + own.size as u64
     }
 
-    /// Up to `size` bytes from a position that it `covers`. After `Read::Cold` its socket will be resumed.
+    /// Up to `size` bytes from a position that it `covers`.
+    /// After `Read::Cold` its socket will be resumed.
     pub fn read(&self, position: u64, size: usize) -> Option<Read> {
         match &mut *lock(&self.state) {
             State::Loading(is_awaited) => {
@@ -54,9 +59,9 @@ impl Load {
                 Some(Read::Cold)
             }
             State::Done(bytes) => {
-                let at = (position - self.extent.1) as usize;
+                let at = (position - self.extent.position) as usize;
                 Some(Read::Done(
-                    bytes.as_ref()?.slice(at..self.extent.2.min(at + size)),
+                    bytes.as_ref()?.slice(at..self.extent.size.min(at + size)),
                 ))
             }
         }
@@ -65,7 +70,8 @@ impl Load {
 
 impl Drop for Load {
     fn drop(&mut self) {
-        self.total_bytes.fetch_sub(self.extent.2, Ordering::Relaxed);
+        self.total_bytes
+            .fetch_sub(self.extent.size, Ordering::Relaxed);
     }
 }
 
@@ -95,8 +101,8 @@ impl Loader {
         if self.total_bytes.load(Ordering::Relaxed) >= MAX_BYTES {
             return None;
         }
-        self.total_bytes.fetch_add(extent.2, Ordering::Relaxed);
-        let memory = buffers.take_aligned(extent.2 + 2 * PAGE_BYTES);
+        self.total_bytes.fetch_add(extent.size, Ordering::Relaxed);
+        let memory = buffers.take_aligned(extent.size + 2 * PAGE_BYTES);
         let load = Arc::new(Load {
             extent,
             is_direct,
@@ -125,8 +131,8 @@ fn run_tasks(tasks: &Mutex<Receiver<Task>>) {
         let Ok((load, memory, socket)) = lock(tasks).recv() else {
             return;
         };
-        let (file, position, size) = &load.extent;
-        let bytes = file.read(memory, *position, *size, load.is_direct);
+        let extent = &load.extent;
+        let bytes = (extent.file).read(memory, extent.position, extent.size, load.is_direct);
         let before = std::mem::replace(&mut *lock(&load.state), State::Done(bytes));
         if matches!(before, State::Loading(true)) {
             socket.inbox.post(Command::Resume(socket.id));

@@ -11,12 +11,12 @@ use std::sync::Mutex;
 use std::time::SystemTime;
 
 use bytes::{Buf, Bytes, BytesMut};
-use rustix::fs::{self, Mode, OFlags};
+use rustix::fs::OFlags;
 use rustix::io::{Errno, retry_on_intr};
 
 use super::buffers::PAGE_BYTES;
 use super::engine::lock;
-use super::segment_file::supports_direct_io;
+use super::segment_file::{reopen, supports_direct_io};
 
 /// Further than the kernel reads ahead.
 const LOOK_AHEAD_BYTES: u64 = 32 << 20;
@@ -122,16 +122,9 @@ impl ReadFile {
         })
     }
 
-    /// Opens the same file again: O_DIRECT would apply to Python's reads on a duplicate.
     fn read_directly(&self, into: &mut BytesMut, at: u64, size: usize) -> Result<(), Errno> {
-        let path = format!("/proc/self/fd/{}", self.handle.as_raw_fd());
-        let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
-        read_pages(
-            fs::open(path, flags, Mode::empty())?.as_fd(),
-            into,
-            at,
-            size,
-        )
+        let file = reopen(self.handle.as_raw_fd(), OFlags::RDONLY | OFlags::DIRECT)?;
+        read_pages(file.as_fd(), into, at, size)
     }
 }
 

@@ -50,10 +50,8 @@ impl Aligned {
 }
 
 impl SegmentFile {
-    /// Opens the same file again: O_DIRECT would apply to Python's reads on a duplicate.
     pub fn open(handle: RawFd) -> io::Result<Self> {
-        let flags = OFlags::RDWR | OFlags::CLOEXEC;
-        let handle = fs::open(format!("/proc/self/fd/{handle}"), flags, Mode::empty())?;
+        let handle = reopen(handle, OFlags::RDWR)?;
         Ok(Self {
             may_be_direct: supports_direct_io(handle.as_fd()),
             handle,
@@ -163,6 +161,12 @@ impl SegmentFile {
         }
         Ok(())
     }
+}
+
+/// Opens the same file again: O_DIRECT would apply to Python's reads on a duplicate.
+pub fn reopen(handle: RawFd, flags: OFlags) -> Result<OwnedFd, Errno> {
+    let path = format!("/proc/self/fd/{handle}");
+    fs::open(path, flags | OFlags::CLOEXEC, Mode::empty())
 }
 
 pub fn supports_direct_io(file: BorrowedFd) -> bool {
