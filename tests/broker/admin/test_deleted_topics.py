@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import random
 from datetime import datetime, timedelta
@@ -16,6 +15,7 @@ from quorate_broker.admin import app
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import DeletedTopic
 from quorate_broker.cluster.records import STORAGE_CARE
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.admin_view import ORDERS, FakeView
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import running_node
@@ -58,7 +58,7 @@ def test_a_topic_is_listed_restored_and_purged() -> None:
                 assert "not kept any more" in gone.json()["message"]
                 assert (await client.post(f"{PATH}/orders/restore")).status_code == 400
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 def test_a_retention_without_an_end_can_be_shown() -> None:
@@ -70,7 +70,7 @@ def test_a_retention_without_an_end_can_be_shown() -> None:
         async with httpx.AsyncClient(transport=transport, base_url="http://q") as client:
             return (await client.get(PATH)).json()
 
-    assert asyncio.run(ask())[0]["kept_until"] == "9999-12-31T23:59:59Z"
+    assert virtual_time.run(ask())[0]["kept_until"] == "9999-12-31T23:59:59Z"
 
 
 class Broker:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import random
 from typing import Any
 
@@ -12,6 +11,7 @@ import pytest
 from quorate_broker.admin import app, topics
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.admin_view import ORDERS, FakeView, ask, get
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import SingleNode, running_node
@@ -67,7 +67,7 @@ def test_a_batch_creates_grows_configures_and_deletes_topics() -> None:
             assert found["a"]["config"] == {"retention.ms": "2000"}
             await next_version(single, versions[-1])
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 async def next_version(single: SingleNode, before: int) -> int:
@@ -104,7 +104,7 @@ def test_a_topic_that_is_refused_holds_up_no_other() -> None:
             ]
             assert await listed(single) == found
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 def test_each_change_may_be_repeated_after_a_lost_response() -> None:
@@ -129,7 +129,7 @@ def test_each_change_may_be_repeated_after_a_lost_response() -> None:
             assert await send(single, {"delete": body["delete"]}) == [], "that one is gone"
             assert await listed(single) == new
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 def test_a_lost_leader_fails_each_change_with_an_error_that_may_be_retried() -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import logging
 import random
@@ -15,6 +14,7 @@ from quorate_broker.admin import app
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.verifiers import ScramMechanism, derive
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.admin_view import FakeView, ask, get
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import running_node
@@ -114,7 +114,7 @@ def test_the_watch_reports_that_users_have_changed() -> None:
                     await view.changed(view.overview().version)
                 assert [one["name"] for one in (await client.get(PATH)).json()] == ["ann"]
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 def test_a_request_is_refused_as_a_whole_when_it_is_malformed_or_too_long() -> None:

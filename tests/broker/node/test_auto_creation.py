@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import random
 from typing import Any
 
@@ -11,6 +10,7 @@ from quorate_broker.api.context import Call
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode
 from quorate_broker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import running_node
 
@@ -28,4 +28,4 @@ def test_a_deleted_topic_is_gone_for_who_asks_at_once() -> None:
             assert response.topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             assert "t" not in context.image.topics
 
-    asyncio.run(run())
+    virtual_time.run(run())

@@ -27,6 +27,7 @@ from quorate_broker.partition.write_caching import WriteCaching
 from quorate_broker.security.rates import Windows
 from quorate_broker.transactions import records as transaction_records
 from quorate_broker.wire.messages import metadata
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import DATA, SingleNode, produce, running_node
 
@@ -532,7 +533,7 @@ def test_every_setting_that_needs_no_restart_is_looked_up_or_listened_to() -> No
             assert listened | config_publisher.READ_AT_USE == DYNAMIC
             assert not listened & config_publisher.READ_AT_USE
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 @pytest.mark.parametrize("name", sorted(ROWS))
@@ -542,7 +543,7 @@ def test_a_running_broker_acts_on_a_change_of(name: str) -> None:
             await single.until(lambda: single.node.dynamic_config.cluster.version > 0)
             await ROWS[name](Running(single, name))
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_the_settings_of_the_file_become_the_clusters_first_settings() -> None:
@@ -552,7 +553,7 @@ def test_the_settings_of_the_file_become_the_clusters_first_settings() -> None:
             assert single.node.dynamic_config.cluster.all_brokers == {"num.partitions": "6"}
             assert single.parts.settings.num_partitions == 6
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_a_broker_starts_with_the_last_cluster_settings_and_not_with_its_file() -> None:
@@ -573,8 +574,8 @@ def test_a_broker_starts_with_the_last_cluster_settings_and_not_with_its_file() 
             assert single.parts.settings.raft_election_timeout_ms == 500
             assert not single.node.dynamic_config.needs_restart
 
-    asyncio.run(first())
-    asyncio.run(second())
+    virtual_time.run(first())
+    virtual_time.run(second())
 
 
 def test_a_restart_is_requested_only_after_the_new_setting_is_on_the_disk() -> None:
@@ -598,7 +599,7 @@ def test_a_restart_is_requested_only_after_the_new_setting_is_on_the_disk() -> N
             await single.until(lambda: any(standing.restart for standing, _ in kept))
 
     cluster_id = ""
-    asyncio.run(main())
+    virtual_time.run(main())
     assert all(standing.version == version for standing, version in kept), kept
 
 
@@ -626,7 +627,7 @@ def test_a_broker_of_an_older_version_keeps_its_feature_level_and_uses_its_file(
             with pytest.raises(KafkaError, match="feature level 2"):
                 await Running(single, "num.partitions").set("7")
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_an_older_broker_on_the_disk_of_a_newer_cluster_exits_with_an_error_message() -> None:
@@ -642,5 +643,5 @@ def test_an_older_broker_on_the_disk_of_a_newer_cluster_exits_with_an_error_mess
             await single.node.run()
         assert "supports level 2 only" in str(single.node.failure)
 
-    asyncio.run(newer())
-    asyncio.run(older())
+    virtual_time.run(newer())
+    virtual_time.run(older())

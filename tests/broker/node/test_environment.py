@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import random
 
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import consume, produce, running_node
 
@@ -26,5 +26,5 @@ def test_a_node_runs_and_restarts_in_a_simulated_environment() -> None:
             await single.until(lambda: partition.is_leader)
             assert consume(partition) == [b"v"]
 
-    asyncio.run(first_life())
-    asyncio.run(second_life())
+    virtual_time.run(first_life())
+    virtual_time.run(second_life())

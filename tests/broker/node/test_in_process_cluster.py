@@ -1,8 +1,8 @@
-"""The clusters that tests run in their own event loop have only the faults that a test asks for."""
+"""The clusters that tests run in their own event loop do not depend on the machine's speed."""
 
 import asyncio
+import time
 
-from quorate_broker.clock import SystemClock
 from quorate_testkit.broker.in_process_cluster import run_with_topic
 
 
@@ -11,8 +11,9 @@ def test_a_pause_of_the_test_process_starts_no_election(monkeypatch):
         leader = await cluster.leader("t", (1, 2, 3))
         replicas = cluster.replicas("t")
         term = replicas[leader].leader_epoch
-        read = SystemClock.monotonic_ms
-        monkeypatch.setattr(SystemClock, "monotonic_ms", lambda clock: read(clock) + 5_000)
+        seconds, nanoseconds = time.monotonic, time.monotonic_ns
+        monkeypatch.setattr(time, "monotonic", lambda: seconds() + 5)
+        monkeypatch.setattr(time, "monotonic_ns", lambda: nanoseconds() + 5 * 10**9)
         end_ms = cluster.clock.monotonic_ms() + 500
         async with asyncio.timeout(10):
             await cluster.until(lambda: cluster.clock.monotonic_ms() > end_ms)
@@ -20,3 +21,14 @@ def test_a_pause_of_the_test_process_starts_no_election(monkeypatch):
         assert replicas[leader].leader_epoch == term
 
     run_with_topic(3, test, ())
+
+
+def test_every_run_elects_the_same_leader_at_the_same_time():
+    elections = []
+
+    async def test(cluster):
+        elections.append((await cluster.leader("t", (1, 2, 3)), asyncio.get_running_loop().time()))
+
+    for _ in range(3):
+        run_with_topic(3, test, ())
+    assert elections == [elections[0]] * 3

@@ -27,6 +27,7 @@ from quorate_broker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.in_process_cluster import running_cluster
 from quorate_testkit.broker.kafka_client import KafkaClient, produce_request, serving
 
@@ -132,7 +133,7 @@ def run(test: Callable[[Producer], Awaitable[None]]) -> None:
                 await late.close()
                 await producer.client.close()
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_late_offsets_of_a_transaction_do_not_change_the_next_one() -> None:

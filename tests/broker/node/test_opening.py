@@ -12,6 +12,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.node import main
 from quorate_broker.node.controller import Controller
 from quorate_broker.node.replicas.replica_reconciler import ReplicaReconciler
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import DATA, SingleNode, running_node
 
@@ -51,7 +52,7 @@ def test_a_broker_serves_once_it_leads_the_partitions_of_which_it_is_the_only_vo
         await stopped(disk)
         assert await led_when_it_serves(disk) == PARTITIONS
 
-    asyncio.run(test())
+    virtual_time.run(test())
 
 
 def test_a_broker_does_not_wait_for_what_cannot_be_opened() -> None:
@@ -62,7 +63,7 @@ def test_a_broker_does_not_wait_for_what_cannot_be_opened() -> None:
         disk.fault = lambda operation, path: errno.EIO if bad in path else None
         assert await led_when_it_serves(disk) == PARTITIONS - 1
 
-    asyncio.run(test())
+    virtual_time.run(test())
 
 
 def test_a_log_that_could_not_be_opened_is_tried_again() -> None:
@@ -75,7 +76,7 @@ def test_a_log_that_could_not_be_opened_is_tried_again() -> None:
             disk.fault = None
             await single.until(lambda: led(single) == PARTITIONS)
 
-    asyncio.run(test())
+    virtual_time.run(test())
 
 
 def test_a_folder_that_cannot_be_deleted_is_reported_and_removed_at_the_next_start(
@@ -93,7 +94,7 @@ def test_a_folder_that_cannot_be_deleted_is_reported_and_removed_at_the_next_sta
         async with running_node(disk) as single:
             await single.until(lambda: not disk.exists(folder))
 
-    asyncio.run(test())
+    virtual_time.run(test())
 
 
 def test_a_broker_opens_only_partitions_that_it_has_files_of_until_its_metadata_is_current(
@@ -119,7 +120,7 @@ def test_a_broker_opens_only_partitions_that_it_has_files_of_until_its_metadata_
             single.stop.set()
         assert found == PARTITIONS - 1
 
-    asyncio.run(test())
+    virtual_time.run(test())
 
 
 def test_a_slow_disk_delays_the_opening_of_listeners_for_a_limited_time(
@@ -132,4 +133,4 @@ def test_a_slow_disk_delays_the_opening_of_listeners_for_a_limited_time(
         assert await led_when_it_serves(disk) == PARTITIONS
 
     monkeypatch.setattr(main, "OPENING_S", 0.3)
-    asyncio.run(test())
+    virtual_time.run(test())

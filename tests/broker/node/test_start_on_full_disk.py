@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import copy
 import errno
 import random
 
-from quorate_testkit.broker import sabotage
+from quorate_testkit.broker import sabotage, virtual_time
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import DATA, SingleNode, consume, produce, running_node
 
@@ -70,4 +69,4 @@ def test_no_step_of_a_start_needs_space_that_is_not_there() -> None:
                 error.add_note(f"the disk was full at: {step}")
                 raise
 
-    asyncio.run(main())
+    virtual_time.run(main())

@@ -16,6 +16,7 @@ from quorate_broker.transactions import commands
 from quorate_broker.transactions.records import TOPIC
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import describe_producers, write_txn_markers
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.in_process_cluster import InProcessCluster, running_cluster
 from quorate_testkit.broker.kafka_client import (
     KafkaClient,
@@ -111,7 +112,7 @@ def run(version: int, test: Callable[[Bank], Awaitable[None]]) -> None:
             await context.transactions.ensure_topic()
             await test(Bank(cluster, version))
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 @pytest.mark.parametrize("version", [1, 2])

@@ -19,6 +19,7 @@ from quorate_broker.transactions.records import TOPIC
 from quorate_broker.transactions.states import State
 from quorate_broker.transactions.transaction import Partition
 from quorate_broker.wire.transaction_marker import TransactionMarker
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.in_process_cluster import InProcessCluster, running_cluster
 
 ID = "payments"
@@ -90,7 +91,7 @@ def run(nodes: int, test: Callable[[Transactions], Awaitable[None]], *settings: 
             await context.transactions.ensure_topic()
             await test(transactions)
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 @pytest.mark.parametrize("committed", [True, False])

@@ -1,8 +1,8 @@
 """Complete nodes in one event loop, with a network that a test can partition.
 
-There are no sockets, threads or files. Messages are encoded and decoded as over TCP, so that two
-nodes never share a buffer. Between two nodes nothing is lost or reordered; a partition closes the
-connection at both ends. Read next: `single_node`.
+There are no sockets, threads or files, and time is virtual. Messages are encoded and decoded as
+over TCP, so that two nodes never share a buffer. Between two nodes nothing is lost or reordered; a
+partition closes the connection at both ends. Read next: `single_node`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 
 from quorate_broker import config
-from quorate_broker.clock import SystemClock
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers import Handler, PeerLost
@@ -23,9 +22,9 @@ from quorate_broker.node.main import Node
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft import encoding
 from quorate_broker.raft.messages import Message, Peer
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import InlineWorkers
-from quorate_testkit.broker.steady_clock import SteadyClock
 
 
 class Network:
@@ -164,7 +163,7 @@ class InProcessCluster:
 
     def __init__(self, count: int, *overrides: str) -> None:
         self.network = Network()
-        self.clock = SteadyClock(SystemClock())
+        self.clock = virtual_time.LoopClock()
         self.disks = {i: SimDisk(random.Random(i)) for i in range(1, count + 1)}
         self.stop = asyncio.Event()
         seeds = "seeds=" + ",".join(f"{i}@node-{i}:33145" for i in self.disks)
@@ -210,16 +209,22 @@ class InProcessCluster:
         ]
 
     async def leader(self, topic: str, among: Sequence[int]) -> int:
-        """Waits until one of these nodes leads the topic's first partition and serves clients."""
+        """Waits until one of these nodes leads the topic's first partition and serves clients,
+        and the others know it."""
         led: list[int] = []
 
         def look() -> bool:
             found = self.replicas(topic)
             led[:] = [i for i in among if i in found and found[i].is_leader]
-            return bool(led)
+            return bool(led) and all(self._known_leader(i, topic) == led[0] for i in among)
 
         await self.until(look)
         return led[0]
+
+    def _known_leader(self, node_id: int, topic: str) -> int:
+        context = self.nodes[node_id].context
+        known = context.image.topics.get(topic)
+        return -1 if known is None else context.leader(known.id, 0).leader_id
 
 
 @contextlib.asynccontextmanager
@@ -227,7 +232,6 @@ async def running_cluster(count: int, *overrides: str) -> AsyncIterator[InProces
     """Nodes that are ready; they are stopped at the end of the block."""
     cluster = InProcessCluster(count, *overrides)
     async with asyncio.TaskGroup() as tasks:
-        ticking = tasks.create_task(cluster.clock.run())
         for node in cluster.nodes.values():
             tasks.create_task(node.run())
         try:
@@ -237,7 +241,6 @@ async def running_cluster(count: int, *overrides: str) -> AsyncIterator[InProces
                 yield cluster
         finally:
             cluster.stop.set()
-            ticking.cancel()
 
 
 def run_with_topic(
@@ -252,4 +255,4 @@ def run_with_topic(
             await cluster.until(lambda: len(cluster.replicas("t")) == count)
             await test(cluster)
 
-    asyncio.run(main())
+    virtual_time.run(main())

@@ -1,6 +1,7 @@
 """A complete node in one event loop: no threads, sockets, files or peers.
 
-Its disk is a `SimDisk`, which can be full or corrupt; time is real. Read next: `node.environment`.
+Its disk is a `SimDisk`, which can be full or corrupt; time is virtual (`virtual_time`). Read next:
+`node.environment`.
 """
 
 from __future__ import annotations
@@ -12,7 +13,6 @@ import uuid
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 
 from quorate_broker import config
-from quorate_broker.clock import SystemClock
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Topic
 from quorate_broker.net.peers import Handler, PeerLost
@@ -26,6 +26,7 @@ from quorate_broker.partition.partition import AppendResult, Partition
 from quorate_broker.raft.messages import Message, Peer
 from quorate_broker.wire import batch
 from quorate_testkit.broker.simdisk import SimDisk
+from quorate_testkit.broker.virtual_time import LoopClock
 
 DATA = "/nowhere/data"
 TIMEOUT_MS = 5_000
@@ -110,7 +111,7 @@ class SingleNode:
         self.stop = asyncio.Event()
         self.workers = InlineWorkers()
         world = Environment(
-            clock=SystemClock(),
+            clock=LoopClock(),
             random=random.Random(1),
             disk=disk,
             workers=lambda: self.workers,

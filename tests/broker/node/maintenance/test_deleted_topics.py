@@ -14,6 +14,7 @@ from quorate_broker.cluster.image import Topic
 from quorate_broker.cluster.records import STORAGE_CARE
 from quorate_broker.node.maintenance import deleted_topics
 from quorate_broker.partition.partition import Partition
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import SingleNode, consume, produce, running_node
 
@@ -27,7 +28,7 @@ def run(test: Callable[[SingleNode], Awaitable[None]], *overrides: str) -> None:
             await at_level(single)
             await test(single)
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 async def at_level(single: SingleNode) -> None:
@@ -77,7 +78,7 @@ def test_a_topic_is_restored_after_a_restart() -> None:
             assert partition is not None
             assert consume(partition) == [b"v" * 10]
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_they_go_when_their_time_is_over() -> None:

@@ -15,6 +15,7 @@ from quorate_broker.log.ballast import NAME as BALLAST
 from quorate_broker.node.maintenance import disk_space, read_offsets
 from quorate_broker.node.maintenance.disk_space import LEAST_BYTES, MOST_RESERVE_BYTES
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import DATA, SingleNode, consume, produce, running_node
 
@@ -29,7 +30,7 @@ def run(test: Callable[[SingleNode], Awaitable[None]], *overrides: str) -> None:
         async with running_node(disk, *small) as single:
             await test(single)
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def fill(disk: SimDisk, free_bytes: int) -> None:
@@ -302,7 +303,7 @@ def test_a_broker_starts_on_a_full_disk_serves_reads_and_takes_writes_when_it_is
                 await produce(found, (b"k", b"after"))
             disk.let_go()
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_a_broker_starts_on_a_full_disk_that_has_no_ballast() -> None:
@@ -327,7 +328,7 @@ def test_a_broker_starts_on_a_full_disk_that_has_no_ballast() -> None:
             await single.until(lambda: found.is_leader)
             assert consume(found) == [b"before"]
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_group_commits_use_at_most_half_of_the_ballast() -> None:

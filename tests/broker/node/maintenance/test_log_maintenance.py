@@ -12,7 +12,6 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from quorate_broker.clock import SystemClock
 from quorate_broker.cluster import commands
 from quorate_broker.log import cleaner
 from quorate_broker.node.maintenance.log_maintenance import LogMaintenance, compaction
@@ -22,6 +21,7 @@ from quorate_broker.partition.replica import CorruptReplica
 from quorate_broker.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.wire import batch
 from quorate_broker.wire.transaction_marker import TransactionMarker
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.partition_harness import ManualClock
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import SingleNode, consume, produce, running_node
@@ -43,12 +43,12 @@ def run(
             keeping = LogMaintenance(single.parts, single.node._disks, single.disk_space)
             await test(single, keeping)
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 async def fill(partition: Partition, batches: int, timestamp_ms: int | None = None) -> None:
     """Batches of one record, two to a segment."""
-    now_ms = SystemClock().wall_ms()
+    now_ms = virtual_time.LoopClock().wall_ms()
     for number in range(batches):
         value = b"%d" % number + VALUE
         key = b"k%d" % (number % 2)
@@ -69,7 +69,7 @@ async def opened(single: SingleNode, name: str) -> Partition:
 async def checkpoint(single: SingleNode, partition: Partition) -> None:
     """Write a checkpoint, so that the present records may be compacted."""
     newest = partition.replica.log.last_index
-    partition.replica._checkpoint(SystemClock().monotonic_ms())
+    partition.replica._checkpoint(virtual_time.LoopClock().monotonic_ms())
     partition.kick()
     await single.until(lambda: partition.replica.log.checkpoint_index >= newest)
 
@@ -228,7 +228,7 @@ async def write_aborted(partition: Partition, producer: ProducerIdAndEpoch, valu
     verification.is_confirmed = True
     raw = batch.build(
         [batch.Record(b"k", value)],
-        timestamp_ms=SystemClock().wall_ms(),
+        timestamp_ms=virtual_time.LoopClock().wall_ms(),
         producer_id=producer.producer_id,
         producer_epoch=producer.epoch,
         attributes=batch.TRANSACTIONAL,

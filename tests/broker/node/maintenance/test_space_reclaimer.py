@@ -14,11 +14,11 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from quorate_broker.admin import metrics
-from quorate_broker.clock import SystemClock
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.commands import CommittedOffset, OffsetCommit
 from quorate_broker.node.replicas.replica_manager import group_name
 from quorate_broker.partition.partition import Partition
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.in_process_cluster import InProcessCluster, run_with_topic
 from quorate_testkit.broker.simdisk import SimDisk
 from quorate_testkit.broker.single_node import SingleNode, consume, produce, running_node
@@ -45,13 +45,13 @@ def run(
         async with running_node(disk, "offsets.topic.num.partitions=2", *settings) as single:
             await test(single)
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 async def fill(partition: Partition, count: int) -> None:
     """About ten records to a segment, as fast as some disks write."""
     for number in range(count):
-        await produce(partition, (b"k", VALUE), timestamp_ms=SystemClock().wall_ms())
+        await produce(partition, (b"k", VALUE), timestamp_ms=virtual_time.LoopClock().wall_ms())
         if number % 5 == 0:
             await asyncio.sleep(0.002)
 
@@ -131,7 +131,7 @@ def test_nothing_goes_from_compacted_and_internal_topics() -> None:
 def test_expired_records_go_before_older_ones_that_are_still_wanted() -> None:
     async def test(single: SingleNode) -> None:
         day_ms = 86_400_000
-        now_ms = SystemClock().wall_ms()
+        now_ms = virtual_time.LoopClock().wall_ms()
         kept = {"segment_bytes": str(SEGMENT), "retention_ms": str(9 * day_ms)}
         _, wanted = await single.topic("wanted", **kept)
         _, brief = await single.topic("brief", segment_bytes=str(SEGMENT), retention_ms="1000")
@@ -189,7 +189,7 @@ async def fill_and_commit(cluster: InProcessCluster) -> tuple[int, Partition]:
     leader_id = await cluster.leader("t", (1, 2, 3))
     partition = cluster.replicas("t")[leader_id]
     for _ in range(100):
-        await produce(partition, (b"k", VALUE), timestamp_ms=SystemClock().wall_ms())
+        await produce(partition, (b"k", VALUE), timestamp_ms=virtual_time.LoopClock().wall_ms())
     context = cluster.nodes[leader_id].context
     await context.ensure_internal_topic()
     command = OffsetCommit("g", (CommittedOffset("t", 0, 30),))

@@ -8,6 +8,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.partition_assignment import Moved, PartitionInfo, Settled
 from quorate_broker.cluster.records import Member
+from quorate_testkit.broker import virtual_time
 from quorate_testkit.broker.in_process_cluster import running_cluster
 
 
@@ -28,7 +29,7 @@ def test_a_partition_that_is_reassigned_as_it_is_created_gets_a_leader_and_moves
             await cluster.leader("t", targets[-1])
             await cluster.until(lambda: tuple(cluster.replicas("t")) == targets[-1])
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_the_voters_are_the_founders_until_the_first_move_has_ended():
