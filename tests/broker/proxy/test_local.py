@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import uuid
 from collections.abc import Callable
 
@@ -16,6 +15,7 @@ from quorate_broker.proxy.local import LocalPort
 from quorate_broker.proxy.port import Placed, ProxyRecord
 from quorate_broker.security.principal import UNKNOWN, Client
 from quorate_broker.wire import batch
+from quorate_testkit.broker import virtual_time
 
 LOGS = uuid.UUID(int=1)
 
@@ -73,7 +73,7 @@ class FakeContext:
 
 def produce(context: FakeContext, *records: ProxyRecord, topic: str = "logs") -> list[Placed]:
     port = LocalPort(context, context.append)  # type: ignore[arg-type]
-    return asyncio.run(port.produce(topic, records, UNKNOWN))
+    return virtual_time.run(port.produce(topic, records, UNKNOWN))
 
 
 def test_each_record_has_its_partition_and_offset() -> None:
@@ -178,5 +178,5 @@ def test_unknown_and_internal_topics_are_refused(topic: str, code: ErrorCode) ->
 def test_internal_topics_are_not_listed() -> None:
     context = FakeContext()
     port = LocalPort(context, context.append)  # type: ignore[arg-type]
-    assert asyncio.run(port.topics()) == ["logs"]
-    assert asyncio.run(port.brokers()) == [1, 2, 3]
+    assert virtual_time.run(port.topics()) == ["logs"]
+    assert virtual_time.run(port.brokers()) == [1, 2, 3]
