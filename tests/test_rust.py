@@ -1,6 +1,7 @@
-"""The sources of the native extension pass Rust's own checks."""
+"""The sources of the native extension pass Rust's own checks, and their unit tests."""
 
 import os
+import re
 
 import pytest
 
@@ -20,3 +21,13 @@ def test_clippy_has_no_warning():
         directory=native.SOURCES,
         timeout_s=590,
     )
+
+
+def test_the_unit_tests_pass():
+    report = run(
+        ["cargo", "test", "--locked", "--lib"],
+        environment=os.environ | native.cargo_variables(),
+        directory=native.SOURCES,
+        timeout_s=590,
+    )
+    assert re.search(r"test result: ok\. [1-9]\d* passed; 0 failed; 0 ignored", report), report

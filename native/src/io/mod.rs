@@ -10,3 +10,5 @@ mod network;
 pub mod read_file;
 mod segment_file;
 mod socket;
+#[cfg(test)]
+mod test_reads;

@@ -37,9 +37,18 @@ pub struct ReadFile {
 
 impl ReadFile {
     pub fn new(handle: OwnedFd, allows_direct_io: bool) -> Self {
-        let may_be_direct = allows_direct_io && supports_direct_io(handle.as_fd());
+        if allows_direct_io && supports_direct_io(handle.as_fd()) {
+            return Self::with_direct_io(handle);
+        }
+        Self {
+            handle: handle.into(),
+            identity: None,
+        }
+    }
+
+    pub fn with_direct_io(handle: OwnedFd) -> Self {
         let handle = File::from(handle);
-        let metadata = handle.metadata().ok().filter(|_| may_be_direct);
+        let metadata = handle.metadata().ok();
         let identity = metadata.map(|it| (it.dev(), it.ino(), it.created().ok()));
         Self { handle, identity }
     }

@@ -84,6 +84,14 @@ def copy_out(parts: Sequence[str], target: Path) -> None:
         buildah("rm", container)
 
 
+def unpack(packages: Sequence[str], root: Path, *options: str) -> None:
+    """Unpack these packages of `SUITE` with their dependencies. `options` are mmdebstrap's."""
+    mirror = [os.environ[MIRROR]] if MIRROR in os.environ else []
+    command = ["mmdebstrap", "--variant=extract", f"--include={','.join(packages)}", *options]
+    command += ["--dpkgopt=force-unsafe-io", '--aptopt=Acquire::Languages "none"']
+    run([*command, SUITE, root, *mirror], timeout_s=1200)
+
+
 def _configure(root: Path) -> None:
     """What the packages' own scripts would have done, as far as our images need it."""
     for source, target in CONFIGURED.items():
@@ -97,10 +105,7 @@ def _configure(root: Path) -> None:
 def _make() -> None:
     with tempfile.TemporaryDirectory(dir=paths.cache(), prefix="base-") as work:
         root = Path(work) / "root"
-        mirror = [os.environ[MIRROR]] if MIRROR in os.environ else []
-        command = ["mmdebstrap", "--variant=extract", f"--include={','.join(PACKAGES)}"]
-        command += ["--dpkgopt=force-unsafe-io", '--aptopt=Acquire::Languages "none"']
-        run([*command, SUITE, root, *mirror], timeout_s=1200)
+        unpack(PACKAGES, root)
         _configure(root)
         for trimmed in TRIMMED:
             shutil.rmtree(root / trimmed, ignore_errors=True)

@@ -11,7 +11,7 @@ from quorate_broker.wire import batch
 from quorate_broker.wire.messages import fetch
 from quorate_testkit.broker import real_node
 from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProducer
-from quorate_testkit.broker.kafka_client import produce_request, some_batch, until
+from quorate_testkit.broker.kafka_client import fetch_request, produce_request, some_batch, until
 
 BATCHES, BATCH_BYTES = 400, 50_000
 
@@ -130,5 +130,22 @@ def test_of_two_consumers_that_start_together_the_slower_one_fills_the_page_cach
         for consumer in both:
             await read_all(consumer)
         assert not await read_all(await start_consumer(broker, producer.topic))
+
+    run(tmp_path, test, is_direct=True)
+
+
+def test_a_late_consumers_next_records_are_read_before_it_asks(tmp_path):
+    async def test(broker, producer):
+        await fill(broker, producer)
+        consumer = await start_consumer(broker, producer.topic)
+        drop_pages(tmp_path)
+        before = count_bytes_from_disk()
+        first = consumer.offset
+        for _ in range(3):
+            response = await consumer.client.ask(fetch_request("t", consumer.offset), VERSION)
+            consumer.offset += len([*batch.headers(response.responses[0].partitions[0].records)])
+        sent = (consumer.offset - first) * BATCH_BYTES
+        ahead = 1_000_000 if real_node.has_direct_io(tmp_path) else 0
+        await until(lambda: count_bytes_from_disk() - before >= sent + ahead)
 
     run(tmp_path, test, is_direct=True)
