@@ -54,6 +54,7 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--brokers", type=int, choices=cases.PARTITIONS, help="this number alone")
     parser.add_argument("--kind", choices=cases.FULL.kinds, help="these figures alone")
     parser.add_argument("--rounds", type=int)
+    parser.add_argument("--megabytes", type=int, help="written or read in each round")
     chosen = parser.parse_args(arguments)
     if chosen.pure_python and native.PROBLEM:
         parser.error(f"--pure-python needs the extension to compare with: {native.PROBLEM}")
@@ -77,6 +78,8 @@ def scope_of(chosen: argparse.Namespace) -> Scope:
         scope = dataclasses.replace(scope, brokers=(chosen.brokers,))
     if chosen.rounds:
         scope = dataclasses.replace(scope, rounds=chosen.rounds)
+    if chosen.megabytes:
+        scope = dataclasses.replace(scope, megabytes=chosen.megabytes)
     return scope
 
 
