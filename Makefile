@@ -101,4 +101,5 @@ sim-operator-replay: setup ## One of them, told line by line: make sim-operator-
 	@.venv/bin/python -m quorate_testkit.operator.simulate --replay $(SEED)
 
 chaos: setup ## Faults on three real brokers, as root: make chaos MINUTES=20 [ARGUMENTS="--seed 7"]
+	@$(BED) chaos-tools
 	@.venv/bin/python -m quorate_testkit.broker.chaos --minutes $(MINUTES) $(ARGUMENTS)

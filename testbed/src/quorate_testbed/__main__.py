@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from quorate_testbed import binaries, images, install, native, suite, terminal
+from quorate_testbed import binaries, debian, images, install, native, suite, terminal
 from quorate_testbed import cluster as clusters
 from quorate_testbed import demo as demos
 from quorate_testbed.progress import BedError, console
@@ -66,6 +66,12 @@ def build_images() -> None:
     if clusters.provider_name() == "local":
         binaries.kubernetes()
     images.build_all()
+
+
+@app.command("chaos-tools")
+def install_chaos_tools() -> None:
+    """The programs with which `make chaos` injects faults, where they are missing."""
+    debian.install(debian.CHAOS)
 
 
 @app.command("test")
