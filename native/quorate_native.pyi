@@ -6,6 +6,9 @@ _Buffer = bytes | bytearray | memoryview
 
 INTERFACE: int
 
+def count_cores() -> int:
+    """Those that this process may use: also by the CPU limit of its container."""
+
 def skip_records(
     chunk: _Buffer, at: int, index: int, until: int
 ) -> tuple[int, int, int, int, bool]:

@@ -9,6 +9,7 @@
 
 mod io;
 mod lending;
+mod locks;
 mod python;
 mod wire;
 
@@ -18,11 +19,11 @@ use pyo3::prelude::*;
 mod quorate_native {
     /// Raised with every change of a signature or a meaning: the broker uses only its own.
     #[pymodule_export]
-    const INTERFACE: u32 = 2;
+    const INTERFACE: u32 = 3;
 
     #[pymodule_export]
     use crate::python::{
-        appender::Appender, borrower::Borrower, data_path::DataPath, simulation::Simulation,
-        skip_records,
+        appender::Appender, borrower::Borrower, count_cores, data_path::DataPath,
+        simulation::Simulation, skip_records,
     };
 }

@@ -1,8 +1,8 @@
 //! One lent socket: cuts its bytes into frames, checks them, and offers them to the borrower.
 //!
 //! A client's connection goes back to Python with the first frame that is not taken. A link stays,
-//! and Python gets such frames one by one. Checksums and records are verified here, outside of the
-//! engine's lock.
+//! and Python gets such frames one by one. Checksums and records are verified here, while nothing
+//! is locked.
 
 #![forbid(unsafe_code)]
 
@@ -16,8 +16,8 @@ use super::consumer::{Consumer, Reads};
 use super::engine::{Shared, monotonic_ms, wall_ms};
 use super::loader::Loader;
 use super::socket::Socket;
+use crate::lending::Verdict;
 use crate::lending::subscription::Outcome;
-use crate::lending::{self, Verdict};
 use crate::wire::fields::PREFIX_SIZE;
 use crate::wire::produce::{self, Grant};
 use crate::wire::{fetch, rpc};
@@ -97,7 +97,7 @@ impl Connection {
     /// `has_memory`: a client may keep a buffer for an incomplete request.
     pub fn serve(&mut self, tools: &mut Tools, mut is_readable: bool, has_memory: bool) -> Stop {
         let id = self.socket.id;
-        if self.is_client() && !is_readable && tools.shared.with(|it| it.borrower.is_revoked(id)) {
+        if self.is_client() && !is_readable && tools.shared.borrower.is_revoked(id) {
             return Stop::Refused;
         }
         for reads in 0.. {
@@ -177,7 +177,7 @@ impl Connection {
                     return Some(Stop::Refused);
                 };
                 self.active_ms = monotonic_ms();
-                match shared.with(|it| it.borrower.produce(id, &request, bytes, size)) {
+                match shared.borrower.produce(id, &request, bytes, size) {
                     Verdict::Taken => None,
                     Verdict::Later => Some(Stop::Paused),
                     Verdict::Refused => Some(Stop::Refused),
@@ -186,8 +186,8 @@ impl Connection {
             Kind::Consumer(..) => self.handle_fetch(tools, size),
             Kind::Link => {
                 let frame = bytes.split_to(size).freeze();
-                let may_go_on = lending::offer_frame(shared, id, &frame)
-                    || shared.with(|state| state.add_frame(id, frame));
+                let may_go_on =
+                    shared.borrower.offer_frame(id, &frame) || shared.mailbox.add_frame(id, frame);
                 (!may_go_on).then_some(Stop::Paused)
             }
         }
@@ -212,12 +212,17 @@ impl Connection {
         };
         let request = (id, &self.received.bytes[..size]);
         let session = consumer.subscription.session.clone();
-        match (consumer.subscription).serve(request, now_ms - arrived_ms, shared, &mut reads) {
+        match (consumer.subscription).serve(
+            request,
+            now_ms - arrived_ms,
+            &shared.borrower,
+            &mut reads,
+        ) {
             None => Some(Stop::Refused),
             Some(Outcome::Wait(wait_ms)) => Some(Stop::Waiting(arrived_ms + i64::from(wait_ms))),
             Some(Outcome::Cold) => Some(Stop::Paused),
             Some(Outcome::Respond { frame, records }) => {
-                if !shared.act(|it| it.borrower.respond(id, frame, records)) {
+                if !shared.act(|borrower, outputs| borrower.respond(id, frame, records, outputs)) {
                     consumer.subscription.session = session;
                     return Some(Stop::Refused);
                 }

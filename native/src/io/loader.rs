@@ -10,11 +10,11 @@ use std::thread;
 use bytes::{Bytes, BytesMut};
 
 use super::buffers::{Buffers, PAGE_BYTES};
-use super::engine::lock;
 use super::network::Command;
 use super::read_file::ReadFile;
 use super::socket::Socket;
 use crate::lending::subscription::Read;
+use crate::locks::lock;
 
 const THREADS: usize = 2;
 /// Of all loads. Beyond it Python serves the request; half of it may be read ahead.

@@ -6,9 +6,11 @@ pub mod connection;
 pub mod consumer;
 pub mod engine;
 mod loader;
+mod mailbox;
 mod network;
 pub mod read_file;
 mod segment_file;
 mod socket;
 #[cfg(test)]
 mod test_reads;
+mod writers;

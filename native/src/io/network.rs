@@ -18,9 +18,12 @@ use rustix::io::Errno;
 
 use super::buffers::Received;
 use super::connection::{Connection, IDLE_MS, Kind, Stop, Tools};
-use super::engine::{Returned, Shared, lock, monotonic_ms};
+use super::engine::{Shared, monotonic_ms};
+use super::mailbox::Returned;
 use super::socket::Socket;
+use crate::lending::Borrower;
 use crate::lending::terms::SocketId;
+use crate::locks::lock;
 
 const INBOX: u64 = 0;
 /// Buffers are freed after this time without a read.
@@ -35,6 +38,8 @@ pub enum Command {
     /// An encrypted connection has something to send.
     Flush(SocketId),
     Close(SocketId),
+    /// Another thread has given its shard an input.
+    EndTurn,
     Stop,
 }
 
@@ -84,6 +89,8 @@ pub struct Plaintext {
 
 pub struct Network {
     tools: Tools,
+    /// The one that it owns; None in Python's thread.
+    shard: Option<usize>,
     pub inbox: Arc<Inbox>,
     connections: HashMap<SocketId, Connection>,
     timers: BinaryHeap<Reverse<(i64, SocketId)>>,
@@ -95,13 +102,14 @@ pub struct Network {
 }
 
 impl Network {
-    pub fn new(shared: Arc<Shared>) -> io::Result<Self> {
+    pub fn new(shared: Arc<Shared>, shard: Option<usize>) -> io::Result<Self> {
         Ok(Self {
             tools: Tools {
                 shared,
                 buffers: Default::default(),
                 loader: Default::default(),
             },
+            shard,
             inbox: Arc::new(Inbox::new()?),
             connections: HashMap::new(),
             timers: BinaryHeap::new(),
@@ -170,7 +178,7 @@ impl Network {
             connection.add_bytes(&mut self.tools.buffers, bytes);
             self.client_bytes += count_client_bytes(connection);
             self.serve(id, false);
-            self.tools.shared.act(|_| ());
+            self.tools.shared.act(Borrower::end_due_turns);
         }
         (self.connections.get(&id)).is_some_and(|it| !is_paused(it.stop))
     }
@@ -194,6 +202,7 @@ impl Network {
                     self.plaintext.sends.extend(pieces.map(|it| (id, it)));
                 }
                 Command::Close(id) => self.give_back(id, false),
+                Command::EndTurn => {}
                 Command::Stop => return false,
             }
         }
@@ -214,7 +223,10 @@ impl Network {
         if now_ms - self.swept_ms >= SWEEP_MS {
             self.sweep(now_ms);
         }
-        self.tools.shared.act(|_| ());
+        match self.shard {
+            Some(own) => self.tools.shared.end_turns(own),
+            None => self.tools.shared.act(Borrower::end_due_turns),
+        }
     }
 
     fn adopt(&mut self, socket: Arc<Socket>, kind: Kind, unread: &[u8]) {
@@ -263,20 +275,12 @@ impl Network {
                     self.timers.push(Reverse((until_ms, id)));
                 }
             }
-            Stop::Refused => self.give_back_when_idle(id),
-            Stop::Ended => self.give_back(id, false),
-        }
-    }
-
-    fn give_back_when_idle(&mut self, id: SocketId) {
-        let is_idle = self.tools.shared.with(|state| {
-            if !state.borrower.is_revoked(id) {
-                state.borrower.revoke(id);
+            Stop::Refused => {
+                if self.tools.shared.borrower.revoke(id) {
+                    self.give_back(id, true);
+                }
             }
-            state.borrower.is_idle(id)
-        });
-        if is_idle {
-            self.give_back(id, true);
+            Stop::Ended => self.give_back(id, false),
         }
     }
 
@@ -287,10 +291,8 @@ impl Network {
         };
         self.client_bytes -= count_client_bytes(&connection);
         self.clients -= usize::from(connection.is_client());
-        // First the last responses are queued, and then nothing more is.
         let shared = &self.tools.shared;
-        shared.act(|_| ());
-        let requests = shared.with(|state| state.remove_socket(id));
+        let requests = shared.remove_socket(id);
         connection.socket.stop_polling();
         let mut returned = Returned {
             socket: id,
@@ -307,7 +309,7 @@ impl Network {
         if let Kind::Consumer(_, consumer) = connection.kind {
             returned.session = consumer.subscription.session;
         }
-        shared.act(|state| state.add_returned(returned));
+        shared.mailbox.add_returned(returned);
     }
 
     fn sweep(&mut self, now_ms: i64) {
@@ -318,7 +320,8 @@ impl Network {
         for (&id, connection) in &self.connections {
             let is_reading = matches!(connection.stop, Stop::Incomplete(_));
             if is_reading && connection.is_client() && now_ms - connection.active_ms >= IDLE_MS {
-                self.tools.shared.with(|state| state.borrower.revoke(id));
+                self.tools.shared.borrower.revoke(id);
+                self.inbox.post(Command::Resume(id));
             }
         }
     }

@@ -15,8 +15,8 @@ use rustix::fs::OFlags;
 use rustix::io::{Errno, retry_on_intr};
 
 use super::buffers::PAGE_BYTES;
-use super::engine::lock;
 use super::segment_file::{reopen, supports_direct_io};
+use crate::locks::lock;
 
 /// Further than the kernel reads ahead.
 const LOOK_AHEAD_BYTES: u64 = 32 << 20;

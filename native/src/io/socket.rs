@@ -14,9 +14,9 @@ use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 
-use super::engine::lock;
 use super::network::{Command, Inbox};
 use crate::lending::terms::SocketId;
+use crate::locks::lock;
 
 const MAX_SLICES: usize = 1024;
 
@@ -26,9 +26,9 @@ pub struct Socket {
     handle: Option<OwnedFd>,
     /// Of the thread that reads it.
     pub inbox: Arc<Inbox>,
-    /// Filled in the order of decisions, while the engine is locked.
+    /// Filled in the order of decisions, while a shard or the client is locked.
     queued: Mutex<Vec<Bytes>>,
-    /// Locked during system calls, which the engine's lock never waits for.
+    /// Locked during system calls, which no other lock waits for.
     sending: Mutex<Sending>,
     unsent_bytes: AtomicUsize,
 }

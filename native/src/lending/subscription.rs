@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 
-use super::Lock;
+use super::Borrower;
 use super::terms::{LoanId, SocketId};
 use crate::wire::batch::{self, HEADER_SIZE, Header};
 use crate::wire::fetch::{self, Answer, NO_SESSION, Partition, Request, Wanted};
@@ -116,7 +116,7 @@ impl Subscription {
         &mut self,
         (socket, frame): (SocketId, &[u8]),
         waited_ms: i64,
-        borrower: &impl Lock,
+        borrower: &Borrower,
         files: &mut impl Files,
     ) -> Option<Outcome> {
         let request = fetch::parse(frame, self.client_id.as_deref(), &self.topics)?;
@@ -231,12 +231,17 @@ impl Source {
         socket: SocketId,
         wanted: Wanted,
         limit: Option<usize>,
-        borrower: &impl Lock,
+        borrower: &Borrower,
         files: &mut impl Files,
     ) -> Option<(i64, Found)> {
         require(wanted.leader_epoch < 0 || wanted.leader_epoch == self.leader_epoch)?;
         let end = match self.loan {
-            Some(loan) => Some(borrower.lock(|it| it.read(loan, socket, wanted.offset, limit))?),
+            Some(loan) => Some(borrower.lock_owner(loan).read(
+                loan,
+                socket,
+                wanted.offset,
+                limit,
+            )?),
             None => None,
         };
         let high_watermark = (end.as_ref()).map_or(self.high_watermark, |end| end.high_watermark);

@@ -1,6 +1,6 @@
 //! The class `Borrower`: what a replica calls, in a broker and in the simulator alike.
 
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 
 use bytes::{Bytes, BytesMut};
 use pyo3::buffer::PyBuffer;
@@ -9,36 +9,35 @@ use pyo3::prelude::*;
 
 use super::Contiguous;
 use super::values::{Recalled, Report, read_terms, unpack_ended_write};
-use crate::lending;
+use crate::lending::shard::Shard;
 use crate::lending::terms::{self, LoanId, SocketId, Terms, Ticket};
+use crate::lending::{self, Outputs};
 use crate::wire::batch::Header;
 use crate::wire::rpc::{Append, AppendHead, Reply};
 
 /// Has the deciding part, and carries out its outputs.
 pub trait Driver: Send + Sync {
-    fn call(&self, py: Python, input: &mut dyn FnMut(&mut lending::Borrower)) -> PyResult<()>;
+    fn get(&self, py: Python) -> PyResult<&lending::Borrower>;
+    fn act(&self, py: Python, input: &dyn Fn(&lending::Borrower, &mut dyn Outputs))
+    -> PyResult<()>;
     fn lend(&self, py: Python, terms: Terms, handle: i32) -> PyResult<LoanId>;
     fn recall(&self, py: Python, loan: LoanId) -> PyResult<Option<terms::Recalled>>;
-    fn end_turn(&self, py: Python) -> PyResult<()>;
 }
 
 #[pyclass(frozen, subclass)]
 pub struct Borrower(pub Arc<dyn Driver>);
 
 impl Borrower {
-    fn with<T>(&self, py: Python, input: impl FnOnce(&mut lending::Borrower) -> T) -> PyResult<T> {
-        let (mut input, mut result) = (Some(input), None);
-        self.0.call(py, &mut |borrower| {
-            result = input.take().map(|input| input(borrower));
-        })?;
-        Ok(result.expect("a driver calls once"))
+    fn lock_owner(&self, py: Python, loan: LoanId) -> PyResult<MutexGuard<'_, Shard>> {
+        Ok(self.0.get(py)?.lock_owner(loan))
     }
 }
 
 #[pymethods]
 impl Borrower {
     fn renew(&self, py: Python, lease_ms: i64) -> PyResult<()> {
-        self.with(py, |borrower| borrower.renew(lease_ms))
+        self.0.get(py)?.renew(lease_ms);
+        Ok(())
     }
 
     fn lend(&self, terms: &Bound<PyAny>) -> PyResult<LoanId> {
@@ -52,9 +51,8 @@ impl Borrower {
     }
 
     fn resume_writes(&self, py: Python, loan: LoanId, allocated: u64) -> PyResult<()> {
-        self.with(py, |borrower| {
-            borrower.change(loan, |it| it.resume_writes(allocated));
-        })
+        (self.lock_owner(py, loan)?).change(loan, |it| it.resume_writes(allocated));
+        Ok(())
     }
 
     fn advise(
@@ -64,18 +62,16 @@ impl Borrower {
         keeps_batches: bool,
         is_direct: bool,
     ) -> PyResult<()> {
-        self.with(py, |borrower| {
-            borrower.change(loan, |it| {
-                it.keeps_batches = keeps_batches;
-                it.write_directly(is_direct);
-            });
-        })
+        self.lock_owner(py, loan)?.change(loan, |it| {
+            it.keeps_batches = keeps_batches;
+            it.write_directly(is_direct);
+        });
+        Ok(())
     }
 
     fn watch(&self, py: Python, loan: LoanId) -> PyResult<()> {
-        self.with(py, |borrower| {
-            borrower.change(loan, |it| it.is_watched = true);
-        })
+        (self.lock_owner(py, loan)?).change(loan, |it| it.is_watched = true);
+        Ok(())
     }
 
     fn append(
@@ -86,7 +82,7 @@ impl Borrower {
         is_checked: bool,
     ) -> PyResult<Option<(i64, i64)>> {
         let batch = BytesMut::from(Contiguous::new(batch)?.as_slice());
-        self.with(py, |borrower| borrower.append(loan, batch, is_checked))
+        Ok(self.lock_owner(py, loan)?.append(loan, batch, is_checked))
     }
 
     fn accept_append(
@@ -113,15 +109,12 @@ impl Borrower {
             verified.push((header, Bytes::copy_from_slice(entry.as_slice())));
         }
         let entries = verified;
-        self.with(py, |it| {
-            it.accept_append(loan, link, Append { head, entries })
-        })
+        Ok((self.lock_owner(py, loan)?).accept_append(loan, link, Append { head, entries }))
     }
 
     fn learn_commit(&self, py: Python, loan: LoanId, index: i64) -> PyResult<()> {
-        self.with(py, |borrower| {
-            borrower.change(loan, |it| it.learn_commit(index));
-        })
+        (self.lock_owner(py, loan)?).change(loan, |it| it.learn_commit(index));
+        Ok(())
     }
 
     fn record_reply(
@@ -137,37 +130,38 @@ impl Borrower {
             received,
             matched,
         };
-        self.with(py, |borrower| {
-            borrower.change(loan, |it| it.record_reply(link, reply)) == Some(true)
-        })
+        Ok(self.lock_owner(py, loan)?.record_reply(loan, link, reply))
     }
 
     fn answer(&self, py: Python, ticket: Ticket, error_code: i16) -> PyResult<()> {
-        self.with(py, |borrower| borrower.answer(ticket, error_code))?;
-        self.end_turn(py)
+        (self.0).act(py, &|it, outputs| it.answer(ticket, error_code, outputs))
     }
 
     fn revoke(&self, py: Python, client: SocketId) -> PyResult<()> {
-        self.with(py, |borrower| borrower.revoke(client))?;
-        self.end_turn(py)
+        self.0.act(py, &|borrower, outputs| {
+            borrower.revoke(client);
+            outputs.resume(client);
+        })
     }
 
     fn end_turn(&self, py: Python) -> PyResult<()> {
-        self.0.end_turn(py)
+        self.0.act(py, &lending::Borrower::end_due_turns)
     }
 
     fn take_report(&self, py: Python, loan: LoanId) -> PyResult<Option<Report>> {
-        let report = self.with(py, |borrower| borrower.take_report(loan))?;
+        let report = self.lock_owner(py, loan)?.take_report(loan);
         report.map(|it| Report::new(py, it)).transpose()
     }
 
     fn take_reports(&self, py: Python, of_all: bool) -> PyResult<Vec<Report>> {
-        let reports = self.with(py, |borrower| borrower.take_reports(of_all))?;
+        let shards = self.0.get(py)?.lock_each();
+        let reports: Vec<_> = shards.flat_map(|mut it| it.take_reports(of_all)).collect();
         reports.into_iter().map(|it| Report::new(py, it)).collect()
     }
 
     fn take_ended_writes(&self, py: Python) -> PyResult<Vec<(LoanId, i32, i32, u64)>> {
-        let ended = self.with(py, |borrower| borrower.take_ended_writes())?;
-        Ok(ended.into_iter().map(unpack_ended_write).collect())
+        let shards = self.0.get(py)?.lock_each();
+        let ended = shards.flat_map(|mut it| std::mem::take(&mut it.ended_writes));
+        Ok(ended.map(unpack_ended_write).collect())
     }
 }

@@ -3,6 +3,7 @@
 use std::num::NonZeroUsize;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use pyo3::buffer::PyBuffer;
 use pyo3::exceptions::PyValueError;
@@ -15,14 +16,19 @@ use super::borrower::{Borrower, Driver};
 use super::values::{PackedSession, copy, join, pack_session, read_grant, read_subscription};
 use crate::io::connection::{Kind, Session};
 use crate::io::consumer::Consumer;
-use crate::io::engine::{Engine, lock};
+use crate::io::engine::Engine;
 use crate::io::read_file::ReadFile;
 use crate::lending::terms::{LoanId, Recalled, SocketId, Terms};
-use crate::lending::{self, Lock};
+use crate::lending::{self, Outputs};
+use crate::locks::lock;
 
 impl Driver for Engine {
-    fn call(&self, _: Python, input: &mut dyn FnMut(&mut lending::Borrower)) -> PyResult<()> {
-        self.shared.lock(input);
+    fn get(&self, _: Python) -> PyResult<&lending::Borrower> {
+        Ok(&self.shared.borrower)
+    }
+
+    fn act(&self, _: Python, input: &dyn Fn(&lending::Borrower, &mut dyn Outputs)) -> PyResult<()> {
+        self.shared.act(input);
         Ok(())
     }
 
@@ -31,15 +37,7 @@ impl Driver for Engine {
     }
 
     fn recall(&self, _: Python, loan: LoanId) -> PyResult<Option<Recalled>> {
-        Ok(self.shared.with(|state| {
-            state.close_file(loan);
-            state.borrower.recall(loan)
-        }))
-    }
-
-    fn end_turn(&self, _: Python) -> PyResult<()> {
-        self.shared.act(|_| ());
-        Ok(())
+        Ok(Engine::recall(self, loan))
     }
 }
 
@@ -83,11 +81,11 @@ impl DataPath {
     }
 
     fn fileno(&self) -> RawFd {
-        self.0.event().as_raw_fd()
+        self.0.shared.mailbox.event.as_raw_fd()
     }
 
     fn resize(&self, disk_threads: NonZeroUsize) {
-        self.0.resize(disk_threads.get());
+        self.0.shared.writers.resize(disk_threads.get());
     }
 
     fn encrypted_fileno(&self) -> RawFd {
@@ -132,14 +130,15 @@ impl DataPath {
     }
 
     fn take_fetched_bytes(&self) -> u64 {
-        (self.0.shared).lock(|borrower| std::mem::take(&mut borrower.fetched_bytes))
+        (self.0.shared.borrower.fetched_bytes).swap(0, Ordering::Relaxed)
     }
 
     fn send(&self, link: SocketId, buffers: Vec<PyBuffer<u8>>) -> PyResult<()> {
         let buffers = buffers.into_iter().map(Contiguous::new);
         let buffers = buffers.collect::<PyResult<Vec<_>>>()?;
         let slices: Vec<_> = buffers.iter().map(Contiguous::as_slice).collect();
-        self.0.send(link, slices.concat().into());
+        let frame = vec![slices.concat().into()];
+        self.0.shared.act(|_, outputs| outputs.send(link, frame));
         Ok(())
     }
 
@@ -148,11 +147,9 @@ impl DataPath {
     }
 
     fn take_received(&self, py: Python) -> PyResult<(Frames, Vec<Returned>)> {
-        // First, so that what comes after the next line is announced again.
-        let _ = rustix::io::read(self.0.event(), &mut [0; 8]);
-        let (frames, returned) = self.0.shared.act(|state| state.take_received());
-        let frames = frames.iter().map(|(link, it)| (*link, copy(py, it)));
-        let returned = returned.iter().map(|it| {
+        let mail = self.0.take_mail();
+        let frames = mail.frames.iter().map(|(link, it)| (*link, copy(py, it)));
+        let returned = mail.returned.iter().map(|it| {
             Ok(Returned {
                 socket: it.socket,
                 is_open: it.is_open,

@@ -36,6 +36,11 @@ impl Contiguous {
 }
 
 #[pyfunction]
+pub fn count_cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+#[pyfunction]
 pub fn skip_records(
     chunk: PyBuffer<u8>,
     at: usize,

@@ -3,7 +3,8 @@
 #![forbid(unsafe_code)]
 
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
 use pyo3::prelude::*;
@@ -11,49 +12,67 @@ use pyo3::types::PyBytes;
 
 use super::borrower::{Borrower, Driver};
 use super::values::{copy, read_grant};
-use crate::io::engine::lock;
+use crate::lending::shard::EndedWrite;
 use crate::lending::terms::{LoanId, Recalled, SocketId, Terms};
 use crate::lending::writes::{Failure, Write};
-use crate::lending::{self, EndedWrite, Lock, Verdict};
+use crate::lending::{self, Outputs, Verdict};
+use crate::locks::lock;
 use crate::wire::produce;
 
+#[derive(Default)]
+struct Collected {
+    sends: Vec<(SocketId, Vec<Bytes>)>,
+    writes: Vec<Write>,
+    wakes_python: bool,
+}
+
+impl Outputs for Collected {
+    fn send(&mut self, socket: SocketId, pieces: Vec<Bytes>) {
+        self.sends.push((socket, pieces));
+    }
+
+    fn write(&mut self, write: Write) {
+        self.writes.push(write);
+    }
+
+    fn resume(&mut self, _: SocketId) {}
+
+    fn wake_python(&mut self) {
+        self.wakes_python = true;
+    }
+}
+
 struct Simulated {
-    borrower: Mutex<lending::Borrower>,
+    borrower: lending::Borrower,
+    outputs: Mutex<Collected>,
     monotonic_ms: Py<PyAny>,
-}
-
-impl Simulated {
-    fn now(&self, py: Python) -> PyResult<MutexGuard<'_, lending::Borrower>> {
-        let now_ms = self.monotonic_ms.call0(py)?.extract(py)?;
-        let mut borrower = lock(&self.borrower);
-        borrower.advance_clock(now_ms);
-        Ok(borrower)
-    }
-}
-
-impl Lock for Simulated {
-    fn lock<T>(&self, input: impl FnOnce(&mut lending::Borrower) -> T) -> T {
-        input(&mut lock(&self.borrower))
-    }
+    /// The borrower's clock.
+    now_ms: Arc<AtomicI64>,
 }
 
 impl Driver for Simulated {
-    fn call(&self, py: Python, input: &mut dyn FnMut(&mut lending::Borrower)) -> PyResult<()> {
-        input(&mut *self.now(py)?);
+    fn get(&self, py: Python) -> PyResult<&lending::Borrower> {
+        (self.now_ms).store(self.monotonic_ms.call0(py)?.extract(py)?, Relaxed);
+        Ok(&self.borrower)
+    }
+
+    fn act(
+        &self,
+        py: Python,
+        input: &dyn Fn(&lending::Borrower, &mut dyn Outputs),
+    ) -> PyResult<()> {
+        input(self.get(py)?, &mut *lock(&self.outputs));
         Ok(())
     }
 
     fn lend(&self, py: Python, terms: Terms, _: i32) -> PyResult<LoanId> {
-        Ok(self.now(py)?.lend(terms))
+        let loan = self.get(py)?.choose_loan_id();
+        self.borrower.lend(loan, terms);
+        Ok(loan)
     }
 
     fn recall(&self, py: Python, loan: LoanId) -> PyResult<Option<Recalled>> {
-        Ok(self.now(py)?.recall(loan))
-    }
-
-    fn end_turn(&self, py: Python) -> PyResult<()> {
-        self.now(py)?.end_turn();
-        Ok(())
+        Ok(self.get(py)?.recall(loan))
     }
 }
 
@@ -91,19 +110,23 @@ pub struct Simulation(Arc<Simulated>);
 impl Simulation {
     #[new]
     fn new(monotonic_ms: Py<PyAny>) -> PyClassInitializer<Self> {
+        let now_ms = Arc::new(AtomicI64::new(0));
+        let clock = Arc::clone(&now_ms);
         let simulated = Arc::new(Simulated {
-            borrower: Mutex::default(),
+            borrower: lending::Borrower::new(1, move || clock.load(Relaxed)),
+            outputs: Mutex::default(),
             monotonic_ms,
+            now_ms,
         });
         PyClassInitializer::from(Borrower(simulated.clone())).add_subclass(Self(simulated))
     }
 
     fn add_client(&self) -> SocketId {
-        self.0.lock(|borrower| borrower.add_client())
+        self.0.borrower.add_client()
     }
 
     fn add_link(&self) -> SocketId {
-        self.0.lock(|borrower| borrower.take_id())
+        self.0.borrower.take_id()
     }
 
     fn produce(
@@ -117,13 +140,17 @@ impl Simulation {
         let Some(request) = produce::parse(frame, &granted, wall_ms) else {
             return Ok(false);
         };
-        let mut borrower = self.0.now(grant.py())?;
+        let borrower = self.0.get(grant.py())?;
         let verdict = borrower.produce(client, &request, &mut BytesMut::from(frame), frame.len());
         Ok(verdict == Verdict::Taken)
     }
 
     fn read(&self, py: Python, loan: LoanId, offset: i64, limit: usize) -> PyResult<Option<Read>> {
-        let end = self.0.now(py)?.read(loan, 0, offset, Some(limit));
+        let end = self
+            .0
+            .get(py)?
+            .lock_owner(loan)
+            .read(loan, 0, offset, Some(limit));
         Ok(end.map(|end| {
             let batches = end.batches.iter().map(|(_, data, _)| copy(py, data));
             (end.high_watermark, batches.collect())
@@ -131,9 +158,8 @@ impl Simulation {
     }
 
     fn receive(&self, py: Python, link: SocketId, frame: &[u8]) -> PyResult<bool> {
-        drop(self.0.now(py)?);
         let frame = Bytes::copy_from_slice(frame);
-        Ok(lending::offer_frame(&*self.0, link, &frame))
+        Ok(self.0.get(py)?.offer_frame(link, &frame))
     }
 
     fn end_write(
@@ -148,16 +174,17 @@ impl Simulation {
             (0, number) => Some(Failure::Sync(number)),
             (number, _) => Some(Failure::Write(number)),
         };
-        self.0.now(py)?.end_write(EndedWrite {
+        let ended = EndedWrite {
             loan,
             failure,
             sync_ms: 0,
-        });
+        };
+        (self.0.get(py)?.lock_owner(loan)).end_write(ended, &mut *lock(&self.0.outputs));
         Ok(())
     }
 
     fn take_outputs(&self, py: Python) -> (Sends, Vec<SegmentWrite>, bool) {
-        let outputs = self.0.lock(|borrower| mem::take(&mut borrower.outputs));
+        let outputs = mem::take(&mut *lock(&self.0.outputs));
         let sends = outputs.sends.iter();
         let sends = sends.map(|(socket, pieces)| (*socket, copy(py, &pieces.concat())));
         let writes = outputs.writes.iter().map(|it| SegmentWrite::new(py, it));

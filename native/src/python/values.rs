@@ -9,7 +9,7 @@ use pyo3::types::PyBytes;
 use crate::lending::subscription::{Cursor, Session, Source, Subscription};
 use crate::lending::summary::{self, IndexTail};
 use crate::lending::terms::{self, Follower, Leader, Limits, Role, Segment, Terms, Ticket};
-use crate::lending::{EndedWrite, writes::Failure};
+use crate::lending::{shard::EndedWrite, writes::Failure};
 use crate::wire::batch::Rules;
 use crate::wire::fetch::Wanted;
 use crate::wire::fields::{TopicId, TopicName};

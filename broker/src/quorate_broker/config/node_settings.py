@@ -68,8 +68,8 @@ class NodeSettings:
         "native.threads",
         Kind.INTEGER,
         0,
-        "Threads of the native extension that read sockets and check records; 0: one for every two "
-        "cores, at most 8",
+        "Threads of the native extension that read sockets, check records and replicate them; 0: "
+        "one for each core that the broker may use, at most 16",
         minimum=0,
         maximum=256,
     )

@@ -36,12 +36,12 @@ MAX_REPORT_MS = 100
 RENEWALS_PER_LEASE = 4
 AMPLE_BYTES = 256 << 20
 """Free beyond where space is scarce: more than is written between two looks at the disk."""
-MAX_AUTOMATIC_THREADS = 8
+MAX_AUTOMATIC_THREADS = 16
 
 
 def count_threads(wanted: int) -> int:
-    """`wanted`: the setting `native.threads`. Disk threads and Python need cores, too."""
-    return wanted or max(1, min(len(os.sched_getaffinity(0)) // 2, MAX_AUTOMATIC_THREADS))
+    """`wanted`: the setting `native.threads`."""
+    return wanted or min(native.extension.count_cores(), MAX_AUTOMATIC_THREADS)
 
 
 class DataPath:

@@ -1,0 +1,92 @@
+//! What the threads have for Python.
+
+#![forbid(unsafe_code)]
+
+use std::io;
+use std::mem;
+use std::os::fd::OwnedFd;
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use rustix::event::{EventfdFlags, eventfd};
+
+use crate::lending::subscription::Session;
+use crate::lending::terms::SocketId;
+use crate::locks::lock;
+
+/// Links are not read while Python has so many bytes of frames to handle.
+const MAX_FRAME_BYTES: usize = 16 << 20;
+
+/// A socket that is Python's again.
+pub struct Returned {
+    pub socket: SocketId,
+    /// False: it has ended, and responses are missing.
+    pub is_open: bool,
+    pub unread: Vec<u8>,
+    pub unsent: Vec<Bytes>,
+    pub requests: u64,
+    /// A consumer's fetch session.
+    pub session: Option<Session>,
+}
+
+#[derive(Default)]
+pub struct Mail {
+    pub frames: Vec<(SocketId, Bytes)>,
+    frame_bytes: usize,
+    pub paused_links: Vec<SocketId>,
+    pub returned: Vec<Returned>,
+    is_announced: bool,
+}
+
+pub struct Mailbox {
+    mail: Mutex<Mail>,
+    /// Readable when there is something for Python, here or in a shard.
+    pub event: OwnedFd,
+}
+
+impl Mailbox {
+    pub fn new() -> io::Result<Self> {
+        Ok(Self {
+            mail: Mutex::default(),
+            event: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
+        })
+    }
+
+    /// False: its link must pause.
+    pub fn add_frame(&self, link: SocketId, frame: Bytes) -> bool {
+        self.announce(|mail| {
+            mail.frame_bytes += frame.len();
+            mail.frames.push((link, frame));
+            let has_room = mail.frame_bytes < MAX_FRAME_BYTES;
+            if !has_room {
+                mail.paused_links.push(link);
+            }
+            has_room
+        })
+    }
+
+    pub fn add_returned(&self, returned: Returned) {
+        self.announce(|mail| mail.returned.push(returned));
+    }
+
+    pub fn wake_python(&self) {
+        self.announce(|_| ());
+    }
+
+    fn announce<T>(&self, add: impl FnOnce(&mut Mail) -> T) -> T {
+        let mut mail = lock(&self.mail);
+        let (result, was_announced) = (add(&mut mail), mem::replace(&mut mail.is_announced, true));
+        drop(mail);
+        if !was_announced {
+            let _ = rustix::io::write(&self.event, &1u64.to_ne_bytes());
+        }
+        result
+    }
+
+    /// What has come since the last call.
+    pub fn take(&self) -> Mail {
+        // First, so that what comes after the next line is announced again.
+        let _ = rustix::io::read(&self.event, &mut [0; 8]);
+        mem::take(&mut lock(&self.mail))
+    }
+}

@@ -1,0 +1,56 @@
+//! Finds the loan that a request or a frame names.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+
+use super::terms::{LoanId, Role, Terms};
+use crate::wire::fields::TopicId;
+use crate::wire::produce::{Batch, Request};
+
+/// Its Raft group; and its partition, if it leads.
+type Names = (Bytes, Option<(TopicId, i32)>);
+
+#[derive(Default)]
+pub struct Directory {
+    names: HashMap<LoanId, Names>,
+    by_group: HashMap<Bytes, LoanId>,
+    by_partition: HashMap<(TopicId, i32), LoanId>,
+}
+
+impl Directory {
+    pub fn list_names(terms: &Terms) -> Names {
+        let partition = match &terms.role {
+            Role::Leader(leader) => Some((leader.topic, leader.partition)),
+            Role::Follower(_) => None,
+        };
+        (terms.group.clone(), partition)
+    }
+
+    pub fn add(&mut self, id: LoanId, names: Names) {
+        self.by_group.insert(names.0.clone(), id);
+        self.by_partition.extend(names.1.map(|it| (it, id)));
+        self.names.insert(id, names);
+    }
+
+    pub fn remove(&mut self, id: LoanId) {
+        if let Some((group, partition)) = self.names.remove(&id) {
+            self.by_group.remove(&group);
+            partition.and_then(|it| self.by_partition.remove(&it));
+        }
+    }
+
+    pub fn find_group(&self, group: &[u8]) -> Option<LoanId> {
+        self.by_group.get(group).copied()
+    }
+
+    /// By batch. None unless each has a loan of its own.
+    pub fn find_leaders(&self, request: &Request) -> Option<Vec<LoanId>> {
+        let find = |it: &Batch| self.by_partition.get(&(it.topic, it.partition)).copied();
+        let found: Vec<_> = request.batches.iter().map(find).collect::<Option<_>>()?;
+        let mut distinct = found.clone();
+        distinct.sort_unstable();
+        distinct.dedup();
+        (distinct.len() == found.len()).then_some(found)
+    }
+}
