@@ -13,4 +13,6 @@ mod segment_file;
 mod socket;
 #[cfg(test)]
 mod test_reads;
+#[cfg(test)]
+mod test_socket;
 mod writers;

@@ -80,7 +80,9 @@ impl Socket {
 
     /// For Python to send.
     pub fn take_unsent(&self) -> Vec<Bytes> {
-        let mut pieces = Vec::from(std::mem::take(&mut lock(&self.sending).pieces));
+        // Locked to the end: a flush would move what is queued to where this has looked already.
+        let mut sending = lock(&self.sending);
+        let mut pieces = Vec::from(std::mem::take(&mut sending.pieces));
         pieces.append(&mut lock(&self.queued));
         let size = pieces.iter().map(Bytes::len).sum();
         self.unsent_bytes.fetch_sub(size, Ordering::Relaxed);
