@@ -54,7 +54,8 @@ class Summary:
     header_crc: int
     max_timestamp: int
     producers_batches: list[tuple[int, bytes]]
-    """Last index and header of the last five batches of each producer, in the log's order."""
+    """Last index and header of each producer's last five batches, and of those that may begin a
+    transaction; and whole markers. In the log's order."""
 
 class Report:
     """What has happened to a lent log since its last report."""
@@ -109,8 +110,12 @@ class Borrower:
     def append(self, loan: int, batch: _Buffer, is_checked: bool) -> tuple[int, int] | None:
         """As leader: base offset and last index of a validated batch; None if it is refused.
 
-        `is_checked`: it is the next one of its producer, whom the loan knows from here on.
+        `is_checked`: it is the next one of its producer, whom the loan knows from here on; or the
+        marker of a producer that was released.
         """
+
+    def release_producer(self, loan: int, producer_id: int) -> int:
+        """Take no further batch of it unchecked. The index of its last one; -1 if it is unknown."""
 
     def accept_append(
         self, loan: int, link: int, head: tuple[int, int, int, int], entries: Sequence[_Buffer]
@@ -207,8 +212,8 @@ class Simulation(Borrower):
     def produce(self, client: int, frame: bytes, grant: object, wall_ms: int) -> bool:
         """False: the request is Python's."""
 
-    def read(self, loan: int, offset: int, limit: int) -> tuple[int, list[bytes]] | None:
-        """As for a consumer: the high watermark, and the batches that are in memory."""
+    def read(self, loan: int, offset: int, limit: int) -> tuple[int, int, list[bytes]] | None:
+        """As for a consumer: high watermark, last stable offset, and the batches in memory."""
 
     def receive(self, link: int, frame: bytes) -> bool:
         """False: the frame is Python's."""

@@ -16,7 +16,7 @@ from quorate_broker.raft.messages import Append, AppendReply
 from quorate_broker.wire import batch, frames
 from quorate_broker.wire.compression import Codec
 from quorate_testbed import native
-from quorate_testkit.broker.kafka_client import fetch_request, some_batch
+from quorate_testkit.broker.kafka_client import fetch_request, produce_request, some_batch
 from quorate_testkit.broker.simulation import lending
 
 CORPUS = pathlib.Path(__file__).parent / "corpus" / "walks"
@@ -38,12 +38,17 @@ def list_examples():
     request = fetch_request(lending.TOPIC)
     request.topics[0].topic_id = lending.TOPIC_ID
     messages = (Append(1, 2, 1, 2, (some_batch(),)), AppendReply(1, 2, 2))
+    numbers = {"producer_id": 1, "producer_epoch": 0, "base_sequence": 0}
+    begun = batch.build(records, timestamp_ms=1, attributes=batch.TRANSACTIONAL, **numbers)
+    transactional = produce_request(lending.TOPIC, begun)
+    transactional.transactional_id = "id"
     return [
         [path.read_bytes() for path in CORPUS.iterdir()],
         [batch.build(records, timestamp_ms=1, attributes=codec) for codec in Codec],
         [lending.encode_produce(version, some_batch()) for version in (3, 9, 13)],
         [b"".join(frames.encode_request(request, version, 1)) for version in (4, 12, 18)],
         [lending.encode_frame(message) for message in messages],
+        [b"".join(frames.encode_request(transactional, version, 1)) for version in (3, 12)],
     ]
 
 

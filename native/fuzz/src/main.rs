@@ -24,9 +24,10 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     match data.split_first() {
         Some((0, rest)) => walk(rest),
         Some((1, rest)) => admit(rest.to_vec()),
-        Some((2, rest)) => read_produce(rest),
+        Some((2, rest)) => read_produce(rest, None),
         Some((3, rest)) => read_fetch(rest),
         Some((4, rest)) => read_frame(rest.to_vec()),
+        Some((5, rest)) => read_produce(rest, Some(b"id")),
         _ => {}
     }
 });
@@ -65,9 +66,10 @@ fn make_topic() -> TopicName {
     }
 }
 
-fn read_produce(frame: &[u8]) {
+fn read_produce(frame: &[u8], transactional_id: Option<&[u8]>) {
     let grant = Grant {
         client_id: None,
+        transactional_id: transactional_id.map(Vec::from),
         topics: vec![(make_topic(), RULES)],
     };
     if let Some(request) = produce::parse(frame, &grant, 0) {
@@ -86,7 +88,9 @@ fn read_fetch(frame: &[u8]) {
         let answers = request.wanted.iter().map(|&(partition, _)| fetch::Answer {
             partition,
             high_watermark: 0,
+            stable_offset: 0,
             start_offset: 0,
+            aborted: vec![(1, 0)],
             records: vec![Bytes::from_static(b"records")],
         });
         let response = fetch::encode(&request, &topics, &answers.collect::<Vec<_>>()).concat();

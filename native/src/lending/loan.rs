@@ -1,4 +1,4 @@
-//! The lent end of one log: it grows by plain batches of one term, within one segment.
+//! The lent end of one log: it grows by batches of one term, within one segment.
 //!
 //! ```text
 //! Python's log | settled, not reported | synced | in the write under way | pending
@@ -9,21 +9,20 @@
 //! is refused here; Python then recalls the loan and decides. The references are
 //! `quorate_broker.raft.leading` and `raft.following`.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 
 use bytes::{Bytes, BytesMut};
 
+use super::producers::Producers;
 use super::recent::Recent;
-use super::subscription::End;
+use super::subscription::{End, Query};
 use super::summary::Summary;
 use super::terms::{LoanId, Recalled, Report, Role, SocketId, Terms, Waiter};
 use super::writes::{Space, Write};
-use crate::wire::batch::{self, Header, Sequence};
+use crate::wire::batch::{self, Header, NO_TIME};
 use crate::wire::rpc::{self, Append, AppendHead, Reply};
 
-const NO_TIME: i64 = -1;
-const MAX_PRODUCERS: usize = 20_000;
 /// Python gets settled batches once it would have to copy so many bytes.
 const REPORT_BYTES: u64 = 1 << 20;
 /// A leader acknowledges only what it has synced itself. Where its disk lags behind a majority for
@@ -56,8 +55,7 @@ pub struct Loan {
     pub recent: Recent,
     /// The last index of Python's log when it lent.
     lent_index: i64,
-    /// By producer that Python has vouched for: where its next batch begins.
-    producers: HashMap<i64, Sequence>,
+    pub producers: Producers,
     space: Space,
     writing: Option<Writing>,
     sent_index: i64,
@@ -91,7 +89,10 @@ impl Loan {
             summary: None,
             recent: Recent::default(),
             lent_index: terms.last_index,
-            producers: HashMap::new(),
+            producers: match &terms.role {
+                Role::Leader(leader) => Producers::new(&leader.open_transactions),
+                Role::Follower(_) => Producers::default(),
+            },
             space: Space::new(terms.segment.allocated),
             writing: has_job.then_some(Writing(terms.last_index, None)),
             sent_index: terms.last_index,
@@ -123,15 +124,10 @@ impl Loan {
 
     // -- appending
 
-    /// As leader. `is_checked`: Python has found that this is the next batch of its producer.
+    /// As leader. `is_checked`: as for `Producers::allows`.
     pub fn may_append(&self, header: &Header, size: usize, is_checked: bool) -> bool {
-        let is_next = header.sequence.is_none_or(|sequence| {
-            match self.producers.get(&sequence.producer_id) {
-                Some(&next) => sequence == next,
-                None => is_checked && self.producers.len() < MAX_PRODUCERS,
-            }
-        });
-        is_next && self.has_room(size as u64, header.max_timestamp)
+        self.producers.allows(header, is_checked)
+            && self.has_room(size as u64, header.max_timestamp)
     }
 
     fn has_room(&self, size: u64, newest_ms: i64) -> bool {
@@ -151,10 +147,8 @@ impl Loan {
     pub fn append(&mut self, mut header: Header, mut data: BytesMut, now_ms: i64) -> i64 {
         header.base_offset = self.terms.next_offset;
         batch::stamp(&mut data, header.base_offset, self.terms.term);
-        if let Some(next) = header.next_sequence() {
-            self.producers.insert(next.producer_id, next);
-        }
         self.push(header, data.freeze(), now_ms);
+        self.producers.record(&header, self.terms.last_index);
         header.base_offset
     }
 
@@ -284,40 +278,36 @@ impl Loan {
         (settled >= self.lent_index).then_some(terms.next_offset - (terms.last_index - settled))
     }
 
-    /// With a `limit`: at least one batch, if it is in memory. A consumer at the end is resumed
-    /// when that moves.
-    pub fn read(
-        &mut self,
-        socket: SocketId,
-        offset: i64,
-        limit: Option<usize>,
-        now_ms: i64,
-    ) -> Option<End> {
+    /// A consumer at the end of what it may read is resumed with the next commit.
+    pub fn read(&mut self, query: Query, now_ms: i64) -> Option<End> {
         let high_watermark = self.high_watermark().filter(|_| !self.is_stopped)?;
+        self.producers.settle(self.settled_index());
+        let unstable = self.producers.first_unstable_offset();
         let unsettled = self.entries.get(self.count_to(self.settled_index()));
-        let position = unsettled.map_or(self.terms.segment.size, |entry| entry.position);
-        let (mut batches, mut size) = (Vec::new(), 0);
-        for cached in self.recent.list_from(offset, now_ms) {
+        let mut end = End {
+            high_watermark,
+            stable_offset: high_watermark.min(unstable.unwrap_or(i64::MAX)),
+            position: unsettled.map_or(self.terms.segment.size, |entry| entry.position),
+            batches: Vec::new(),
+        };
+        let (end_offset, mut size) = (end.find_offset(query), 0);
+        for cached in self.recent.list_from(query.offset, now_ms) {
             size += cached.data.len();
-            let fits = limit.is_some_and(|limit| size <= limit || batches.is_empty());
-            if !fits || cached.position >= position {
+            let fits = (query.limit).is_some_and(|limit| size <= limit || end.batches.is_empty());
+            if !fits || cached.header.base_offset >= end_offset {
                 break;
             }
-            batches.push((cached.header, cached.data.clone(), cached.position));
+            (end.batches).push((cached.header, cached.data.clone(), cached.position));
         }
-        if offset >= high_watermark {
+        if query.offset >= end_offset {
             if self.recent.waiting.is_empty() {
                 self.recent.seen_offset = high_watermark;
             }
-            self.recent.waiting.insert(socket);
-        } else if batches.is_empty() && limit.is_some() {
+            self.recent.waiting.insert(query.socket);
+        } else if end.batches.is_empty() && query.limit.is_some() {
             self.space.record_cache_miss(now_ms);
         }
-        Some(End {
-            high_watermark,
-            position,
-            batches,
-        })
+        Some(end)
     }
 
     /// Those that have something to read now.
@@ -424,13 +414,14 @@ impl Loan {
 
     /// Releases the bytes of settled entries.
     pub fn summarize(&mut self) {
+        self.producers.settle(self.settled_index());
         if self.keeps_batches {
             return;
         }
         let count = self.count_to(self.settled_index().min(self.sent_index));
         for entry in self.entries.drain(..count) {
             let index = &mut self.terms.segment.index;
-            let summary = (self.summary).get_or_insert_with(|| Summary::new(*index, &entry));
+            let summary = (self.summary).get_or_insert_with(|| Summary::new(*index));
             summary.add(&entry);
             *index = summary.index;
         }

@@ -12,6 +12,7 @@
 mod clients;
 mod directory;
 mod loan;
+mod producers;
 mod recent;
 pub mod shard;
 pub mod subscription;

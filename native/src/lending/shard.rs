@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::Outputs;
 use super::loan::Loan;
-use super::subscription::End;
+use super::subscription::{End, Query};
 use super::terms::{LoanId, Recalled, Report, Role, SocketId, Terms, Ticket};
 use super::writes::Failure;
 use crate::wire::batch::Header;
@@ -150,14 +150,8 @@ impl Shard {
     }
 
     /// For a consumer: see `Loan::read`.
-    pub fn read(
-        &mut self,
-        id: LoanId,
-        socket: SocketId,
-        offset: i64,
-        limit: Option<usize>,
-    ) -> Option<End> {
-        (self.loans.get_mut(&id)?).read(socket, offset, limit, self.now_ms)
+    pub fn read(&mut self, id: LoanId, query: Query) -> Option<End> {
+        self.loans.get_mut(&id)?.read(query, self.now_ms)
     }
 
     pub fn end_write(&mut self, ended: EndedWrite, outputs: &mut dyn Outputs) {

@@ -2,7 +2,7 @@
 //!
 //! Python says for each partition where in which file the consumer stands, and where the committed
 //! records end. For a lent log that end moves with the loan; if anything else changes, Python
-//! revokes the connection. Only plain batches are served, each checked as in `log.reader`. The
+//! revokes the connection. Each batch is checked as in `log.reader`. The
 //! references are `quorate_broker.api.fetch`, `fetch_wait` and `fetch_sessions`.
 
 use std::collections::HashMap;
@@ -27,9 +27,16 @@ pub struct Source {
     pub leader_epoch: i32,
     pub start_offset: i64,
     pub high_watermark: i64,
+    pub stable_offset: i64,
+    /// An offset, and the aborted transactions that end at or behind it; None if they are too many.
+    /// There is no further one while this source holds: an abort recalls the loan.
+    pub aborted: Option<(i64, Vec<Aborted>)>,
     pub loan: Option<LoanId>,
     pub cursor: Option<Cursor>,
 }
+
+/// Producer, first and last offset.
+pub type Aborted = (i64, i64, i64);
 
 /// The begin of a batch in a segment, at or before the consumer's offset.
 #[derive(Clone, Copy)]
@@ -92,12 +99,34 @@ pub trait Files {
     fn expect(&mut self, cursor: Cursor, size: usize, end: u64);
 }
 
-/// What a loan knows of the committed end of its log.
+/// What a consumer wants of one log.
+#[derive(Clone, Copy)]
+pub struct Query {
+    pub socket: SocketId,
+    pub offset: i64,
+    /// Batches up to so many bytes, and at least one. None: no batch.
+    pub limit: Option<usize>,
+    pub reads_committed: bool,
+}
+
+/// The committed end of a log.
 pub struct End {
     pub high_watermark: i64,
+    pub stable_offset: i64,
+    /// In the segment of its loan.
     pub position: u64,
     /// From the wanted offset on, if they are in memory: header, bytes and position.
     pub batches: Vec<(Header, Bytes, u64)>,
+}
+
+impl End {
+    /// The consumer gets the records before it.
+    pub fn find_offset(&self, query: Query) -> i64 {
+        match query.reads_committed {
+            true => self.stable_offset,
+            false => self.high_watermark,
+        }
+    }
 }
 
 /// The batches of one partition for one response.
@@ -105,6 +134,7 @@ pub struct End {
 struct Found {
     records: Vec<Bytes>,
     size: usize,
+    next_offset: i64,
     has_zstd: bool,
     is_cold: bool,
     cursor: Option<Cursor>,
@@ -132,9 +162,14 @@ impl Subscription {
         for &(partition, wanted, _) in &members {
             let source = self.sources.get(&partition)?;
             let limit = room.min(wanted.max_bytes.try_into().ok()?);
-            let limit = Some(limit).filter(|_| room > 0);
-            let (high_watermark, mut found) =
-                source.read(socket, wanted, limit, borrower, files)?;
+            require(wanted.leader_epoch < 0 || wanted.leader_epoch == source.leader_epoch)?;
+            let query = Query {
+                socket,
+                offset: wanted.offset,
+                limit: Some(limit).filter(|_| room > 0),
+                reads_committed: request.reads_committed,
+            };
+            let (end, mut found) = source.read(query, borrower, files)?;
             require(!found.has_zstd || request.call.version >= fetch::ZSTD_SINCE)?;
             is_cold |= found.is_cold;
             if found.size > room && records > 0 {
@@ -145,8 +180,10 @@ impl Subscription {
             cursors.extend(found.cursor.map(|cursor| (partition, cursor)));
             answers.push(Answer {
                 partition,
-                high_watermark,
+                high_watermark: end.high_watermark,
+                stable_offset: end.stable_offset.max(source.start_offset),
                 start_offset: source.start_offset,
+                aborted: source.list_aborted(query, &found)?,
                 records: found.records,
             });
         }
@@ -225,44 +262,53 @@ impl Session {
 }
 
 impl Source {
-    /// The high watermark, and batches up to `limit` bytes: at least one, unless it is None.
     fn read(
         &self,
-        socket: SocketId,
-        wanted: Wanted,
-        limit: Option<usize>,
+        query: Query,
         borrower: &Borrower,
         files: &mut impl Files,
-    ) -> Option<(i64, Found)> {
-        require(wanted.leader_epoch < 0 || wanted.leader_epoch == self.leader_epoch)?;
-        let end = match self.loan {
-            Some(loan) => Some(borrower.lock_owner(loan).read(
-                loan,
-                socket,
-                wanted.offset,
-                limit,
-            )?),
-            None => None,
+    ) -> Option<(End, Found)> {
+        let mut end = match self.loan {
+            Some(loan) => borrower.lock_owner(loan).read(loan, query)?,
+            None => End {
+                high_watermark: self.high_watermark,
+                stable_offset: self.stable_offset,
+                position: 0,
+                batches: Vec::new(),
+            },
         };
-        let high_watermark = (end.as_ref()).map_or(self.high_watermark, |end| end.high_watermark);
-        require((self.start_offset..=high_watermark).contains(&wanted.offset))?;
-        let Some(limit) = limit.filter(|_| wanted.offset < high_watermark) else {
-            return Some((high_watermark, Found::default()));
-        };
-        let found = match end {
-            Some(end) if !end.batches.is_empty() => self.take_cached(end),
-            _ => {
+        require((self.start_offset..=end.high_watermark).contains(&query.offset))?;
+        let offsets = query.offset..end.find_offset(query);
+        let found = match query.limit.filter(|_| !offsets.is_empty()) {
+            None => Found::default(),
+            Some(_) if !end.batches.is_empty() => self.take_cached(&mut end),
+            Some(limit) => {
                 let cursor = self.cursor?;
-                let end = cursor.end.or(end.map(|it| it.position))?;
-                read_file(cursor, end, wanted.offset..high_watermark, limit, files)?
+                read_file(
+                    cursor,
+                    cursor.end.unwrap_or(end.position),
+                    offsets,
+                    limit,
+                    files,
+                )?
             }
         };
-        Some((high_watermark, found))
+        Some((end, found))
     }
 
-    fn take_cached(&self, end: End) -> Found {
+    /// What a consumer has to skip of these records. None: Python alone knows.
+    fn list_aborted(&self, query: Query, found: &Found) -> Option<Vec<(i64, i64)>> {
+        if !query.reads_committed || found.records.is_empty() {
+            return Some(Vec::new());
+        }
+        let (_, all) = self.aborted.as_ref().filter(|it| it.0 <= query.offset)?;
+        let is_meant = |it: &&Aborted| it.1 < found.next_offset && it.2 >= query.offset;
+        Some(all.iter().filter(is_meant).map(|it| (it.0, it.1)).collect())
+    }
+
+    fn take_cached(&self, end: &mut End) -> Found {
         let mut found = Found::default();
-        for (header, data, position) in end.batches {
+        for (header, data, position) in end.batches.drain(..) {
             let of_loan = self.cursor.filter(|cursor| cursor.end.is_none());
             found.cursor = of_loan.map(|cursor| Cursor {
                 position: position + data.len() as u64,
@@ -271,6 +317,7 @@ impl Source {
                 ..cursor
             });
             found.size += data.len();
+            found.next_offset = header.next_offset();
             found.has_zstd |= header.is_zstd();
             found.records.push(data);
         }
@@ -278,7 +325,7 @@ impl Source {
     }
 }
 
-/// The batches that hold `offsets`, from the first one on. None where not even that one is plain,
+/// The batches that hold `offsets`, from the first one on. None where not even that one is whole,
 /// sound, and in this file before position `end`.
 fn read_file(
     mut cursor: Cursor,
@@ -323,7 +370,7 @@ fn read_file(
         }
         if found.size > 0 {
             found.records.push(chunk.slice(at - found.size..at));
-            found.cursor = Some(cursor);
+            (found.cursor, found.next_offset) = (Some(cursor), cursor.offset);
             files.expect(cursor, size.min(left - at), end);
             return Some(found);
         }

@@ -1,13 +1,14 @@
-//! What Python has to know of entries that it never sees: their part of the sparse index, and the
-//! last batches of their producers. The references are `quorate_broker.log.index` and
-//! `partition.producers`.
+//! What Python has to know of entries that it never sees: their part of the sparse index, the
+//! last batches of their producers, and where transactions begin and end. The references are
+//! `quorate_broker.log.index` and `partition.derived_state`.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::mem;
 
-use bytes::BufMut;
+use bytes::{BufMut, Bytes};
 
 use super::loan::Entry;
-use crate::wire::batch::HEADER_SIZE;
+use crate::wire::batch::{HEADER_SIZE, Kind, NO_TIME};
 
 /// So many batches of a producer are recognized as duplicates.
 const WINDOW: usize = 5;
@@ -40,8 +41,13 @@ impl IndexTail {
     }
 }
 
-/// The last index and the header of a batch.
-pub type Written = (i64, [u8; HEADER_SIZE]);
+#[derive(Default)]
+struct Producer {
+    /// The last index and the header of each.
+    last_batches: VecDeque<(i64, [u8; HEADER_SIZE])>,
+    /// That of its last batch.
+    transaction: Option<(i64, i16)>,
+}
 
 pub struct Summary {
     pub records: i64,
@@ -49,38 +55,55 @@ pub struct Summary {
     pub first_timestamp: i64,
     pub index_entries: Vec<u8>,
     pub index: IndexTail,
-    producers: BTreeMap<i64, VecDeque<Written>>,
+    producers: BTreeMap<i64, Producer>,
+    /// By last index: whole markers, and the headers of batches that may begin a transaction.
+    boundaries: BTreeMap<i64, Bytes>,
 }
 
 impl Summary {
-    pub fn new(index: IndexTail, first: &Entry) -> Self {
+    pub fn new(index: IndexTail) -> Self {
         Self {
             records: 0,
             size: 0,
-            first_timestamp: first.header.max_timestamp,
+            first_timestamp: NO_TIME,
             index_entries: Vec::new(),
             index,
             producers: BTreeMap::new(),
+            boundaries: BTreeMap::new(),
         }
     }
 
     pub fn add(&mut self, entry: &Entry) {
         self.records += entry.header.count;
         self.size += entry.data.len() as u64;
-        self.index.note(entry, &mut self.index_entries);
-        if let (Some(sequence), Some(header)) = (entry.header.sequence, entry.data.first_chunk()) {
-            let window = self.producers.entry(sequence.producer_id).or_default();
-            if window.len() == WINDOW {
-                window.pop_front();
-            }
-            window.push_back((entry.last_index, *header));
+        if self.first_timestamp == NO_TIME {
+            self.first_timestamp = entry.header.max_timestamp;
         }
+        self.index.note(entry, &mut self.index_entries);
+        let Some(header) = (entry.data.first_chunk()).filter(|_| entry.header.producer_id >= 0)
+        else {
+            return;
+        };
+        let producer = self.producers.entry(entry.header.producer_id).or_default();
+        let before = mem::replace(&mut producer.transaction, entry.header.find_transaction());
+        if entry.header.kind == Kind::Marker {
+            // A copy: it must not keep its receive buffer in use.
+            (self.boundaries).insert(entry.last_index, Bytes::copy_from_slice(&entry.data));
+            return;
+        }
+        if producer.transaction != before {
+            (self.boundaries).insert(entry.last_index, Bytes::copy_from_slice(header));
+        }
+        if producer.last_batches.len() == WINDOW {
+            producer.last_batches.pop_front();
+        }
+        producer.last_batches.push_back((entry.last_index, *header));
     }
 
-    /// In the order of the log.
-    pub fn list_producers_batches(&self) -> Vec<Written> {
-        let mut batches: Vec<_> = self.producers.values().flatten().copied().collect();
-        batches.sort_unstable_by_key(|&(last_index, _)| last_index);
-        batches
+    /// By last index.
+    pub fn list_producers_batches(&self) -> BTreeMap<i64, &[u8]> {
+        let last = self.producers.values().flat_map(|it| &it.last_batches);
+        let boundaries = self.boundaries.iter().map(|(&at, data)| (at, &data[..]));
+        (last.map(|(at, data)| (*at, &data[..])).chain(boundaries)).collect()
     }
 }

@@ -35,6 +35,8 @@ pub struct Leader {
     pub majority: usize,
     /// As many replicas are in sync as the topic asks for.
     pub takes_acks_all: bool,
+    /// Producer and first offset of each.
+    pub open_transactions: Vec<(i64, i64)>,
     /// The voters that were sent the whole log. Python serves the others.
     pub followers: Vec<Follower>,
 }

@@ -85,6 +85,12 @@ impl Borrower {
         Ok(self.lock_owner(py, loan)?.append(loan, batch, is_checked))
     }
 
+    fn release_producer(&self, py: Python, loan: LoanId, producer_id: i64) -> PyResult<i64> {
+        let mut shard = self.lock_owner(py, loan)?;
+        let last_index = shard.change(loan, |it| it.producers.release(producer_id));
+        Ok(last_index.flatten().unwrap_or(-1))
+    }
+
     fn accept_append(
         &self,
         py: Python,

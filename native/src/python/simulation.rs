@@ -13,6 +13,7 @@ use pyo3::types::PyBytes;
 use super::borrower::{Borrower, Driver};
 use super::values::{copy, read_grant};
 use crate::lending::shard::EndedWrite;
+use crate::lending::subscription::Query;
 use crate::lending::terms::{LoanId, Recalled, SocketId, Terms};
 use crate::lending::writes::{Failure, Write};
 use crate::lending::{self, Outputs, Verdict};
@@ -76,8 +77,8 @@ impl Driver for Simulated {
     }
 }
 
-/// The high watermark, and batches.
-type Read = (i64, Vec<Py<PyBytes>>);
+/// The high watermark, the last stable offset, and batches.
+type Read = (i64, i64, Vec<Py<PyBytes>>);
 type Sends = Vec<(SocketId, Py<PyBytes>)>;
 
 #[pyclass(frozen, get_all)]
@@ -146,14 +147,16 @@ impl Simulation {
     }
 
     fn read(&self, py: Python, loan: LoanId, offset: i64, limit: usize) -> PyResult<Option<Read>> {
-        let end = self
-            .0
-            .get(py)?
-            .lock_owner(loan)
-            .read(loan, 0, offset, Some(limit));
+        let query = Query {
+            socket: 0,
+            offset,
+            limit: Some(limit),
+            reads_committed: false,
+        };
+        let end = self.0.get(py)?.lock_owner(loan).read(loan, query);
         Ok(end.map(|end| {
             let batches = end.batches.iter().map(|(_, data, _)| copy(py, data));
-            (end.high_watermark, batches.collect())
+            (end.high_watermark, end.stable_offset, batches.collect())
         }))
     }
 

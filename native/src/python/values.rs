@@ -43,6 +43,7 @@ pub fn read_terms(terms: &Object) -> PyResult<(Terms, i32)> {
                 start_offset: get!(log, start_offset),
                 majority: get!(raft, majority),
                 takes_acks_all: get!(terms, takes_acks_all),
+                open_transactions: get!(terms, open_transactions),
                 followers: (followers.map(|(link, (received, matched))| Follower {
                     link,
                     received,
@@ -95,6 +96,7 @@ fn read_limits(limits: &Object) -> PyResult<Limits> {
 /// Of `quorate_broker.api.grants.Grant`.
 pub fn read_grant(grant: &Object) -> PyResult<Grant> {
     let client_id: Option<String> = get!(grant, client_id);
+    let transactional_id: Option<String> = get!(grant, transactional_id);
     let topics: Vec<(String, TopicId, Option<i16>, Object)> = get!(grant, topics);
     let read_topic = |(name, id, codec, rules): (String, TopicId, Option<i16>, Object)| {
         let rules = Rules {
@@ -109,6 +111,7 @@ pub fn read_grant(grant: &Object) -> PyResult<Grant> {
     };
     Ok(Grant {
         client_id: client_id.map(String::into_bytes),
+        transactional_id: transactional_id.map(String::into_bytes),
         topics: (topics.into_iter().map(read_topic)).collect::<PyResult<_>>()?,
     })
 }
@@ -164,6 +167,8 @@ pub fn read_subscription(given: &Object) -> PyResult<(Subscription, Vec<i32>)> {
             leader_epoch: get!(source, leader_epoch),
             start_offset: get!(source, start_offset),
             high_watermark: get!(source, high_watermark),
+            stable_offset: get!(source, stable_offset),
+            aborted: get!(source, aborted),
             loan: get!(source, loan),
             cursor,
         };
@@ -223,7 +228,7 @@ impl Summary {
             index_position: summary.index.next_position,
             header_crc: summary.index.header_crc,
             max_timestamp: summary.index.max_timestamp,
-            producers_batches: (batches.map(|(last, header)| (last, copy(py, &header)))).collect(),
+            producers_batches: (batches.map(|(last, header)| (last, copy(py, header)))).collect(),
         };
         Py::new(py, converted)
     }

@@ -9,10 +9,23 @@ const CRC_FROM: usize = 21;
 const MAGIC: u8 = 2;
 const CODEC: i16 = 0x07;
 const CODEC_AND_TIMESTAMP_TYPE: i16 = 0x0F;
+const TRANSACTIONAL: i16 = 0x10;
+/// A control batch of a transaction.
+const MARKER: i16 = 0x30;
+pub const NO_TIME: i64 = -1;
 /// No further batch of a request is unpacked behind so many bytes.
 const MAX_UNPACKED_BYTES: usize = 16 << 20;
 
-/// Of a plain batch: one with all its records and their times, outside of any transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Outside of any transaction.
+    Plain,
+    Transactional,
+    /// It ends a transaction.
+    Marker,
+}
+
+/// Of a batch with all its records and their times.
 #[derive(Clone, Copy, Debug)]
 pub struct Header {
     pub base_offset: i64,
@@ -20,8 +33,12 @@ pub struct Header {
     crc: u32,
     attributes: i16,
     base_timestamp: i64,
+    /// A marker has `NO_TIME` here: indexes and segments ignore its time.
     pub max_timestamp: i64,
-    /// None unless its producer is idempotent.
+    pub kind: Kind,
+    /// Negative: none.
+    pub producer_id: i64,
+    /// None unless its producer has numbered it.
     pub sequence: Option<Sequence>,
     pub count: i64,
 }
@@ -46,7 +63,7 @@ pub struct Rules {
 }
 
 impl Header {
-    /// None unless `batch` is exactly one plain batch. Its checksum is not verified.
+    /// None unless `batch` is exactly one such batch. Its checksum is not verified.
     pub fn parse(batch: &[u8]) -> Option<Self> {
         let mut fields = Reader(batch);
         let base_offset = fields.read_i64()?;
@@ -65,21 +82,30 @@ impl Header {
         };
         let count = i64::from(fields.read_i32()?);
         let has_producer = sequence.producer_id >= 0;
-        let is_plain = magic == MAGIC
+        let kind = match attributes & !CODEC_AND_TIMESTAMP_TYPE {
+            0 => Kind::Plain,
+            TRANSACTIONAL if has_producer => Kind::Transactional,
+            MARKER if has_producer => Kind::Marker,
+            _ => return None,
+        };
+        let is_marker = kind == Kind::Marker;
+        let is_numbered = has_producer && !is_marker;
+        let is_whole = magic == MAGIC
             && LENGTH_END + length == batch.len()
-            && attributes & !CODEC_AND_TIMESTAMP_TYPE == 0
             && count > 0
             && count == last_offset_delta + 1
             && max_timestamp >= 0
-            && (!has_producer || (sequence.epoch >= 0 && sequence.number >= 0));
-        is_plain.then_some(Self {
+            && (!is_numbered || (sequence.epoch >= 0 && sequence.number >= 0));
+        is_whole.then_some(Self {
             base_offset,
             leader_epoch,
             crc,
             attributes,
             base_timestamp,
-            max_timestamp,
-            sequence: has_producer.then_some(sequence),
+            max_timestamp: if is_marker { NO_TIME } else { max_timestamp },
+            kind,
+            producer_id: sequence.producer_id,
+            sequence: is_numbered.then_some(sequence),
             count,
         })
     }
@@ -95,6 +121,12 @@ impl Header {
 
     pub fn is_zstd(&self) -> bool {
         self.attributes & CODEC == compression::ZSTD
+    }
+
+    /// The producer and its epoch, for records of a transaction.
+    pub fn find_transaction(&self) -> Option<(i64, i16)> {
+        let sequence = self.sequence.filter(|_| self.kind == Kind::Transactional);
+        sequence.map(|it| (it.producer_id, it.epoch))
     }
 
     /// Where the producer's next batch begins.
@@ -121,7 +153,7 @@ pub fn admit(batch: &[u8], rules: &Rules, wall_ms: i64, unpacked: &mut usize) ->
     }
     let header = Header::verify(batch)?;
     let codec = rules.codec.unwrap_or(header.attributes & CODEC);
-    if header.base_offset != 0 || header.attributes != codec {
+    if header.base_offset != 0 || header.attributes & !TRANSACTIONAL != codec {
         return None;
     }
     let seen = compression::unpack(codec, &batch[HEADER_SIZE..], |plain| {

@@ -17,6 +17,7 @@ pub const ZSTD_SINCE: i16 = 10;
 const RACKS_SINCE: i16 = 11;
 const LAST_EPOCH_SINCE: i16 = 12;
 const REPLICA_STATE_SINCE: i16 = 15;
+const READ_COMMITTED: u8 = 1;
 const MAX_PARTITIONS: usize = 4096;
 pub const NO_SESSION: (i32, i32) = (0, -1);
 
@@ -36,6 +37,8 @@ pub struct Request {
     pub max_wait_ms: i32,
     pub min_bytes: i32,
     pub max_bytes: i32,
+    /// Only up to the last stable offset.
+    pub reads_committed: bool,
     /// Id and epoch.
     pub session: (i32, i32),
     pub wanted: Vec<(Partition, Wanted)>,
@@ -53,12 +56,12 @@ pub fn parse(frame: &[u8], client_id: Option<&[u8]>, topics: &[TopicName]) -> Op
         max_wait_ms: fields.rest.read_i32()?,
         min_bytes: fields.rest.read_i32()?,
         max_bytes: fields.rest.read_i32()?,
+        reads_committed: fields.rest.read_u8()? == READ_COMMITTED,
         session: NO_SESSION,
         wanted: Vec::new(),
         forgotten: Vec::new(),
         has_rack: false,
     };
-    fields.rest.read_u8()?; // both isolation levels get the same: no transaction is open
     if version >= SESSIONS_SINCE {
         request.session = (fields.rest.read_i32()?, fields.rest.read_i32()?);
     }
@@ -117,7 +120,10 @@ fn read_wanted(fields: &mut Decoder) -> Option<Wanted> {
 pub struct Answer {
     pub partition: Partition,
     pub high_watermark: i64,
+    pub stable_offset: i64,
     pub start_offset: i64,
+    /// Producer and first offset of the transactions to skip.
+    pub aborted: Vec<(i64, i64)>,
     pub records: Vec<Bytes>,
 }
 
@@ -161,11 +167,16 @@ fn put_offsets(fields: &mut Encoder, version: i16, answer: &Answer) {
     fields.bytes.put_i32(answer.partition.1);
     fields.bytes.put_i16(0);
     fields.bytes.put_i64(answer.high_watermark);
-    fields.bytes.put_i64(answer.high_watermark); // the last stable offset
+    fields.bytes.put_i64(answer.stable_offset);
     if version >= START_OFFSET_SINCE {
         fields.bytes.put_i64(answer.start_offset);
     }
-    fields.put_size(0); // aborted transactions
+    fields.put_size(answer.aborted.len());
+    for &(producer_id, first_offset) in &answer.aborted {
+        fields.bytes.put_i64(producer_id);
+        fields.bytes.put_i64(first_offset);
+        fields.put_no_tags();
+    }
     if version >= RACKS_SINCE {
         fields.bytes.put_i32(-1); // preferred_read_replica
     }

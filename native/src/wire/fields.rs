@@ -73,10 +73,15 @@ impl<'a> Decoder<'a> {
         require(!self.call.is_flexible || self.rest.read_u8()? == 0)
     }
 
-    pub fn read_null_string(&mut self) -> Option<()> {
-        match self.call.is_flexible {
-            true => require(self.rest.read_u8()? == 0),
-            false => require(self.rest.read_i16()? == -1),
+    pub fn read_nullable_string(&mut self) -> Option<Option<&'a [u8]>> {
+        let null: &[u8] = if self.call.is_flexible {
+            &[0]
+        } else {
+            &[0xFF, 0xFF]
+        };
+        match self.rest.0.starts_with(null) {
+            true => self.rest.take(null.len()).map(|_| None),
+            false => self.read_string().map(Some),
         }
     }
 

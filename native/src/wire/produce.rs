@@ -22,6 +22,8 @@ const MAX_BATCHES: usize = 4096;
 pub struct Grant {
     /// Quotas depend on it.
     pub client_id: Option<Vec<u8>>,
+    /// That of all its requests.
+    pub transactional_id: Option<Vec<u8>>,
     /// Those that it may write to.
     pub topics: Vec<(TopicName, Rules)>,
 }
@@ -47,7 +49,7 @@ pub struct Batch {
 /// `frame` includes its length.
 pub fn parse<'g>(frame: &[u8], grant: &'g Grant, wall_ms: i64) -> Option<Request<'g>> {
     let mut fields = API.open(frame, grant.client_id.as_deref())?;
-    fields.read_null_string()?; // the transactional id
+    require(fields.read_nullable_string()? == grant.transactional_id.as_deref())?;
     let mut request = Request {
         call: fields.call,
         acks: fields.rest.read_i16()?,
@@ -77,7 +79,14 @@ pub fn parse<'g>(frame: &[u8], grant: &'g Grant, wall_ms: i64) -> Option<Request
         fields.read_no_tags()?;
     }
     fields.read_end()?;
-    (!request.batches.is_empty() && (-1..=1).contains(&request.acks)).then_some(request)
+    let mut transactions = request
+        .batches
+        .iter()
+        .map(|it| it.header.find_transaction());
+    let first = transactions.next()?;
+    require(first.is_some() == grant.transactional_id.is_some())?;
+    require(transactions.all(|it| it == first) && (-1..=1).contains(&request.acks))?;
+    Some(request)
 }
 
 /// Where a batch was appended, and where its log begins.

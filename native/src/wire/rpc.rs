@@ -25,7 +25,7 @@ pub struct AppendHead {
     pub commit: i64,
 }
 
-/// Plain batches whose checksums hold.
+/// Batches whose checksums hold.
 pub struct Append {
     pub head: AppendHead,
     pub entries: Vec<(Header, Bytes)>,

@@ -1,6 +1,7 @@
 """The native data path on three real brokers, with a real client at full speed."""
 
 import contextlib
+import itertools
 import signal
 import threading
 
@@ -61,6 +62,14 @@ class Load:
         wanted = self.acked + STEP
         eventually(lambda: self.acked >= wanted, "more acknowledged records", PATIENCE_S)
 
+    def read_again(self):
+        """From the begin of the logs, with another consumer."""
+        self._is_reading = False
+        self._threads[1].join()
+        self._is_reading, self.read = True, [[] for _ in range(PARTITIONS)]
+        self._threads[1] = threading.Thread(target=self._read)
+        self._threads[1].start()
+
     def check(self):
         """Every record was acknowledged, and read once and in order."""
         self._is_writing = False
@@ -77,14 +86,37 @@ class Load:
             thread.join()
 
 
+class TransactionalLoad(Load):
+    """The records of an aborted transaction have no numbers of their own."""
+
+    aborts_every_fourth = False
+
+    def _write(self):
+        own = {"transactional.id": "id", "batch.size": 4_096, "compression.type": self._codec}
+        producer = confluent_kafka.Producer(self._settings | own)
+        producer.init_transactions(PATIENCE_S)
+        for count in itertools.takewhile(lambda _: self._is_writing, itertools.count(1)):
+            is_commit = count % 4 or not self.aborts_every_fourth
+            producer.begin_transaction()
+            for at in range(self.sent, self.sent + STEP):
+                number, index = divmod(at, PARTITIONS)
+                producer.produce("t", b"%-300d" % (number if is_commit else -1), None, index)
+            producer.flush(PATIENCE_S)
+            if is_commit:
+                producer.commit_transaction(PATIENCE_S)
+                self.sent = self.acked = self.sent + STEP
+            else:
+                producer.abort_transaction(PATIENCE_S)
+
+
 @contextlib.contextmanager
-def loaded(cluster, settings, codec):
+def loaded(cluster, settings, codec, kind=Load):
     try:
         cluster.start()
         cluster.wait_ready()
         admin = AdminClient(settings)
         admin.create_topics([NewTopic("t", PARTITIONS, 3)])["t"].result(60)
-        with contextlib.closing(Load(settings, codec)) as load:
+        with contextlib.closing(kind(settings, codec)) as load:
             yield load
             load.check()
         eventually(lambda: len(set(map(read_logs, cluster.nodes.values()))) == 1, "equal replicas")
@@ -191,3 +223,21 @@ def test_brokers_with_and_without_the_extension_lead_and_follow_each_other(tmp_p
                 cluster.post(leader, path)
             wait_until_lent(cluster, (1, 3))
             load.go_on()
+
+
+def test_the_next_leader_knows_the_transactions_that_it_has_got_while_it_was_lent(tmp_path):
+    cluster = processes.Cluster(tmp_path)
+    with loaded(
+        cluster, {"bootstrap.servers": cluster.bootstrap}, "none", TransactionalLoad
+    ) as load:
+        wait_until_lent(cluster, cluster.brokers)
+        for direction in (0, 1):
+            wait_for_native_bytes(cluster, direction)
+        load.aborts_every_fourth = True
+        for target in cluster.brokers:
+            path = f"/v1/partitions/kafka/t/0/transfer_leadership?target={target}"
+            while (leader := cluster.partition_leader("t")) != target:
+                cluster.post(leader, path)
+            for _ in range(4):
+                load.go_on()
+        load.read_again()

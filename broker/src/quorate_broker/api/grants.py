@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from quorate_broker.api.context import Call, Context
+from quorate_broker.cluster import records
 from quorate_broker.cluster.append_rules import AppendRules
 from quorate_broker.cluster.image import Topic
 from quorate_broker.config.settings import RACK_AWARE
@@ -30,11 +31,12 @@ epoch, offset and limit, and the high watermark and start offset that the client
 
 
 class Grant(NamedTuple):
-    """For Produce requests outside of transactions."""
+    """For Produce requests."""
 
     client_id: str | None
     topics: list[tuple[str, bytes, int | None, AppendRules]]
     """Name, id, the only codec that it keeps, and what else a batch has to meet."""
+    transactional_id: str | None = None
 
 
 class ReadGrant(NamedTuple):
@@ -47,7 +49,7 @@ class ReadGrant(NamedTuple):
 
 
 class Source(NamedTuple):
-    """A partition that this broker leads, and in which no transaction is open."""
+    """A partition that this broker leads."""
 
     topic: int
     """Its number in the grant."""
@@ -55,8 +57,12 @@ class Source(NamedTuple):
     leader_epoch: int
     start_offset: int
     high_watermark: int
+    stable_offset: int
+    aborted: tuple[int, list[tuple[int, int, int]]] | None
+    """An offset; and producer, first and last offset of the aborted transactions that end at or
+    behind it. None: they are too many."""
     loan: int | None
-    """Its high watermark moves with this one."""
+    """Its high watermark and last stable offset move with this one."""
     cursor: Cursor | None
 
 
@@ -73,14 +79,24 @@ class Subscription(NamedTuple):
     session: Session | None
 
 
-def grant_writes(context: Context, call: Call, wanted: Iterable[uuid.UUID]) -> Grant:
+def grant_writes(
+    context: Context, call: Call, wanted: Iterable[uuid.UUID], transactional_id: str | None
+) -> Grant:
     """Of the topics that take the client's batches as they are."""
+    if transactional_id is not None and not _may_use(context, call, transactional_id):
+        return Grant(call.client_id, [])
     topics = []
     for topic in _list_granted(context, call, Operation.WRITE, wanted):
         rules = context.admissions.rules_of(context.settings, topic)
         if not rules.log_append_time:
             topics.append((topic.name, topic.id.bytes, admission.required_codec(rules), rules))
-    return Grant(call.client_id, topics)
+    return Grant(call.client_id, topics, transactional_id)
+
+
+def _may_use(context: Context, call: Call, transactional_id: str) -> bool:
+    return context.image.feature_level >= records.KAFKA_API and context.authorizer.grants(
+        call.client, Operation.WRITE, ResourceType.TRANSACTIONAL_ID, transactional_id
+    )
 
 
 def grant_reads(context: Context, call: Call, wanted: Iterable[uuid.UUID]) -> ReadGrant:

@@ -86,6 +86,7 @@ class ConnectionLoan:
         self._topics: dict[uuid.UUID, None] = {}
         self._offsets: Offsets = {}
         self._session_id = 0
+        self._transactional_id: str | None = None
         self._grant: grants.Grant | grants.ReadGrant | None = None
         self.socket: LentSocket | None = None
         """While it is lent."""
@@ -96,7 +97,8 @@ class ConnectionLoan:
         """Python has begun to handle this request, of so many bytes."""
         if self._lending is None:
             return
-        if type(request) is ProduceRequest and request.transactional_id is None:
+        if type(request) is ProduceRequest:
+            self._transactional_id = request.transactional_id
             for data in request.topic_data:
                 self._find_topic(data.name, data.topic_id)
             self._add(ApiKey.PRODUCE, call, 1 + size // REQUEST_BYTES)
@@ -163,8 +165,9 @@ class ConnectionLoan:
         return True
 
     def _make_grant(self) -> grants.Grant | grants.ReadGrant:
-        make = grants.grant_writes if self._api_key == ApiKey.PRODUCE else grants.grant_reads
-        return make(self._context, self.call, self._topics)
+        if self._api_key == ApiKey.FETCH:
+            return grants.grant_reads(self._context, self.call, self._topics)
+        return grants.grant_writes(self._context, self.call, self._topics, self._transactional_id)
 
     # -- while it is lent
 

@@ -1,7 +1,8 @@
 """The lent connections of a broker's clients, and the state of the partitions that they read.
 
 A consumer is revoked in the turn in which that changes: leader, start of the log, loan, or the high
-watermark of a log that is not lent. Next: `net.connection_loan`, `api.grants`.
+watermark or last stable offset of a log that is not lent.
+Next: `net.connection_loan`, `api.grants`.
 """
 
 from __future__ import annotations
@@ -16,6 +17,9 @@ from quorate_broker.net.lent_sockets import LentSockets, count_lendable
 from quorate_broker.node.context import NodeContext
 from quorate_broker.partition.partition import Partition
 from quorate_broker.wire.messages import fetch
+
+MAX_ABORTED = 1_000
+"""Python serves a consumer in `read_committed` that has more ahead of it in one partition."""
 
 
 class _Consumer(NamedTuple):
@@ -85,7 +89,7 @@ class ClientLending:
         sources, partitions = [], []
         for (topic_id, index), offset in offsets.items():
             partition = self._context.partition(topic_id, index) if topic_id in numbers else None
-            if partition is not None and _is_servable(partition):
+            if partition is not None and partition.is_leader:
                 sources.append(_make_source(partition, numbers[topic_id], index, offset))
                 partitions.append(partition)
         session = self._describe_session(session_id, grant)
@@ -130,19 +134,18 @@ class ClientLending:
         self._context.fetch_sessions.restore(session_id, epochs, partitions, now_ms)
 
 
-def _is_servable(partition: Partition) -> bool:
-    return partition.is_leader and partition.last_stable_offset == partition.high_watermark
-
-
 def _make_source(partition: Partition, topic: int, index: int, offset: int) -> grants.Source:
     loan, high_watermark = partition.replica.lender.loan, partition.high_watermark
     has_more = loan is not None or offset < high_watermark
+    aborted = partition.replica.list_aborted_since(offset, MAX_ABORTED)
     return grants.Source(
         topic,
         index,
         partition.leader_epoch,
         partition.start_offset,
         high_watermark,
+        partition.last_stable_offset,
+        None if aborted is None else (offset, [one[:3] for one in aborted]),
         None if loan is None else loan.id,
         partition.replica.log.find_cursor(offset) if has_more else None,
     )
@@ -150,5 +153,5 @@ def _make_source(partition: Partition, topic: int, index: int, offset: int) -> g
 
 def _read_state(partition: Partition) -> object:
     loan = partition.replica.lender.loan
-    end = (None, partition.high_watermark) if loan is None else (loan.id, None)
+    end = (partition.high_watermark, partition.last_stable_offset) if loan is None else loan.id
     return partition.is_leader, partition.leader_epoch, partition.start_offset, end

@@ -6,8 +6,9 @@
 
 The borrower takes only the usual case: the next batch of a producer that this replica has vouched
 for, or the next append of the leader. Anything else recalls the loan, at once and within the same
-call, and is then handled as if there had been none. Next: `raft.lending`, `log.lending`,
-`node.data_path`.
+call, and is then handled as if there had been none. The replica decides where a transaction begins
+and ends, and passes its first batch and its commit through the loan; an abort recalls it.
+Next: `raft.lending`, `log.lending`, `node.data_path`.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.log.log import Log, LogSettings
-from quorate_broker.partition import loan_terms
+from quorate_broker.partition import loan_terms, transaction_table
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.loan_terms import Offer
 from quorate_broker.raft.core import NEVER_MS, Raft
@@ -34,7 +35,8 @@ from quorate_broker.raft.messages import (
 )
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.raft.state import FOREVER_MS
-from quorate_broker.wire import batch
+from quorate_broker.raft.state_machine import ProducerIdAndEpoch
+from quorate_broker.wire import batch, transaction_marker
 from quorate_broker.wire.batch import BatchHeader
 
 if TYPE_CHECKING:
@@ -64,6 +66,14 @@ class ReturnedWaiter(NamedTuple):
     """Call it once, with the error code."""
 
 
+class Boundary(NamedTuple):
+    """The first batch of a producer's transaction in a loan, or a marker."""
+
+    epoch: int
+    is_open: bool
+    last_index: int
+
+
 @dataclass(slots=True)
 class Loan:
     """One that has not been recalled."""
@@ -76,6 +86,8 @@ class Loan:
     since_ms: int
     producers: set[int] = field(default_factory=set)
     """The borrower checks their sequence numbers: the replica's own table lags behind."""
+    boundaries: dict[int, Boundary] = field(default_factory=dict)
+    """By producer: those that the borrower has not reported yet."""
     advice: tuple[bool, bool] = (False, False)
     has_input: bool = False
     """Since the borrower's last turn."""
@@ -100,12 +112,12 @@ class Lender:
 
     # -- lending
 
-    def count_append(self, size: int, is_plain: bool) -> None:
-        """The replica itself has appended so many bytes; `is_plain`: the borrower could have."""
+    def count_append(self, size: int) -> None:
+        """The replica itself has appended so many bytes."""
         now_ms = self._raft.now_ms
         before = self._appends if now_ms - self._appended_ms < BUSY_GAP_MS else 0
         weight = max(1, size * BUSY_APPENDS // BUSY_BYTES)
-        self._appends, self._appended_ms = before + weight if is_plain else 0, now_ms
+        self._appends, self._appended_ms = before + weight, now_ms
 
     @property
     def wants_loan(self) -> bool:
@@ -129,7 +141,8 @@ class Lender:
         links = {peer: offer.find_link(peer) or 0 for peer in raft.peers}
         limits = loan_terms.make_limits(self._log.settings, settings, offer.block_bytes)
         place = (self._group, offer.topic_id, offer.partition, offer.takes_acks_all)
-        terms = loan_terms.Terms(*place, raft, [*links.values()], log_terms, limits)
+        begun = self._derived.transactions.list_open() if raft.is_leader else []
+        terms = loan_terms.Terms(*place, raft, [*links.values()], log_terms, limits, begun)
         offer.borrower.renew(loan_terms.choose_lease_ms(settings))
         try:
             loan_id = offer.borrower.lend(terms)
@@ -149,16 +162,51 @@ class Lender:
         loan = self.loan
         if loan is None:
             return None
-        needs_check = header.producer_id >= 0 and header.producer_id not in loan.producers
+        producer_id = header.producer_id
+        needs_check = producer_id >= 0 and producer_id not in loan.producers
+        if needs_check and (producer_id in loan.boundaries or _is_abort(buf, header)):
+            self.recall()
+            return None
         if needs_check and not is_checked:
             return None
         placed = loan.offer.borrower.append(loan.id, buf, is_checked)
+        loan.has_input = True
         if placed is None:
             self.recall()
         elif needs_check:
-            loan.producers.add(header.producer_id)
-        loan.has_input = True
+            if not header.is_control:
+                loan.producers.add(producer_id)
+            if header.is_transactional:
+                boundary = Boundary(header.producer_epoch, not header.is_control, placed[1])
+                loan.boundaries[producer_id] = boundary
         return placed
+
+    def take_back_producer(self, producer_id: int) -> None:
+        """The borrower takes no further batch of it, and the replica's tables have all others."""
+        loan = self.loan
+        if loan is None:
+            return
+        loan.producers.discard(producer_id)
+        last_index = loan.offer.borrower.release_producer(loan.id, producer_id)
+        self.refresh()
+        if last_index > self._log.last_index or producer_id in loan.boundaries:
+            self.recall()
+
+    def has_begun_transaction(self, producer: ProducerIdAndEpoch) -> bool:
+        """As `TransactionTable.has_begun`, with what the borrower has not reported."""
+        boundary = self._find_boundary(producer.producer_id)
+        if boundary is None:
+            return self._derived.transactions.has_begun(producer)
+        return boundary.is_open and boundary.epoch == producer.epoch
+
+    def check_epoch(self, producer: ProducerIdAndEpoch) -> None:
+        """The same for `TransactionTable.check_epoch`."""
+        if (boundary := self._find_boundary(producer.producer_id)) is not None:
+            transaction_table.check_epoch(producer.epoch, boundary.epoch)
+        self._derived.transactions.check_epoch(*producer)
+
+    def _find_boundary(self, producer_id: int) -> Boundary | None:
+        return None if self.loan is None else self.loan.boundaries.get(producer_id)
 
     def receive(self, sender: Peer, message: Message) -> Message | None:
         """What is left of a message for Raft."""
@@ -244,6 +292,9 @@ class Lender:
         assert loan is not None, "reports come while it is lent"
         if self._log.corrupt is None:
             self._append_entries(loan, report)
+            if loan.boundaries:
+                known, end = loan.boundaries.items(), self._log.last_index
+                loan.boundaries = {key: one for key, one in known if one.last_index > end}
             loan.raft.record_sent(self._log.last_index)
             loan.raft.record_progress(report.progress, report.commit_index)
             if report.has_appended:
@@ -318,3 +369,9 @@ class Lender:
                 log.record_synced()
         if report.batches and log.last_index < report.synced_index:
             log.record_synced()
+
+
+def _is_abort(buf: Buffer, header: BatchHeader) -> bool:
+    """The borrower's consumers would not know what to skip."""
+    marker = transaction_marker.parse(buf) if header.is_control else None
+    return marker is not None and not marker.committed

@@ -62,6 +62,8 @@ class Terms(NamedTuple):
     """By member of `raft.peers`."""
     log: LogTerms
     limits: Limits
+    open_transactions: list[tuple[int, int]]
+    """Of a leader: the producer and the first offset of each."""
 
 
 def make_limits(log: LogSettings, raft: RaftSettings, block_bytes: int) -> Limits:

@@ -222,6 +222,7 @@ class Partition:
             self.void_verification(marker, version)
         except KafkaError as error:
             future.set_exception(error)
+            self.kick()  # it may have recalled a loan
             return future
         result = AppendResult(replica.log.next_offset, replica.log.start_offset)
         if index <= replica.commit_index:

@@ -164,7 +164,7 @@ class Replica:
         if (left := self.lender.receive(sender, message)) is not None:
             self._raft.step(sender, left, now_ms)
             if type(left) is Append and left.entries:
-                self.lender.count_append(sum(map(len, left.entries)), not self.log.has_urgent_entry)
+                self.lender.count_append(sum(map(len, left.entries)))
 
     def tick(self, now_ms: int) -> None:
         """Time passed; needed at `deadline_ms` at the latest, harmless at any time."""
@@ -205,7 +205,7 @@ class Replica:
         base_offset = self.log.next_offset
         batch.stamp(buf, base_offset, raft.term)
         raft.append(buf, header)
-        self.lender.count_append(header.size, not header.is_transactional)
+        self.lender.count_append(header.size)
         return _result_of(header, base_offset, self.log.last_index)
 
     def lend(self, offer: Offer) -> Loan | None:
@@ -462,20 +462,25 @@ class Replica:
         """Those with records in [begin, end), which lies before the last stable offset."""
         return self._derived.transactions.aborted(begin, end)
 
+    def list_aborted_since(self, offset: int, most: int) -> list[AbortedTransaction] | None:
+        """See `TransactionTable.list_aborted_since`."""
+        return self._derived.transactions.list_aborted_since(offset, most)
+
     def describe_producers(self) -> list[ProducerState]:
         """Those that the leader knows, for tools."""
         return self._derived.describe_producers(lambda index: self.log.high_watermark(index) - 1)
 
     def check_producer_epoch(self, producer: ProducerIdAndEpoch) -> None:
         """Raises KafkaError for a producer that was fenced on this partition."""
-        self._derived.transactions.check_epoch(*producer)
+        self.lender.check_epoch(producer)
 
     def has_begun_transaction(self, producer: ProducerIdAndEpoch) -> bool:
         """Whether a transaction of exactly this producer is open here."""
-        return self._derived.transactions.has_begun(producer)
+        return self.lender.has_begun_transaction(producer)
 
     def check_marker(self, marker: TransactionMarker, version: int) -> int | None:
         """See `TransactionTable.check_marker`; only the leader knows."""
+        self.lender.take_back_producer(marker.producer_id)
         return self._derived.transactions.check_marker(marker, version)
 
     @property

@@ -59,6 +59,14 @@ class AbortedTransaction(NamedTuple):
     """Of the marker."""
 
 
+def check_epoch(epoch: int, current: int) -> None:
+    """Raises KafkaError for the epoch of a producer that was fenced."""
+    if epoch < current:
+        raise KafkaError(
+            ErrorCode.INVALID_PRODUCER_EPOCH, f"producer epoch {epoch}, but {current} is current"
+        )
+
+
 class TransactionTable:
     """Transactional producers of one partition, least recently active first."""
 
@@ -113,6 +121,16 @@ class TransactionTable:
                 return min(first_offset, high_watermark)
         return high_watermark
 
+    def list_open(self) -> list[tuple[int, int]]:
+        """The producer and the first offset of those without a marker."""
+        known = self._producers.values() if self._begun else ()
+        return [(it.producer_id, it.first_offset) for it in known if it.first_offset != NONE_OPEN]
+
+    def list_aborted_since(self, offset: int, most: int) -> list[AbortedTransaction] | None:
+        """Those whose marker is at or behind `offset`; None if there are more than `most`."""
+        start = bisect_left(self._aborted, offset, key=_LAST_OFFSET)
+        return self._aborted[start:] if len(self._aborted) - start <= most else None
+
     def aborted(self, begin: int, end: int) -> list[AbortedTransaction]:
         """Those with records in [begin, end), which lies before the last stable offset."""
         found = []
@@ -126,12 +144,8 @@ class TransactionTable:
 
     def check_epoch(self, producer_id: int, epoch: int) -> None:
         """Raises KafkaError for a producer that was fenced by a marker."""
-        known = self._producers.get(producer_id)
-        if known is not None and epoch < known.epoch:
-            raise KafkaError(
-                ErrorCode.INVALID_PRODUCER_EPOCH,
-                f"producer epoch {epoch}, but {known.epoch} is current",
-            )
+        if (known := self._producers.get(producer_id)) is not None:
+            check_epoch(epoch, known.epoch)
 
     def has_begun(self, producer: ProducerIdAndEpoch) -> bool:
         """Whether a transaction of exactly this producer is open here."""

@@ -5,50 +5,28 @@ import random
 import pytest
 from crc32c import crc32c
 
-from quorate_broker import native
 from quorate_broker.api.grants import Grant
 from quorate_broker.cluster.append_rules import PRODUCER, AppendRules
-from quorate_broker.log.log import Log, LogSettings
 from quorate_broker.partition import admission
-from quorate_broker.partition.loan_terms import Offer
-from quorate_broker.partition.replica import GroupMember, Replica
-from quorate_broker.raft import membership
-from quorate_broker.raft.messages import HardState, Peer
-from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.wire import batch, frames
 from quorate_broker.wire.apis import APIS, ApiKey
 from quorate_broker.wire.compression import Codec
 from quorate_broker.wire.messages import produce
-from quorate_testkit.broker.simdisk import SimDisk
+from quorate_testkit.broker.lent_replica import LentReplica
 from quorate_testkit.broker.simulation.lending import TOPIC, TOPIC_ID, encode_produce
 
 NOW_MS = 1_000_000
 RULES = AppendRules(10_000, False, False, 1_000, 1_000, PRODUCER, -1)
 GRANT = Grant(None, [(TOPIC, TOPIC_ID.bytes, None, RULES)])
-ME = Peer(1, "a")
 
 
 class Borrower:
     """With the log of a single replica."""
 
     def __init__(self):
-        founding = membership.of([ME]).encode()
-        log = Log.open(SimDisk(random.Random(1)), "/g", LogSettings(), 0, founding=founding)
-        replica = Replica(GroupMember("g", ME), log, HardState(), RaftSettings(), random.Random(1))
-        replica.campaign(0)
-        while log.next_offset == 0 or log.synced_index < log.last_index:
-            effects = replica.drain(0)
-            if effects.hard_state is not None:
-                replica.hard_state_synced(effects.hard_state)
-            if effects.job is not None:
-                effects.job.run()
-                replica.job_done(effects.job)
-            if replica.serving and log.next_offset == 0:
-                first = make_batch(random.Random(1), Codec.NONE)
-                replica.propose(first, batch.parse_header(first))
-        self.simulation = native.extension.Simulation(lambda: 0)
-        offer = Offer(self.simulation, lambda _: None, TOPIC_ID.bytes, 0, True, False)
-        self.loan = replica.lend(offer)
+        replica = LentReplica(NOW_MS)
+        replica.lend()
+        self.simulation = replica.simulation
 
     def produce(self, frame, grant=GRANT):
         """The batch that it writes and its response; None where the request is Python's."""

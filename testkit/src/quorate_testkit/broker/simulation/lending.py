@@ -260,7 +260,8 @@ class LendingProcess(Process):
         if loan is None or not loan.raft.is_leader or self._lent is None:
             return
         offset = dice.randint(max(0, self.log.next_offset - 3), self.log.next_offset + 3)
-        end, batches = self.borrower.read(loan.id, offset, dice.choice((1, 1 << 20))) or (0, [])
+        read = self.borrower.read(loan.id, offset, dice.choice((1, 1 << 20)))
+        end, _, batches = read or (0, 0, [])
         if batches:
             self._check_commit(end - 1 + self._lent.internals)
             self._world.checkers.was_read(
