@@ -140,8 +140,19 @@ class Borrower:
     def take_ended_writes(self) -> list[tuple[int, int, int, int]]:
         """Those that failed or outlived their loan, as `Appender.take_ended` has them."""
 
-_Client = tuple[int | None, bytes, int, int]
-"""Handle (None with TLS), unread bytes, when its session ends, the longest frame."""
+class Allowance:
+    """What the clients that share a quota may use. A request beyond it is Python's."""
+
+    @property
+    def used(self) -> int:
+        """Since it was created."""
+
+    def set_limit(self, limit: int) -> None:
+        """Of `used`."""
+
+_Client = tuple[int | None, bytes, int, int, Sequence[object | None]]
+"""Handle (None with TLS), unread bytes, when its session ends, the longest frame; and the
+`Allowance` of its bytes and that of its microseconds, where it has such a quota."""
 
 class Returned:
     """A socket that is Python's again."""

@@ -23,7 +23,7 @@ mod quorate_native {
 
     #[pymodule_export]
     use crate::python::{
-        appender::Appender, borrower::Borrower, count_cores, data_path::DataPath,
-        simulation::Simulation, skip_records,
+        allowance::Allowance, appender::Appender, borrower::Borrower, count_cores,
+        data_path::DataPath, simulation::Simulation, skip_records,
     };
 }

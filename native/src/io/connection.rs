@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Buf;
 use rustix::io::Errno;
@@ -17,6 +18,7 @@ use super::engine::{Shared, monotonic_ms, wall_ms};
 use super::loader::Loader;
 use super::socket::Socket;
 use crate::lending::Verdict;
+use crate::lending::allowance::Quota;
 use crate::lending::subscription::Outcome;
 use crate::wire::fields::PREFIX_SIZE;
 use crate::wire::produce::{self, Grant};
@@ -38,11 +40,14 @@ pub enum Kind {
 }
 
 /// The limits of a client's connection.
-#[derive(Clone, Copy)]
 pub struct Session {
     /// When it has to authenticate again, by the monotonic clock.
     pub expires_ms: i64,
     pub max_frame_bytes: usize,
+    /// Of Produce requests, or of the records in Fetch responses.
+    pub bytes: Quota,
+    /// Microseconds in which a thread handles its requests.
+    pub time: Quota,
 }
 
 /// Why a connection handles no further frame now.
@@ -78,7 +83,14 @@ pub struct Connection {
 
 impl Connection {
     pub fn is_client(&self) -> bool {
-        !matches!(self.kind, Kind::Link)
+        self.session().is_some()
+    }
+
+    fn session(&self) -> Option<&Session> {
+        match &self.kind {
+            Kind::Producer(session, _) | Kind::Consumer(session, _) => Some(session),
+            Kind::Link => None,
+        }
     }
 
     /// Takes bytes that Python has read.
@@ -138,10 +150,16 @@ impl Connection {
                 return Stop::Incomplete(0);
             };
             let size = PREFIX_SIZE + u32::from_be_bytes(prefix) as usize;
-            if let Some(stop) = self
-                .check_frame(size)
-                .or_else(|| self.handle_frame(tools, size))
-            {
+            if let Some(stop) = self.check_frame(size) {
+                return stop;
+            }
+            let is_timed = self.session().is_some_and(|it| it.time.0.is_some());
+            let began = is_timed.then(Instant::now);
+            let stop = self.handle_frame(tools, size);
+            if let Some((session, began)) = self.session().zip(began) {
+                session.time.count(began.elapsed().as_micros() as usize + 1);
+            }
+            if let Some(stop) = stop {
                 return stop;
             }
         }
@@ -162,6 +180,7 @@ impl Connection {
             || !api.may_have(bytes)
             || self.socket.unsent_bytes() > MAX_UNSENT_BYTES
             || monotonic_ms() >= session.expires_ms
+            || !session.time.covers(1)
         {
             return Some(Stop::Refused);
         }
@@ -172,13 +191,19 @@ impl Connection {
     fn handle_frame(&mut self, tools: &mut Tools, size: usize) -> Option<Stop> {
         let (id, shared, bytes) = (self.socket.id, &*tools.shared, &mut self.received.bytes);
         match &self.kind {
-            Kind::Producer(_, grant) => {
+            Kind::Producer(session, _) if !session.bytes.covers(size - PREFIX_SIZE) => {
+                Some(Stop::Refused)
+            }
+            Kind::Producer(session, grant) => {
                 let Some(request) = produce::parse(&bytes[..size], grant, wall_ms()) else {
                     return Some(Stop::Refused);
                 };
                 self.active_ms = monotonic_ms();
                 match shared.borrower.produce(id, &request, bytes, size) {
-                    Verdict::Taken => None,
+                    Verdict::Taken => {
+                        session.bytes.count(size - PREFIX_SIZE);
+                        None
+                    }
                     Verdict::Later => Some(Stop::Paused),
                     Verdict::Refused => Some(Stop::Refused),
                 }
@@ -195,7 +220,7 @@ impl Connection {
 
     fn handle_fetch(&mut self, tools: &mut Tools, size: usize) -> Option<Stop> {
         let (id, shared, now_ms) = (self.socket.id, &*tools.shared, monotonic_ms());
-        let Kind::Consumer(_, consumer) = &mut self.kind else {
+        let Kind::Consumer(Session { bytes: quota, .. }, consumer) = &mut self.kind else {
             return Some(Stop::Refused);
         };
         if consumer.arrived_ms.is_none() && now_ms - self.active_ms >= IDLE_MS {
@@ -222,10 +247,14 @@ impl Connection {
             Some(Outcome::Wait(wait_ms)) => Some(Stop::Waiting(arrived_ms + i64::from(wait_ms))),
             Some(Outcome::Cold) => Some(Stop::Paused),
             Some(Outcome::Respond { frame, records }) => {
-                if !shared.act(|borrower, outputs| borrower.respond(id, frame, records, outputs)) {
+                if !quota.covers(records)
+                    || !shared
+                        .act(|borrower, outputs| borrower.respond(id, frame, records, outputs))
+                {
                     consumer.subscription.session = session;
                     return Some(Stop::Refused);
                 }
+                quota.count(records);
                 reads.read_ahead();
                 consumer.arrived_ms = None;
                 self.received.bytes.advance(size);

@@ -9,7 +9,7 @@ mod loader;
 mod mailbox;
 mod network;
 pub mod read_file;
-mod segment_file;
+pub mod segment_file;
 mod socket;
 #[cfg(test)]
 mod test_reads;

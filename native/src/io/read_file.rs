@@ -1,74 +1,97 @@
 //! A segment that a consumer reads: from the page cache, through it, or past it.
 //!
-//! The first consumer of records that are on disk only reads past the cache, since filling new
-//! pages costs more than all the rest. A second one fills it, for any others.
+//! Records that are on disk only are read past the cache, since filling new pages costs more than
+//! all the rest. Where the disk is slow or busy, their second consumer fills it, for any others.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::sync::Mutex;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Buf, Bytes, BytesMut};
 use rustix::fs::OFlags;
 use rustix::io::{Errno, retry_on_intr};
 
 use super::buffers::PAGE_BYTES;
-use super::segment_file::{reopen, supports_direct_io};
+use super::segment_file::reopen;
 use crate::locks::lock;
 
 /// Further than the kernel reads ahead.
 const LOOK_AHEAD_BYTES: u64 = 32 << 20;
+/// The disk's speed is that of about so many of the last bytes.
+const MEASURED_BYTES: u64 = 256 << 20;
 const MAX_REMEMBERED_FILES: usize = 10_000;
 
 /// Device, inode and time of creation: the number of an inode is used again.
 type Identity = (u64, u64, Option<SystemTime>);
 
-/// By file: how far it was read past the cache.
-static READ_DIRECTLY: Mutex<BTreeMap<Identity, u64>> = Mutex::new(BTreeMap::new());
+/// The reads of one file past the cache.
+#[derive(Clone, Copy, Default)]
+struct DirectReads {
+    /// How far consumers have got.
+    end: u64,
+    bytes: u64,
+    time: Duration,
+}
+
+static DIRECT_READS: Mutex<BTreeMap<Identity, DirectReads>> = Mutex::new(BTreeMap::new());
 
 pub struct ReadFile {
     /// A duplicate of Python's.
     handle: File,
     /// None: it is never read past the cache.
     identity: Option<Identity>,
+    fast_bytes_per_s: u64,
 }
 
 impl ReadFile {
-    pub fn new(handle: OwnedFd, allows_direct_io: bool) -> Self {
-        if allows_direct_io && supports_direct_io(handle.as_fd()) {
-            return Self::with_direct_io(handle);
-        }
-        Self {
-            handle: handle.into(),
-            identity: None,
-        }
-    }
-
-    pub fn with_direct_io(handle: OwnedFd) -> Self {
+    /// `fast_bytes_per_s`: from a slower disk nothing is read directly twice. None: nothing at all.
+    pub fn new(handle: OwnedFd, fast_bytes_per_s: Option<u64>) -> Self {
         let handle = File::from(handle);
-        let metadata = handle.metadata().ok();
-        let identity = metadata.map(|it| (it.dev(), it.ino(), it.created().ok()));
-        Self { handle, identity }
+        let metadata = fast_bytes_per_s.and_then(|_| handle.metadata().ok());
+        Self {
+            identity: metadata.map(|it| (it.dev(), it.ino(), it.created().ok())),
+            fast_bytes_per_s: fast_bytes_per_s.unwrap_or_default(),
+            handle,
+        }
     }
 
     /// For a read up to `position`, of a file whose records go on to `end`.
     pub fn prefers_direct(&self, position: u64, end: u64) -> bool {
         self.identity.is_some_and(|identity| {
-            let read_to = lock(&READ_DIRECTLY).get(&identity).copied();
-            read_to < Some(position) && !self.is_cached(end.min(position + LOOK_AHEAD_BYTES) - 1)
+            let reads = lock(&DIRECT_READS)
+                .get(&identity)
+                .copied()
+                .unwrap_or_default();
+            let is_fast =
+                reads.bytes as f64 >= reads.time.as_secs_f64() * self.fast_bytes_per_s as f64;
+            (is_fast || reads.end < position)
+                && !self.is_cached(end.min(position + LOOK_AHEAD_BYTES) - 1)
         })
     }
 
+    /// A consumer has got the records before `end`.
     pub fn record_direct_read(&self, end: u64) {
-        let mut files = lock(&READ_DIRECTLY);
+        self.record(|reads| reads.end = end.max(reads.end));
+    }
+
+    fn record_speed(&self, bytes: u64, time: Duration) {
+        self.record(|reads| {
+            let parts = if reads.bytes > MEASURED_BYTES { 2 } else { 1 };
+            reads.bytes = reads.bytes / u64::from(parts) + bytes;
+            reads.time = reads.time / parts + time;
+        });
+    }
+
+    fn record(&self, change: impl FnOnce(&mut DirectReads)) {
+        let mut files = lock(&DIRECT_READS);
         if files.len() >= MAX_REMEMBERED_FILES {
             files.clear();
         }
         if let Some(identity) = self.identity {
-            let read_to = files.entry(identity).or_default();
-            *read_to = end.max(*read_to);
+            change(files.entry(identity).or_default());
         }
     }
 
@@ -133,7 +156,10 @@ impl ReadFile {
 
     fn read_directly(&self, into: &mut BytesMut, at: u64, size: usize) -> Result<(), Errno> {
         let file = reopen(self.handle.as_raw_fd(), OFlags::RDONLY | OFlags::DIRECT)?;
-        read_pages(file.as_fd(), into, at, size)
+        let began = Instant::now();
+        read_pages(file.as_fd(), into, at, size)?;
+        self.record_speed(into.len() as u64, began.elapsed());
+        Ok(())
     }
 }
 

@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod allowance;
 mod clients;
 mod directory;
 mod loan;

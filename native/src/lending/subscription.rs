@@ -71,7 +71,8 @@ pub struct Subscription {
     pub version: i16,
     pub max_bytes: usize,
     pub ignores_racks: bool,
-    pub allows_direct_io: bool,
+    /// None: no direct I/O.
+    pub fast_disk_bytes_per_s: Option<u64>,
 }
 
 pub enum Outcome {

@@ -1,7 +1,7 @@
 //! The class `DataPath`: a borrower with threads, sockets and files.
 
 use std::num::NonZeroUsize;
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -12,12 +12,15 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
 
 use super::Contiguous;
+use super::allowance::Allowance;
 use super::borrower::{Borrower, Driver};
 use super::values::{PackedSession, copy, join, pack_session, read_grant, read_subscription};
 use crate::io::connection::{Kind, Session};
 use crate::io::consumer::Consumer;
 use crate::io::engine::Engine;
 use crate::io::read_file::ReadFile;
+use crate::io::segment_file::supports_direct_io;
+use crate::lending::allowance::Quota;
 use crate::lending::terms::{LoanId, Recalled, SocketId, Terms};
 use crate::lending::{self, Outputs};
 use crate::locks::lock;
@@ -43,13 +46,23 @@ impl Driver for Engine {
 
 type Frames = Vec<(SocketId, Py<PyBytes>)>;
 
-/// Handle, unread bytes, the end of its session, the longest frame.
+/// Handle, unread bytes, the end of its session, the longest frame, its allowances.
 #[derive(FromPyObject)]
-struct Client(Option<RawFd>, PyBackedBytes, i64, usize);
+struct Client(
+    Option<RawFd>,
+    PyBackedBytes,
+    i64,
+    usize,
+    [Option<Py<Allowance>>; 2],
+);
 
 impl Client {
     fn session(&self) -> Session {
+        let share = |it: &Py<Allowance>| Arc::clone(&it.get().0);
+        let [bytes, time] = self.4.each_ref().map(|it| Quota(it.as_ref().map(share)));
         Session {
+            bytes,
+            time,
             expires_ms: self.2,
             max_frame_bytes: self.3,
         }
@@ -100,8 +113,9 @@ impl DataPath {
     fn adopt_consumer(&self, client: Client, subscription: &Bound<PyAny>) -> PyResult<SocketId> {
         let (subscription, handles) = read_subscription(subscription)?;
         let files = handles.into_iter().map(|handle| {
-            let file = ReadFile::new(duplicate(handle)?, subscription.allows_direct_io);
-            Ok(Arc::new(file))
+            let (handle, fast) = (duplicate(handle)?, subscription.fast_disk_bytes_per_s);
+            let fast = fast.filter(|_| supports_direct_io(handle.as_fd()));
+            Ok(Arc::new(ReadFile::new(handle, fast)))
         });
         let consumer = Consumer {
             files: files.collect::<PyResult<_>>()?,

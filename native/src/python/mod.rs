@@ -2,6 +2,7 @@
 //!
 //! The unsafe code here borrows Python's buffers and files.
 
+pub mod allowance;
 pub mod appender;
 pub mod borrower;
 pub mod data_path;

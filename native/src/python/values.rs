@@ -186,7 +186,7 @@ pub fn read_subscription(given: &Object) -> PyResult<(Subscription, Vec<i32>)> {
         version: get!(given, version),
         max_bytes: get!(given, max_bytes),
         ignores_racks: get!(given, ignores_racks),
-        allows_direct_io: get!(given, allows_direct_io),
+        fast_disk_bytes_per_s: get!(given, fast_disk_bytes_per_s),
     };
     Ok((subscription, handles))
 }

@@ -18,6 +18,7 @@ from quorate_broker.cluster.image import Topic
 from quorate_broker.config.settings import RACK_AWARE
 from quorate_broker.log.lending import Cursor
 from quorate_broker.partition import admission
+from quorate_broker.security.allowances import Share
 from quorate_broker.security.principal import Operation, ResourceType
 from quorate_broker.security.quotas import (
     CONSUMER_BYTE_RATE,
@@ -25,6 +26,11 @@ from quorate_broker.security.quotas import (
     REQUEST_PERCENTAGE,
 )
 
+FAST_DISK_BYTES_PER_S = 400_000_000
+"""Records that a slower disk has to deliver a second time are kept in the page cache."""
+
+Shares = tuple[Share | None, Share | None]
+"""Of bytes, and of time."""
 Session = tuple[int, int, list[tuple[int, int, int, int, int, int, int]]]
 """A fetch session: id, epoch, partitions. Each with the number of its topic, its own number, leader
 epoch, offset and limit, and the high watermark and start offset that the client knows."""
@@ -45,7 +51,8 @@ class ReadGrant(NamedTuple):
     topics: list[tuple[str, bytes]]
     max_bytes: int
     ignores_racks: bool
-    allows_direct_io: bool
+    fast_disk_bytes_per_s: int | None
+    """None: no direct I/O."""
 
 
 class Source(NamedTuple):
@@ -72,7 +79,7 @@ class Subscription(NamedTuple):
     topics: list[tuple[str, bytes]]
     max_bytes: int
     ignores_racks: bool
-    allows_direct_io: bool
+    fast_disk_bytes_per_s: int | None
     client_id: str | None
     version: int
     sources: list[Source]
@@ -105,17 +112,26 @@ def grant_reads(context: Context, call: Call, wanted: Iterable[uuid.UUID]) -> Re
     settings = context.settings
     topics = [(topic.name, topic.id.bytes) for topic in granted]
     ignores_racks = settings.replica_selector_class != RACK_AWARE
-    return ReadGrant(topics, settings.fetch_max_bytes, ignores_racks, settings.log_direct_io_enable)
+    max_bytes, (share, _) = settings.fetch_max_bytes, find_shares(context, call, is_producer=False)
+    if share is not None:  # as `net.throttling` does
+        max_bytes = int(min(max_bytes, max(1, share.burst)))
+    fast = FAST_DISK_BYTES_PER_S if settings.log_direct_io_enable else None
+    return ReadGrant(topics, max_bytes, ignores_racks, fast)
+
+
+def find_shares(context: Context, call: Call, is_producer: bool) -> Shares:
+    """The client's quotas."""
+    client, find = (
+        (call.client.principal.name, call.client_id or ""),
+        context.quota_manager.find_share,
+    )
+    rate = PRODUCER_BYTE_RATE if is_producer else CONSUMER_BYTE_RATE
+    return find(rate, *client), find(REQUEST_PERCENTAGE, *client)
 
 
 def _list_granted(
     context: Context, call: Call, operation: Operation, wanted: Iterable[uuid.UUID]
 ) -> Iterator[Topic]:
-    """None for a client with a quota, each of whose requests is measured."""
-    client = (call.client.principal.name, call.client_id or "")
-    rate = PRODUCER_BYTE_RATE if operation is Operation.WRITE else CONSUMER_BYTE_RATE
-    if any(context.quota_manager.has_quota(key, *client) for key in (rate, REQUEST_PERCENTAGE)):
-        return
     for topic_id in wanted:
         topic = context.image.topics_by_id.get(topic_id)
         if topic is None or topic.internal:

@@ -20,6 +20,7 @@ from quorate_broker.api.context import Call, Context
 from quorate_broker.api.topics import lookup
 from quorate_broker.net.lent_sockets import LentSocket, LentSockets, is_encrypted
 from quorate_broker.net.receive_buffer import ReceiveBuffer
+from quorate_broker.security.allowances import Allowance
 from quorate_broker.tcp import writing
 from quorate_broker.wire.apis import ApiKey
 from quorate_broker.wire.messages.fetch import FetchRequest
@@ -57,10 +58,14 @@ class ClientLending(Protocol):
         """None where the data path could not answer the next request."""
         ...
 
+    def lend_quotas(self, loan: ConnectionLoan) -> list[Allowance | None]:
+        """By member of `loan.shares`, until `remove`."""
+        ...
+
     def add(self, loan: ConnectionLoan) -> None: ...
 
     def remove(self, loan: ConnectionLoan, session: grants.Session | None) -> None:
-        """It is back, or closed, or was not lent after `subscribe`."""
+        """It is back, or closed, or was not lent after all."""
         ...
 
 
@@ -88,6 +93,7 @@ class ConnectionLoan:
         self._session_id = 0
         self._transactional_id: str | None = None
         self._grant: grants.Grant | grants.ReadGrant | None = None
+        self.shares: grants.Shares = (None, None)
         self.socket: LentSocket | None = None
         """While it is lent."""
 
@@ -142,11 +148,9 @@ class ConnectionLoan:
         """When it `is_due`, and no request is in progress. If lent, `received` is empty."""
         lending = self._lending
         assert lending is not None, "it is due"
-        path, client = (
-            lending.sockets.path,
-            (received.copy_unread(), expires_ms, received.max_frame),
-        )
         self._grant = grant = self._make_grant()
+        self.shares, path = self._find_shares(), lending.sockets.path
+        client = (received.copy_unread(), expires_ms, received.max_frame, lending.lend_quotas(self))
         if grant.topics and isinstance(grant, grants.Grant):
             self.socket = lending.sockets.lend(
                 self, transport, lambda handle: path.adopt_producer((handle, *client), grant)
@@ -169,11 +173,14 @@ class ConnectionLoan:
             return grants.grant_reads(self._context, self.call, self._topics)
         return grants.grant_writes(self._context, self.call, self._topics, self._transactional_id)
 
+    def _find_shares(self) -> grants.Shares:
+        return grants.find_shares(self._context, self.call, self._api_key == ApiKey.PRODUCE)
+
     # -- while it is lent
 
     def review(self) -> None:
         """Rights, quotas or settings may have changed."""
-        if self._make_grant() != self._grant:
+        if self._make_grant() != self._grant or self._find_shares() != self.shares:
             self.revoke()
 
     def revoke(self) -> None:

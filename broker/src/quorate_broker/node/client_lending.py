@@ -11,11 +11,13 @@ import uuid
 from collections.abc import Callable
 from typing import NamedTuple
 
+from quorate_broker import native
 from quorate_broker.api import fetch_sessions, grants
 from quorate_broker.net.connection_loan import ConnectionLoan, Offsets
 from quorate_broker.net.lent_sockets import LentSockets, count_lendable
 from quorate_broker.node.context import NodeContext
 from quorate_broker.partition.partition import Partition
+from quorate_broker.security.allowances import Allowance
 from quorate_broker.wire.messages import fetch
 
 MAX_ABORTED = 1_000
@@ -35,11 +37,15 @@ class ClientLending:
     """Implements `net.connection_loan.ClientLending`."""
 
     def __init__(
-        self, context: NodeContext, sockets: LentSockets, has_loans: Callable[[], bool]
+        self,
+        context: NodeContext,
+        sockets: LentSockets,
+        has_loans: Callable[[], bool],
+        on_lent: Callable[[], None],
     ) -> None:
         self.sockets = sockets
         self._context = context
-        self._has_loans = has_loans
+        self._has_loans, self._on_lent = has_loans, on_lent
         self._lent: dict[ConnectionLoan, None] = {}
         self._consumers: dict[ConnectionLoan, _Consumer] = {}
         self._readers: dict[Partition, dict[ConnectionLoan, object]] = {}
@@ -53,11 +59,19 @@ class ClientLending:
     def has_loans(self) -> bool:
         return self._has_loans()
 
+    def lend_quotas(self, loan: ConnectionLoan) -> list[Allowance | None]:
+        quotas, now_ms = self._context.quota_manager, self._context.clock.monotonic_ms()
+        create = native.extension.Allowance
+        return [share and quotas.lend(share, create, now_ms) for share in loan.shares]
+
     def add(self, loan: ConnectionLoan) -> None:
         self._lent[loan] = None
+        self._on_lent()
 
     def remove(self, loan: ConnectionLoan, session: grants.Session | None) -> None:
         self._lent.pop(loan, None)
+        for share in filter(None, loan.shares):
+            self._context.quota_manager.take_back(share, self._context.clock.monotonic_ms())
         consumer = self._consumers.pop(loan, None)
         if consumer is None:
             return

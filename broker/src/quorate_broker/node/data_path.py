@@ -1,6 +1,6 @@
 """Runs the native data path of a broker: lends it busy logs, and applies what it reports.
 
-    every 100 ms            renew all loans, and take the reports of all in one call
+    every 100 ms            renew loans and allowances, and take the reports of all in one call
     the extension's event   reports that someone waits for; frames, sockets and writes that are back
     metadata, settings      `review`: revoke grants and recall loans whose terms have changed
 
@@ -62,7 +62,9 @@ class DataPath:
         threads = count_threads(settings.native_threads)
         self._path = native.extension.DataPath(threads, settings.disk_threads)
         self._sockets = LentSockets(self._path, self._socket_closed)
-        self.clients = ClientLending(context, self._sockets, lambda: bool(self._partitions))
+        self.clients = ClientLending(
+            context, self._sockets, lambda: bool(self._partitions), self._schedule_renewal
+        )
         self._lease_ms = loan_terms.choose_lease_ms(topic_raft(settings, internal=False))
         self._report_s = min(MAX_REPORT_MS, self._lease_ms / RENEWALS_PER_LEASE) / 1000
         self._most_loans = lent_sockets.count_lendable()
@@ -109,8 +111,11 @@ class DataPath:
         )
         if (loan := replica.lend(offer)) is not None:
             self._partitions[loan.id] = partition
-            if self._next_report is None:
-                self._next_report = self._loop.call_later(self._report_s, self._renew)
+            self._schedule_renewal()
+
+    def _schedule_renewal(self) -> None:
+        if self._next_report is None:
+            self._next_report = self._loop.call_later(self._report_s, self._renew)
 
     def review(self) -> None:
         """Metadata or settings have changed."""
@@ -173,6 +178,7 @@ class DataPath:
         self._path.renew(self._lease_ms)
         self._next_report = self._loop.call_later(self._report_s, self._renew)
         self.refresh()
+        self._parts.quota_manager.renew_allowances(self._parts.clock.monotonic_ms())
         has_space = self._has_ample_space
         for loan_id, partition in list(self._partitions.items()):
             lender = partition.replica.lender

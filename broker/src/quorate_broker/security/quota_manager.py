@@ -12,10 +12,11 @@ from __future__ import annotations
 
 import itertools
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from quorate_broker.security import quotas
+from quorate_broker.security.allowances import Allowance, LentQuota, Share
 from quorate_broker.security.connection_rates import ConnectionRates
 from quorate_broker.security.mutation_rates import MutationRates
 from quorate_broker.security.quotas import Limits, Quota, Quotas
@@ -99,6 +100,7 @@ class QuotaManager:
         self._throttled_ms = dict.fromkeys(quotas.OF_CLIENTS, 0)
         self._resolved: dict[tuple[str, str, str], Quota | None] = {}
         """Quotas that were looked up already."""
+        self._lent: dict[_UsageKey, LentQuota] = {}
 
     def configure(self, all_quotas: Quotas, windows: Windows) -> None:
         """Apply new quotas; what was used so far counts against them, unless the windows change."""
@@ -116,24 +118,45 @@ class QuotaManager:
         self.connections.configure(all_quotas, windows.full_ms)
         self.mutations.configure(all_quotas, windows.full_ms)
 
-    def has_quota(self, key: str, user: str, client_id: str) -> bool:
-        """Whether one of this kind applies to the client."""
-        return self._find(key, user, client_id) is not None
+    def find_share(self, key: str, user: str, client_id: str) -> Share | None:
+        """None unless a quota of this kind applies to the client."""
+        quota = self._find(key, user, client_id)
+        burst = 0.0 if quota is None else quota.limit * self._windows.full_ms / 1000
+        return None if quota is None else Share(key, quota, burst)
+
+    def lend(self, share: Share, create: Callable[[], Allowance], now_ms: int) -> Allowance:
+        """For one connection, until `take_back`. All that share the quota get the same one."""
+        lent = self._lent.get(share.shared_by) or LentQuota(share, create())
+        self._lent[share.shared_by] = lent
+        lent.share, lent.connections = share, lent.connections + 1
+        self._count(share.key, share.quota, 0, now_ms)
+        return lent.allowance
+
+    def take_back(self, share: Share, now_ms: int) -> None:
+        """The connection is Python's again, or closed."""
+        lent = self._lent[share.shared_by]
+        self._count(share.key, lent.share.quota, 0, now_ms)
+        lent.connections -= 1
+        if not lent.connections:
+            del self._lent[share.shared_by]
+
+    def renew_allowances(self, now_ms: int) -> None:
+        """Count what was used of them."""
+        for lent in self._lent.values():
+            self._count(lent.share.key, lent.share.quota, 0, now_ms)
 
     def record(self, key: str, user: str, client_id: str, amount: float, now_ms: int) -> None:
         """Count `amount` for the client, if it has such a quota."""
         quota = self._find(key, user, client_id)
         if quota is not None:
-            self._usage(key, quota, now_ms).rate.record(amount, now_ms)
+            self._count(key, quota, amount, now_ms)
 
     def throttle(self, key: str, user: str, client_id: str, amount: float, now_ms: int) -> int:
         """Count `amount`, and return how many milliseconds the client has to wait from now on."""
         quota = self._find(key, user, client_id)
         if quota is None:
             return 0
-        usage = self._usage(key, quota, now_ms)
-        if amount:
-            usage.rate.record(amount, now_ms)
+        usage = self._count(key, quota, amount, now_ms)
         wait_ms = usage.rate.wait_ms(quota.limit, now_ms)
         if key == quotas.REQUEST_PERCENTAGE:
             # As in Kafka: such a client is slowed down, but never cut off for long.
@@ -145,11 +168,12 @@ class QuotaManager:
 
     def burst(self, key: str, user: str, client_id: str) -> float | None:
         """The largest amount that may be recorded at once without a wait; None: any."""
-        quota = self._find(key, user, client_id)
-        return None if quota is None else quota.limit * self._windows.full_ms / 1000
+        share = self.find_share(key, user, client_id)
+        return None if share is None else share.burst
 
     def report(self, now_ms: int) -> QuotaReport:
         """For metrics. Those who are throttled come first; their number is limited, too."""
+        self.renew_allowances(now_ms)
         latest = itertools.islice(reversed(self._usages.values()), 10 * MAX_REPORTED)
         reports = [usage.report(now_ms) for usage in latest if not usage.rate.is_idle(now_ms)]
         # After a change of quotas, old usages may look like new ones.
@@ -174,6 +198,17 @@ class QuotaManager:
                 self._resolved.clear()
             self._resolved[client] = quotas.find(limits, user, client_id)
         return self._resolved[client]
+
+    def _count(self, key: str, quota: Quota, amount: float, now_ms: int) -> Usage:
+        """With what the data path has used; its allowance shrinks or grows to what is left."""
+        usage = self._usage(key, quota, now_ms)
+        lent = self._lent.get((key, quota.user, quota.client_id))
+        amount += 0 if lent is None else lent.collect()
+        if amount:
+            usage.rate.record(amount, now_ms)
+        if lent is not None:
+            lent.renew(usage.rate.total(now_ms))
+        return usage
 
     def _usage(self, key: str, quota: Quota, now_ms: int) -> Usage:
         shared_by = key, quota.user, quota.client_id

@@ -68,6 +68,11 @@ class Rate:
         self._expire(now_ms)
         return not self._samples
 
+    def total(self, now_ms: int) -> float:
+        """The sum of all samples."""
+        self._expire(now_ms)
+        return self._total
+
     def per_second(self, now_ms: int) -> float:
         """The rate."""
         self._expire(now_ms)

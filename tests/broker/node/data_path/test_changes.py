@@ -1,4 +1,4 @@
-"""A change of rights, quotas or settings applies to the next request, also on a lent connection."""
+"""A change of rights or settings applies to the next request, also on a lent connection."""
 
 import asyncio
 import contextlib
@@ -10,7 +10,6 @@ from quorate_broker.errors import ErrorCode
 from quorate_broker.net.session import Session
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import acls, delete_topics
-from quorate_broker.wire.messages import alter_client_quotas as quotas
 from quorate_broker.wire.messages import incremental_alter_configs as configs
 from quorate_testkit.broker import real_node
 from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProducer
@@ -110,34 +109,6 @@ def test_a_right_that_is_taken_away_is_gone(tmp_path, operation):
             assert [*codes.values()] == [0]
 
     run(tmp_path, test, *AUTHORIZER)
-
-
-@pytest.mark.parametrize(
-    ("key", "client_id", "is_native"),
-    [
-        ("producer_byte_rate", "test", (False, True)),
-        ("consumer_byte_rate", "test", (True, False)),
-        ("request_percentage", None, (False, False)),
-        ("producer_byte_rate", "another", (True, True)),
-    ],
-)
-def test_python_measures_each_request_of_a_client_with_a_quota(tmp_path, key, client_id, is_native):
-    async def test(producer, consumer, change):
-        entity = [quotas.EntityData(entity_type="client-id", entity_name=client_id)]
-        entry = quotas.EntryData(entity=entity, ops=[quotas.OpData(key=key, value=1e9)])
-        await change(quotas.AlterClientQuotasRequest(entries=[entry]))
-        traffic = producer.broker.traffic
-        before = traffic.native_produced_bytes, traffic.native_fetched_bytes
-        for _ in range(100):
-            assert ((await producer.produce()).error_code, (await consumer.fetch()).error_code) == (
-                0,
-                0,
-            )
-        traffic = producer.broker.traffic
-        after = traffic.native_produced_bytes, traffic.native_fetched_bytes
-        assert (after[0] > before[0], after[1] > before[1]) == is_native
-
-    run(tmp_path, test)
 
 
 def test_a_deleted_topic_is_gone(tmp_path):

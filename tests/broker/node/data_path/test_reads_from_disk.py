@@ -7,6 +7,7 @@ import random
 
 import pytest
 
+from quorate_broker.api import grants
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import fetch
 from quorate_testkit.broker import real_node
@@ -107,8 +108,28 @@ async def read_all(consumer):
     return count_bytes_from_disk() - before > BATCHES * BATCH_BYTES // 2
 
 
+@pytest.fixture
+def slow_disk(monkeypatch):
+    monkeypatch.setattr(grants, "FAST_DISK_BYTES_PER_S", 10**15)
+
+
+def test_of_a_fast_disk_every_late_consumer_reads_past_the_page_cache(tmp_path, monkeypatch):
+    async def test(broker, producer):
+        await fill(broker, producer)
+        first = await start_consumer(broker, producer.topic)
+        drop_pages(tmp_path)
+        await read_all(first)
+        for _ in range(2):
+            has_waited = await read_all(await start_consumer(broker, producer.topic))
+            assert has_waited == real_node.has_direct_io(tmp_path)
+
+    monkeypatch.setattr(grants, "FAST_DISK_BYTES_PER_S", 1)
+    run(tmp_path, test, is_direct=True)
+
+
+@pytest.mark.usefixtures("slow_disk")
 @pytest.mark.parametrize("is_direct", [True, False], ids=["direct", "buffered"])
-def test_the_first_consumer_reads_past_the_page_cache_and_the_second_fills_it(tmp_path, is_direct):
+def test_of_a_slow_disk_the_second_late_consumer_fills_the_page_cache(tmp_path, is_direct):
     async def test(broker, producer):
         await fill(broker, producer)
         first = await start_consumer(broker, producer.topic)
@@ -121,6 +142,7 @@ def test_the_first_consumer_reads_past_the_page_cache_and_the_second_fills_it(tm
     run(tmp_path, test, is_direct)
 
 
+@pytest.mark.usefixtures("slow_disk")
 def test_of_two_consumers_that_start_together_the_slower_one_fills_the_page_cache(tmp_path):
     async def test(broker, producer):
         await fill(broker, producer)

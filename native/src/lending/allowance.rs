@@ -1,0 +1,30 @@
+//! What the clients that share a quota may use without asking Python, which measures their rate and
+//! delays them. The reference is `quorate_broker.security.quota_manager`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+
+/// Both numbers count from its creation, so Python and the threads never undo each other's change.
+#[derive(Default)]
+pub struct Allowance {
+    pub used: AtomicI64,
+    pub limit: AtomicI64,
+}
+
+/// A client's quota of one kind, if it has one.
+#[derive(Clone)]
+pub struct Quota(pub Option<Arc<Allowance>>);
+
+impl Quota {
+    pub fn covers(&self, amount: usize) -> bool {
+        let has_room =
+            |it: &Arc<Allowance>| it.used.load(Relaxed) + amount as i64 <= it.limit.load(Relaxed);
+        self.0.as_ref().is_none_or(has_room)
+    }
+
+    pub fn count(&self, amount: usize) {
+        if let Some(allowance) = &self.0 {
+            allowance.used.fetch_add(amount as i64, Relaxed);
+        }
+    }
+}
