@@ -74,7 +74,7 @@ class Report:
     """Of requests that Python has not seen; likewise `produced_records`."""
     produced_records: int
     must_end: bool
-    """It has expired, is idle, or waits too long for a disk or a majority."""
+    """It has expired, its disk has failed, or it is idle."""
 
 class Recalled:
     """The exact end of a loan."""
@@ -131,6 +131,10 @@ class Borrower:
         """It takes no further request, and comes back when the others are answered."""
 
     def end_turn(self) -> None: ...
+    def take_progress(self) -> list[tuple[int, int, int, int]]:
+        """Each loan with how far it is appended, synced and committed; without those of which all
+        was done at the last call, too."""
+
     def take_report(self, loan: int) -> Report | None:
         """None unless more is committed and synced."""
 

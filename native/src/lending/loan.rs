@@ -18,23 +18,19 @@ use super::producers::Producers;
 use super::recent::Recent;
 use super::subscription::{End, Query};
 use super::summary::Summary;
-use super::terms::{LoanId, Recalled, Report, Role, SocketId, Terms, Waiter};
+use super::terms::{LoanId, Progress, Recalled, Report, Role, SocketId, Terms, Waiter};
 use super::writes::{Space, Write};
 use crate::wire::batch::{self, Header, NO_TIME};
 use crate::wire::rpc::{self, Append, AppendHead, Reply};
 
 /// Python gets settled batches once it would have to copy so many bytes.
 const REPORT_BYTES: u64 = 1 << 20;
-/// A leader acknowledges only what it has synced itself. Where its disk lags behind a majority for
-/// this part of `stall_ms`, Python does better.
-const SLOW_DISK_PARTS: i64 = 4;
 
 pub struct Entry {
     pub header: Header,
     pub data: Bytes,
     pub last_index: i64,
     pub position: u64,
-    arrived_ms: i64,
 }
 
 impl Entry {
@@ -67,6 +63,7 @@ pub struct Loan {
     appended_ms: i64,
     /// The settled index of the last report.
     reported_index: i64,
+    last_progress: Option<Progress>,
     produced: (u64, i64),
     has_appended: bool,
     pub has_news: bool,
@@ -101,6 +98,7 @@ impl Loan {
             is_reply_due: false,
             appended_ms: now_ms,
             reported_index: terms.commit_index.min(terms.synced_index),
+            last_progress: None,
             produced: (0, 0),
             has_appended: false,
             has_news: false,
@@ -207,7 +205,6 @@ impl Loan {
             data,
             last_index: terms.last_index,
             position,
-            arrived_ms: now_ms,
         });
         self.appended_ms = now_ms;
         (self.has_appended, self.has_news) = (true, true);
@@ -439,19 +436,22 @@ impl Loan {
         self.settled_index() > self.reported_index
     }
 
+    /// None while all is done, and Python knows that.
+    pub fn take_progress(&mut self) -> Option<Progress> {
+        let terms = &self.terms;
+        let progress = (
+            self.id,
+            terms.last_index,
+            terms.synced_index,
+            terms.commit_index,
+        );
+        let is_done = self.settled_index() == terms.last_index;
+        let has_changed = self.last_progress.replace(progress) != Some(progress);
+        (has_changed || !is_done).then_some(progress)
+    }
+
     pub fn must_end(&self, now_ms: i64) -> bool {
-        let (terms, limits) = (&self.terms, &self.terms.limits);
-        let is_leader = matches!(terms.role, Role::Leader(_));
-        let done = match is_leader {
-            true => self.settled_index(),
-            false => terms.synced_index,
-        };
-        let is_stalled = self.entries.get(self.count_to(done)).is_some_and(|oldest| {
-            let is_only_the_disk = is_leader && oldest.last_index <= terms.commit_index;
-            let parts = if is_only_the_disk { SLOW_DISK_PARTS } else { 1 };
-            now_ms - oldest.arrived_ms >= limits.stall_ms / parts
-        });
-        self.is_stopped || is_stalled || now_ms - self.appended_ms >= limits.idle_ms
+        self.is_stopped || now_ms - self.appended_ms >= self.terms.limits.idle_ms
     }
 
     pub fn take_report(&mut self, now_ms: i64) -> Report {

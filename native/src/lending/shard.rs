@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use super::Outputs;
 use super::loan::Loan;
 use super::subscription::{End, Query};
-use super::terms::{LoanId, Recalled, Report, Role, SocketId, Terms, Ticket};
+use super::terms::{LoanId, Progress, Recalled, Report, Role, SocketId, Terms, Ticket};
 use super::writes::Failure;
 use crate::wire::batch::Header;
 use crate::wire::rpc::{self, Append, Reply};
@@ -166,6 +166,13 @@ impl Shard {
             self.ended_writes.push(ended);
             outputs.wake_python();
         }
+    }
+
+    pub fn take_progress(&mut self) -> Vec<Progress> {
+        self.loans
+            .values_mut()
+            .filter_map(Loan::take_progress)
+            .collect()
     }
 
     /// Of one loan; None unless more entries have settled.

@@ -69,11 +69,14 @@ pub struct Limits {
     pub append_bytes: usize,
     /// What the own disk, or a follower, may lack.
     pub lag_bytes: u64,
-    /// The loan must end when an entry has waited so long for a disk or a majority.
+    /// Python recalls the loan when an entry has waited so long for a disk or a majority.
     pub stall_ms: i64,
-    /// Likewise, after this time without an entry.
+    /// The loan must end after this time without an entry.
     pub idle_ms: i64,
 }
+
+/// The indexes up to which a log is appended, synced and committed.
+pub type Progress = (LoanId, i64, i64, i64);
 
 /// What has happened since the last report.
 pub struct Report {

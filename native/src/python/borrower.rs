@@ -10,7 +10,7 @@ use pyo3::prelude::*;
 use super::Contiguous;
 use super::values::{Recalled, Report, read_terms, unpack_ended_write};
 use crate::lending::shard::Shard;
-use crate::lending::terms::{self, LoanId, SocketId, Terms, Ticket};
+use crate::lending::terms::{self, LoanId, Progress, SocketId, Terms, Ticket};
 use crate::lending::{self, Outputs};
 use crate::wire::batch::Header;
 use crate::wire::rpc::{Append, AppendHead, Reply};
@@ -152,6 +152,11 @@ impl Borrower {
 
     fn end_turn(&self, py: Python) -> PyResult<()> {
         self.0.act(py, &lending::Borrower::end_due_turns)
+    }
+
+    fn take_progress(&self, py: Python) -> PyResult<Vec<Progress>> {
+        let shards = self.0.get(py)?.lock_each();
+        Ok(shards.flat_map(|mut it| it.take_progress()).collect())
     }
 
     fn take_report(&self, py: Python, loan: LoanId) -> PyResult<Option<Report>> {

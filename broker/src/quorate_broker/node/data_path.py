@@ -1,5 +1,6 @@
 """Runs the native data path of a broker: lends it busy logs, and applies what it reports.
 
+    every 5 ms              how far each lent log has got, in one call: recall those that stall
     every 100 ms            renew loans and allowances, and take the reports of all in one call
     the extension's event   reports that someone waits for; frames, sockets and writes that are back
     metadata, settings      `review`: revoke grants and recall loans whose terms have changed
@@ -32,6 +33,7 @@ from quorate_broker.partition.partition import Partition
 if TYPE_CHECKING:
     from quorate_native import Report
 
+PROGRESS_MS = 5
 MAX_REPORT_MS = 100
 RENEWALS_PER_LEASE = 4
 AMPLE_BYTES = 256 << 20
@@ -74,6 +76,7 @@ class DataPath:
         """By recalled loan."""
         self._loop = asyncio.get_running_loop()
         self._next_report: asyncio.TimerHandle | None = None
+        self._next_progress: asyncio.TimerHandle | None = None
         self._loop.add_reader(self._path.fileno(), self._take_events)
         self._loop.add_reader(self._path.encrypted_fileno(), self._send_plaintext)
         parts.dynamic_config.on_any_change(self.review)
@@ -81,8 +84,8 @@ class DataPath:
 
     def close(self) -> None:
         """After all logs are closed. Blocking, while a write of the extension is under way."""
-        if self._next_report is not None:
-            self._next_report.cancel()
+        for timer in filter(None, (self._next_report, self._next_progress)):
+            timer.cancel()
         self._timer.other_syncs.remove(self._list_syncs)
         self._loop.remove_reader(self._path.fileno())
         self._loop.remove_reader(self._path.encrypted_fileno())
@@ -112,6 +115,11 @@ class DataPath:
         if (loan := replica.lend(offer)) is not None:
             self._partitions[loan.id] = partition
             self._schedule_renewal()
+            self._schedule_progress()
+
+    def _schedule_progress(self) -> None:
+        if self._next_progress is None and self._partitions:
+            self._next_progress = self._loop.call_later(PROGRESS_MS / 1000, self._check_progress)
 
     def _schedule_renewal(self) -> None:
         if self._next_report is None:
@@ -173,6 +181,16 @@ class DataPath:
         traffic.native_fetched_bytes += fetched_bytes
         if self._partitions:
             self._apply(self._path.take_reports(of_all=True))
+
+    def _check_progress(self) -> None:
+        self._next_progress = None
+        self._schedule_progress()
+        now_ms = self._parts.clock.monotonic_ms()
+        for loan_id, appended, synced, committed in self._path.take_progress():
+            partition = self._partitions[loan_id]
+            loan = partition.replica.lender.loan
+            if loan is not None and loan.stalls.record(appended, synced, committed, now_ms):
+                partition.feed(partition.replica.lender.recall)
 
     def _renew(self) -> None:
         self._path.renew(self._lease_ms)

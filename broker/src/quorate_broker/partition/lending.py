@@ -22,6 +22,7 @@ from quorate_broker.log.log import Log, LogSettings
 from quorate_broker.partition import loan_terms, transaction_table
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.loan_terms import Offer
+from quorate_broker.partition.stalls import StallDetector
 from quorate_broker.raft.core import NEVER_MS, Raft
 from quorate_broker.raft.lending import RaftLoan
 from quorate_broker.raft.messages import (
@@ -84,6 +85,7 @@ class Loan:
     links: dict[Peer, int]
     settings: LogSettings
     since_ms: int
+    stalls: StallDetector
     producers: set[int] = field(default_factory=set)
     """The borrower checks their sequence numbers: the replica's own table lags behind."""
     boundaries: dict[int, Boundary] = field(default_factory=dict)
@@ -150,7 +152,8 @@ class Lender:
             self.pause(MOST_PAUSE_MS)
             return None
         self._log.is_lent = True
-        self.loan = Loan(loan_id, offer, raft, links, self._log.settings, self._raft.now_ms)
+        stalls = StallDetector(log_terms.last_index, raft.is_leader, limits.stall_ms)
+        self.loan = Loan(loan_id, offer, raft, links, self._log.settings, self._raft.now_ms, stalls)
         self.end_turn()
         return self.loan
 

@@ -35,7 +35,7 @@ class Offer(NamedTuple):
 
 
 class Limits(NamedTuple):
-    """The borrower refuses what would exceed them, or asks for the recall."""
+    """The borrower refuses what would exceed them, or the loan is recalled."""
 
     segment_bytes: int
     segment_ms: int

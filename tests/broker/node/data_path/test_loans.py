@@ -1,7 +1,9 @@
 """Lent logs and connections on a real disk and real sockets: order, limits, failures, the end."""
 
 import asyncio
+import collections
 import contextlib
+import itertools
 import os
 import pathlib
 import socket
@@ -11,6 +13,7 @@ import pytest
 
 from quorate_broker.errors import ErrorCode
 from quorate_broker.node import data_path
+from quorate_broker.partition.stalls import StallDetector
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import list_offsets, metadata
 from quorate_testkit.broker import real_node
@@ -228,3 +231,59 @@ def test_no_log_stays_lent_near_the_end_of_the_disk(tmp_path, monkeypatch):
             assert partition_of(producer).replica.lender.loan is None
 
     run(tmp_path, test)
+
+
+def test_python_learns_every_few_milliseconds_how_far_each_log_has_got(tmp_path, monkeypatch):
+    async def test(producer, _):
+        broker, seen = producer.broker, collections.defaultdict(list)
+        other = BusyProducer(broker, producer.client, await broker.create_topic("u"))
+        monkeypatch.setattr(StallDetector, "record", lambda it, *call: seen[it].append(call))
+
+        def has_quick_calls(one):
+            loan = partition_of(one).replica.lender.loan
+            calls = [] if loan is None else seen[loan.stalls]
+            return any(0 < b[3] - a[3] < 10 and b[0] > a[0] for a, b in itertools.pairwise(calls))
+
+        while not (has_quick_calls(producer) and has_quick_calls(other)):
+            await producer.produce()
+            await other.produce()
+        for one in (producer, other):
+            replica = partition_of(one).replica
+            ends = (replica.log.last_index,) * 3
+            await until(lambda ends=ends: any(it[-1][:3] == ends for it in seen.values() if it))
+
+    run(tmp_path, test)
+
+
+def test_a_log_that_stalls_is_recalled_and_goes_on(tmp_path, monkeypatch):
+    async def test(producer, end):
+        lender = partition_of(producer).replica.lender
+        loan = lender.loan
+        monkeypatch.setattr(loan.stalls, "record", lambda *_: True)
+        while lender.loan is loan:
+            assert (await producer.produce()).base_offset == end
+            end += 1
+        assert (await producer.produce()).base_offset == end
+
+    run(tmp_path, test)
+
+
+def test_a_new_segment_has_nothing_of_a_deleted_one_but_zeros_behind_its_end(tmp_path):
+    async def main():
+        async with real_node.running(tmp_path) as broker:
+            topic = await broker.create_topic("t", segment_bytes=str(1 << 20))
+            producer = BusyProducer(broker, await broker.connect(), topic)
+            folder = pathlib.Path(partition_of(producer).replica.log.path)
+            for _ in range(3):
+                for _ in range(25):
+                    offset = (await producer.produce(some_batch(b"old" * 20_000))).base_offset
+                await partition_of(producer).move_start(offset)
+                await until(lambda: len([*folder.glob("*.log")]) == 1)
+                await producer.become_lent()
+                log = partition_of(producer).replica.log
+                behind = os.pread(
+                    log.active_handle, 1 << 20, log.find_cursor(log.next_offset).position
+                )
+                assert behind == bytes(len(behind)) != b""
+
+    asyncio.run(main())

@@ -204,6 +204,7 @@ LENDING_TROUBLES = (
     "ended within a lent write",
     "lent write failed",
     "loan expired",
+    "loan stalled",
 )
 LENDING = Layer(run_lending, {100: LENDING_TROUBLES, **TROUBLES})
 CORE = Layer(run_core, TROUBLES)

@@ -31,6 +31,7 @@ from quorate_broker.errors import ErrorCode
 from quorate_broker.log.disk import FULL, Disk, reserve
 from quorate_broker.log.journal import StateJournal
 from quorate_broker.net import raft_frames, rpc
+from quorate_broker.node import data_path
 from quorate_broker.partition import loan_terms
 from quorate_broker.partition.lending import Loan
 from quorate_broker.partition.replica import Effects, ProposeResult
@@ -55,7 +56,7 @@ ENDLESS = 2**62
 RULES = AppendRules(1 << 20, False, False, ENDLESS, ENDLESS, PRODUCER, -1)
 GRANT = Grant(None, [(TOPIC, TOPIC_ID.bytes, None, RULES)])
 _RAFT = RaftSettings()
-_REPORT_US = 100_000
+_REPORT_US = 1_000 * data_path.MAX_REPORT_MS
 _BLOCK_BYTES = 512
 
 
@@ -117,7 +118,7 @@ class LendingProcess(Process):
         self._lent: _Lent | None = None
         """The last loan."""
         self._renewed_ms = 0
-        self._is_renewing = False
+        self._is_renewing = self._is_progress_due = False
         self._acked_offset = 0
 
     def end(self) -> None:
@@ -171,6 +172,7 @@ class LendingProcess(Process):
                 self._send(next(p for p, link in self._links.items() if link == socket), frame)
         if wakes_python:
             self.later(self._world.dice.randint(0, 2_000), self._take_events)
+        self._schedule_progress()
 
     def _send(self, to: Peer, frame: bytes) -> None:
         self._check_loan()
@@ -317,6 +319,22 @@ class LendingProcess(Process):
             self._renewed_ms = now_ms
             self.later(_REPORT_US, self._renew)
             self._take_events(of_all=True)
+
+    def _schedule_progress(self) -> None:
+        """Unlike in a broker, only after the borrower has run: the other checks find nothing."""
+        if not self._is_progress_due and self.replica.lender.loan is not None:
+            self._is_progress_due = True
+            self.later(1_000 * data_path.PROGRESS_MS, self._check_progress)
+
+    def _check_progress(self) -> None:
+        self._is_progress_due, lender = False, self.replica.lender
+        for _, appended, synced, committed in self.borrower.take_progress():
+            loan, now_ms = lender.loan, self._host.clock.monotonic_ms()
+            if loan is not None and loan.stalls.record(appended, synced, committed, now_ms):
+                self._world.seen["loan stalled"] += 1
+                lender.recall()
+                self.drive()
+            self._schedule_progress()
 
     def _take_events(self, of_all: bool = False) -> None:
         lender = self.replica.lender
