@@ -17,6 +17,7 @@ import dataclasses
 import functools
 import os
 import pathlib
+import shutil
 import signal
 import sys
 import tempfile
@@ -28,6 +29,7 @@ from comparison.cases import Scope
 from comparison.results import Header, Results
 from quorate_broker import native
 from quorate_testbed import debian, image_python, paths
+from quorate_testbed import native as native_build
 from quorate_testbed.progress import BedError
 from quorate_testbed.shell import CommandError
 from quorate_testkit.broker import kafka_jars, repository
@@ -83,6 +85,15 @@ def scope_of(chosen: argparse.Namespace) -> Scope:
     return scope
 
 
+def prepare_commit(revision: str, folder: pathlib.Path) -> pathlib.Path:
+    """The import path of its broker and its extension; with another it would run in Python."""
+    source = repository.source_of(revision, folder)
+    sources = None if native.PROBLEM else repository.native_sources_of(revision, folder)
+    if sources is not None:
+        shutil.copy(native_build.build(sources=sources), source)
+    return source
+
+
 def create_all(chosen: argparse.Namespace, folder: pathlib.Path) -> dict[str, runs.Create]:
     """How to create each system; `folder` gets the code of commits."""
     if chosen.pure_python:
@@ -91,9 +102,8 @@ def create_all(chosen: argparse.Namespace, folder: pathlib.Path) -> dict[str, ru
     if not chosen.base:
         both: dict[str, runs.Create] = {QUORATE: systems.Quorate, KAFKA: systems.Kafka}
         return {name: both[name] for name in both if chosen.system in (None, name)}
-    source = repository.source_of
-    base = source(chosen.base, folder / "base")
-    head = source(chosen.head, folder / "head") if chosen.head else systems.HERE
+    base = prepare_commit(chosen.base, folder / "base")
+    head = prepare_commit(chosen.head, folder / "head") if chosen.head else systems.HERE
     return {
         "head": functools.partial(systems.Quorate, source=head),
         "base": functools.partial(systems.Quorate, source=base),

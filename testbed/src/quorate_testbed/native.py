@@ -40,19 +40,19 @@ def cargo_variables() -> dict[str, str]:
     }
 
 
-def build(machine: str = MACHINE) -> Path:
+def build(machine: str = MACHINE, sources: Path = SOURCES) -> Path:
     """The library for `x86_64` or `aarch64`. Raises BedError with the reason."""
-    files = [SOURCES / "Cargo.toml", SOURCES / "Cargo.lock", *SOURCES.glob("src/**/*.rs")]
-    library = paths.cache() / "native" / paths.hash_files(files, SOURCES, machine) / FILE
+    files = [sources / "Cargo.toml", sources / "Cargo.lock", *sources.glob("src/**/*.rs")]
+    library = paths.cache() / "native" / paths.hash_files(files, sources, machine) / FILE
     library.parent.mkdir(parents=True, exist_ok=True)
     with (library.parent.parent / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # all checkouts share cargo's folder
         if not library.exists():
-            _replace(_compile(machine), library)
+            _replace(_compile(machine, sources), library)
     return library
 
 
-def _compile(machine: str) -> Path:
+def _compile(machine: str, sources: Path) -> Path:
     if shutil.which("cargo") is None:
         raise BedError(f"cargo is missing; {HOW_TO_GET}")
     _say(f"the native extension for {machine}, with cargo (once)")
@@ -67,7 +67,7 @@ def _compile(machine: str) -> Path:
         # Cargo goes by modification times, which say nothing about another checkout's files.
         clean = ["cargo", "clean", *options, "--package", "quorate-native"]
         for command in (clean, ["cargo", "build", *options]):
-            run(command, environment=os.environ | variables, directory=SOURCES)
+            run(command, environment=os.environ | variables, directory=sources)
     except CommandError as error:
         raise BedError(f"cargo failed; {advice}\n{error}") from error
     return folder / "release" / "libquorate_native.so"

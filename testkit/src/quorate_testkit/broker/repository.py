@@ -25,7 +25,7 @@ def commit() -> str:
     """The current commit, with a `+` when the broker or the test kit has uncommitted changes."""
     try:
         head = _git("rev-parse", "--short", "HEAD").decode()
-        changes = _git("status", "--porcelain", ":/broker/src", ":/testkit/src")
+        changes = _git("status", "--porcelain", ":/broker/src", ":/native", ":/testkit/src")
     except (OSError, subprocess.CalledProcessError):
         return "no-commit+"
     return head.strip() + "+" * bool(changes)
@@ -47,11 +47,21 @@ def resolve(revision: str) -> str:
 
 def source_of(revision: str, folder: pathlib.Path) -> pathlib.Path:
     """Extracts the broker's code of that commit below `folder`; returns the import path."""
+    return _extract(revision, "broker/src", folder)
+
+
+def native_sources_of(revision: str, folder: pathlib.Path) -> pathlib.Path | None:
+    """The same for the native extension; None for a commit without one."""
+    has_extension = _git("ls-tree", "--full-tree", revision, "native")
+    return _extract(revision, "native", folder) if has_extension else None
+
+
+def _extract(revision: str, path: str, folder: pathlib.Path) -> pathlib.Path:
     folder.mkdir(exist_ok=True)
     root = _git("rev-parse", "--show-toplevel").decode().strip()
-    packed = _git("-C", root, "archive", "--format=tar", revision, "broker/src")
+    packed = _git("-C", root, "archive", "--format=tar", revision, path)
     subprocess.run(["tar", "-x", "-C", str(folder)], input=packed, check=True)
-    return folder / "broker" / "src"
+    return folder / path
 
 
 def _git(*arguments: str) -> bytes:
