@@ -1,6 +1,6 @@
 """Runs the native data path of a broker: lends it busy logs, and applies what it reports.
 
-    every 5 ms              how far each lent log has got, in one call: recall those that stall
+    every 8 ms              how far each lent log has got, in one call: recall those that stall
     every 100 ms            renew loans and allowances, and take the reports of all in one call
     the extension's event   reports that someone waits for; frames, sockets and writes that are back
     metadata, settings      `review`: revoke grants and recall loans whose terms have changed
@@ -33,7 +33,7 @@ from quorate_broker.partition.partition import Partition
 if TYPE_CHECKING:
     from quorate_native import Report
 
-PROGRESS_MS = 5
+PROGRESS_MS = 8
 MAX_REPORT_MS = 100
 RENEWALS_PER_LEASE = 4
 AMPLE_BYTES = 256 << 20

@@ -242,7 +242,7 @@ def test_python_learns_every_few_milliseconds_how_far_each_log_has_got(tmp_path,
         def has_quick_calls(one):
             loan = partition_of(one).replica.lender.loan
             calls = [] if loan is None else seen[loan.stalls]
-            return any(0 < b[3] - a[3] < 10 and b[0] > a[0] for a, b in itertools.pairwise(calls))
+            return any(0 < b[3] - a[3] < 20 and b[0] > a[0] for a, b in itertools.pairwise(calls))
 
         while not (has_quick_calls(producer) and has_quick_calls(other)):
             await producer.produce()
