@@ -199,9 +199,10 @@ class DataPath(Borrower):
     def feed(self, socket: int, plaintext: _Buffer) -> bool:
         """Of a connection with TLS. False: feed no more until it is resumed."""
 
-    def take_plaintext(self) -> tuple[list[tuple[int, bytes]], list[int]]:
-        """For connections with TLS: whole frames to send, and those that are resumed (first when
-        they are adopted). Call `take_received` next, before any is fed again."""
+    def take_plaintext(self) -> tuple[list[tuple[int, bytes]], list[int], int | None]:
+        """For connections with TLS: whole frames to send; those that are resumed (first when they
+        are adopted); and the monotonic millisecond at which to call again. Call `take_received`
+        next, before any is fed again."""
 
     def close(self) -> None:
         """Stop all loans, close all sockets, and wait for the writes under way."""

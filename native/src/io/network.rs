@@ -38,7 +38,7 @@ pub enum Command {
     /// An encrypted connection has something to send.
     Flush(SocketId),
     Close(SocketId),
-    /// Another thread has given its shard an input.
+    /// Another thread has given its shard an input; or Python has to learn of a timer.
     EndTurn,
     Stop,
 }
@@ -85,6 +85,8 @@ pub struct Plaintext {
     pub sends: Vec<(SocketId, Vec<Bytes>)>,
     /// To be read again.
     pub resumed: Vec<SocketId>,
+    /// When to call again, for a Fetch that waits.
+    pub due_ms: Option<i64>,
 }
 
 pub struct Network {
@@ -177,7 +179,8 @@ impl Network {
             self.client_bytes -= count_client_bytes(connection);
             connection.add_bytes(&mut self.tools.buffers, bytes);
             self.client_bytes += count_client_bytes(connection);
-            self.serve(id, false);
+            let is_behind_a_wait = matches!(connection.stop, Stop::Waiting(_));
+            self.serve(id, is_behind_a_wait);
             self.tools.shared.act(Borrower::end_due_turns);
         }
         (self.connections.get(&id)).is_some_and(|it| !is_paused(it.stop))
@@ -186,6 +189,7 @@ impl Network {
     pub fn take_plaintext(&mut self) -> Plaintext {
         self.run_commands();
         self.end_turn();
+        self.plaintext.due_ms = self.timers.peek().map(|Reverse((due_ms, _))| *due_ms);
         mem::take(&mut self.plaintext)
     }
 
@@ -273,6 +277,9 @@ impl Network {
                 if until_ms < connection.timer_ms {
                     connection.timer_ms = until_ms;
                     self.timers.push(Reverse((until_ms, id)));
+                    if self.shard.is_none() {
+                        self.inbox.post(Command::EndTurn);
+                    }
                 }
             }
             Stop::Refused => {

@@ -136,11 +136,15 @@ impl DataPath {
         Ok(lock(&self.0.encrypted).feed(socket, plaintext.as_slice()))
     }
 
-    fn take_plaintext(&self, py: Python) -> PyResult<(Frames, Vec<SocketId>)> {
+    fn take_plaintext(&self, py: Python) -> PyResult<(Frames, Vec<SocketId>, Option<i64>)> {
         let plaintext = lock(&self.0.encrypted).take_plaintext();
         let sends = plaintext.sends.iter();
         let sends = sends.map(|(socket, pieces)| Ok((*socket, join(py, pieces)?)));
-        Ok((sends.collect::<PyResult<_>>()?, plaintext.resumed))
+        Ok((
+            sends.collect::<PyResult<_>>()?,
+            plaintext.resumed,
+            plaintext.due_ms,
+        ))
     }
 
     fn take_fetched_bytes(&self) -> u64 {

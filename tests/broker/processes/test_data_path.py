@@ -184,7 +184,7 @@ def test_no_record_is_lost_or_repeated_when_brokers_die_hang_and_stop(tmp_path, 
     settings = secure(cluster, tmp_path) if has_tls else {"bootstrap.servers": cluster.bootstrap}
     with loaded(cluster, settings, codec) as load:
         wait_until_lent(cluster, cluster.brokers)
-        for direction in (0,) if has_tls else (0, 1):
+        for direction in (0, 1):
             wait_for_native_bytes(cluster, direction)
         killed = cluster.partition_leader("t")
         cluster.kill(killed)

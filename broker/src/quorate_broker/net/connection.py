@@ -123,6 +123,8 @@ class Connection(asyncio.BufferedProtocol):
             self._transport.close()
             return
         if self._loan.socket is not None:
+            if self._writing_paused:  # it asks for more than it reads
+                self._loan.revoke()
             self._loan.socket.feed(nbytes)
             return
         self._received.wrote(nbytes)
@@ -131,7 +133,6 @@ class Connection(asyncio.BufferedProtocol):
 
     def pause_writing(self) -> None:
         self._writing_paused = True
-        self._loan.revoke()
 
     def resume_writing(self) -> None:
         self._writing_paused = False

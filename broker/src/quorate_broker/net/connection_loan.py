@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 from quorate_broker.api import grants
 from quorate_broker.api.context import Call, Context
 from quorate_broker.api.topics import lookup
-from quorate_broker.net.lent_sockets import LentSocket, LentSockets, is_encrypted
+from quorate_broker.net.lent_sockets import LentSocket, LentSockets
 from quorate_broker.net.receive_buffer import ReceiveBuffer
 from quorate_broker.security.allowances import Allowance
 from quorate_broker.tcp import writing
@@ -155,8 +155,7 @@ class ConnectionLoan:
             self.socket = lending.sockets.lend(
                 self, transport, lambda handle: path.adopt_producer((handle, *client), grant)
             )
-        # A consumer with TLS would gain little: Python has to encrypt all of its records.
-        elif isinstance(grant, grants.ReadGrant) and not is_encrypted(transport):
+        elif isinstance(grant, grants.ReadGrant):
             wanted = lending.subscribe(self, grant, self._offsets, self._session_id)
             self.socket = wanted and lending.sockets.lend(
                 self, transport, lambda handle: path.adopt_consumer((handle, *client), wanted)

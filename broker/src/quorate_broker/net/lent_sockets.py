@@ -74,7 +74,7 @@ class LentSockets:
         if transport.is_closing() or len(self._sockets) >= self._most:
             return None
         handle = None
-        if is_encrypted(transport):
+        if isinstance(transport, TlsConnection):
             self.plaintext = self.plaintext or memoryview(bytearray(_PLAINTEXT_BYTES))
         elif transport.get_write_buffer_size():  # the data path's bytes would overtake them
             return None
@@ -94,15 +94,19 @@ class LentSockets:
         self._sockets.pop(lent.id, None)
         self._closed(lent.id)
 
-    def send_plaintext(self) -> None:
-        """Do what the data path asks of the connections with TLS; then call `deliver`."""
-        sends, resumed = self.path.take_plaintext()
+    def send_plaintext(self) -> int | None:
+        """Do what the data path asks of the connections with TLS; then call `deliver`.
+
+        Returns the monotonic millisecond at which it is due again, for a Fetch that waits.
+        """
+        sends, resumed, due_ms = self.path.take_plaintext()
         for socket_id, frames in sends:
             if (lent := self._sockets.get(socket_id)) is not None:
                 lent.owner.send_plaintext(frames)
         for socket_id in resumed:
             if (lent := self._sockets.get(socket_id)) is not None:
                 lent.transport.resume_reading()
+        return due_ms
 
     def deliver(self, frames: list[tuple[int, bytes]], returned: list[Returned]) -> None:
         """What `DataPath.take_received` has returned."""
@@ -113,8 +117,3 @@ class LentSockets:
             if (lent := self._sockets.pop(back.socket, None)) is not None:
                 lent.transport.pause_reading()
                 lent.owner.returned(back)
-
-
-def is_encrypted(transport: asyncio.Transport) -> bool:
-    """Whether it has TLS."""
-    return isinstance(transport, TlsConnection)

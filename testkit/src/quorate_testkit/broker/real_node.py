@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import pathlib
 import random
+import ssl
 from collections.abc import AsyncIterator
 
 from quorate_broker import config
@@ -21,6 +22,7 @@ from quorate_broker.node.environment import system_environment
 from quorate_broker.node.main import Node
 from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.partition.partition import Partition, Traffic
+from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.kafka_client import KafkaClient, until
 from quorate_testkit.broker.processes import options_on_free_ports
 
@@ -30,10 +32,11 @@ PATIENCE_S = 120
 class RealNode:
     """The only broker of its cluster."""
 
-    def __init__(self, folder: pathlib.Path, *overrides: str) -> None:
+    def __init__(self, folder: pathlib.Path, *overrides: str, has_tls: bool = False) -> None:
         options = options_on_free_ports(1, 0)
         (planned,) = plan.nodes(options, folder)
         plan.write([planned])
+        self._tls = _add_tls(planned.config_file) if has_tls else None
         settings = config.load(planned.config_file, {}, overrides)
         self.port = options.port
         self.stop = asyncio.Event()
@@ -59,7 +62,7 @@ class RealNode:
 
     async def connect(self) -> KafkaClient:
         """A connection that is closed with the broker."""
-        self.clients.append(await KafkaClient.connect(self.port))
+        self.clients.append(await KafkaClient.connect(self.port, tls=self._tls))
         return self.clients[-1]
 
     async def create_topic(self, name: str, partitions: int = 1, **own: str) -> Topic:
@@ -83,10 +86,22 @@ class RealNode:
         return found
 
 
+def _add_tls(config_file: pathlib.Path) -> ssl.SSLContext:
+    """To its only listener. Returns the context of clients."""
+    authority = Authority(config_file.parent / "tls")
+    server = authority.issue("server")
+    lines = f'protocol = "SSL"\nssl.keystore.location = "{server.certificate}"\n'
+    lines += f'ssl.keystore.key.location = "{server.key}"'
+    config_file.write_text(config_file.read_text().replace('authentication = "none"', lines))
+    return ssl.create_default_context(cafile=authority.certificate)
+
+
 @contextlib.asynccontextmanager
-async def running(folder: pathlib.Path, *overrides: str) -> AsyncIterator[RealNode]:
+async def running(
+    folder: pathlib.Path, *overrides: str, has_tls: bool = False
+) -> AsyncIterator[RealNode]:
     """A broker that serves; it is stopped at the end of the block."""
-    broker = RealNode(folder, *overrides)
+    broker = RealNode(folder, *overrides, has_tls=has_tls)
     async with asyncio.TaskGroup() as tasks:
         task = tasks.create_task(broker.node.run())
         try:

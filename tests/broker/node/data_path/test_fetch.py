@@ -14,11 +14,12 @@ from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProdu
 from quorate_testkit.broker.kafka_client import fetch_request, produce_request, some_batch, until
 
 PARTITIONS = 3
+plain_and_tls = pytest.mark.parametrize("has_tls", [False, True], ids=["plain", "tls"])
 
 
-def run(folder, test, *settings):
+def run(folder, test, *settings, has_tls=False):
     async def main():
-        async with real_node.running(folder, *settings) as broker:
+        async with real_node.running(folder, *settings, has_tls=has_tls) as broker:
             topic = await broker.create_topic("t", PARTITIONS, segment_bytes=str(1 << 20))
             producer = BusyProducer(broker, await broker.connect(), topic)
             await test(broker, producer, BusyConsumer(broker, await broker.connect(), topic))
@@ -100,12 +101,12 @@ class Model:
         assert sum(sizes) <= request.max_bytes or len(sizes) == 1
 
 
-@pytest.mark.parametrize("natively", [True, False], ids=["native", "python"])
+@pytest.mark.parametrize("path", ["native", "native with TLS", "python"])
 @pytest.mark.parametrize(
     ("version", "has_session"), [(4, False), (7, True), (11, False), (12, True), (18, True)]
 )
 def test_every_response_has_the_next_batches_within_its_limits(
-    tmp_path, natively, version, has_session
+    tmp_path, path, version, has_session
 ):
     async def test(broker, producer, consumer):
         model = Model(random.Random(version), producer.topic, version, has_session)
@@ -121,7 +122,8 @@ def test_every_response_has_the_next_batches_within_its_limits(
         sizes = [16 + len(one) for held, end in read for at, one in held.items() if at < end]
         assert traffic.fetched_bytes == sum(sizes)
 
-    run(tmp_path, test, f"native.enable={natively}")
+    natively = path != "python"
+    run(tmp_path, test, f"native.enable={natively}", has_tls="TLS" in path)
 
 
 async def reach_the_end(producer, consumer):
@@ -132,7 +134,8 @@ async def reach_the_end(producer, consumer):
         await consumer.fetch()
 
 
-def test_a_fetch_at_the_end_waits_for_the_next_record(tmp_path):
+@plain_and_tls
+def test_a_fetch_at_the_end_waits_for_the_next_record(tmp_path, has_tls):
     async def test(broker, producer, consumer):
         answered_natively = False
         while not answered_natively:
@@ -144,10 +147,11 @@ def test_a_fetch_at_the_end_waits_for_the_next_record(tmp_path):
             assert batch.parse_header((await waiting).records).base_offset == offset
             answered_natively = broker.traffic.native_fetched_bytes > before
 
-    run(tmp_path, test)
+    run(tmp_path, test, has_tls=has_tls)
 
 
-def test_a_fetch_without_a_record_is_answered_after_its_wait(tmp_path):
+@plain_and_tls
+def test_a_fetch_without_a_record_is_answered_after_its_wait(tmp_path, has_tls):
     async def test(broker, producer, consumer):
         await reach_the_end(producer, consumer)
         began = asyncio.get_running_loop().time()
@@ -156,7 +160,7 @@ def test_a_fetch_without_a_record_is_answered_after_its_wait(tmp_path):
         assert (answer.error_code, answer.high_watermark) == (0, consumer.offset)
         assert not answer.records
 
-    run(tmp_path, test)
+    run(tmp_path, test, has_tls=has_tls)
 
 
 async def fill(broker, producer, count=100):
@@ -213,7 +217,8 @@ def test_a_rotten_batch_is_never_served(tmp_path, at):
     run(tmp_path, test)
 
 
-def test_bytes_that_are_not_in_memory_are_served_all_the_same(tmp_path):
+@plain_and_tls
+def test_bytes_that_are_not_in_memory_are_served_all_the_same(tmp_path, has_tls):
     async def test(broker, producer, consumer):
         await fill(broker, producer)
         await consumer.become_lent()
@@ -224,7 +229,7 @@ def test_bytes_that_are_not_in_memory_are_served_all_the_same(tmp_path):
         assert batch.parse_header(answer.records).base_offset == offset
         assert broker.traffic.native_fetched_bytes == before + len(answer.records)
 
-    run(tmp_path, test)
+    run(tmp_path, test, has_tls=has_tls)
 
 
 @pytest.mark.parametrize(
@@ -249,3 +254,55 @@ def test_python_answers_what_does_not_continue_a_subscription(tmp_path, change, 
         assert response.responses[0].partitions[0].error_code == code
 
     run(tmp_path, test)
+
+
+def test_the_wait_of_a_fetch_with_tls_ends_without_a_renewal(tmp_path):
+    async def test(broker, producer, consumer):
+        await fill(broker, producer)
+        await consumer.become_lent()
+        while consumer.offset < 100:
+            await consumer.fetch()
+        broker.replicas.lending._next_report.cancel()
+        for _ in range(3):
+            assert not (await consumer.fetch(max_wait_ms=20)).records
+
+    run(tmp_path, test, has_tls=True)
+
+
+@plain_and_tls
+def test_a_request_behind_a_fetch_that_waits_gives_its_connection_back(tmp_path, has_tls):
+    async def test(broker, producer, consumer):
+        await fill(broker, producer)
+        await until(lambda: not broker.lent_connections)
+        await consumer.become_lent()
+        consumer.client.send(fetch_request("t", 100, max_wait_ms=5_000), VERSION)
+        waiting = asyncio.create_task(consumer.client.receive())
+        await asyncio.wait([waiting], timeout=0.05)
+        consumer.client.send(fetch_request("t", 0), VERSION)
+        await until(lambda: not broker.lent_connections)
+        assert not waiting.done()
+        await producer.produce()
+        for response in (await waiting, await consumer.client.receive()):
+            assert response.responses[0].partitions[0].records
+
+    run(tmp_path, test, has_tls=has_tls)
+
+
+@plain_and_tls
+def test_a_consumer_that_does_not_read_is_sent_no_more_than_a_few_responses(tmp_path, has_tls):
+    async def test(broker, producer, consumer):
+        for _ in range(60):
+            await producer.produce(some_batch(bytes(10_000)))
+        await until(lambda: broker.partition(producer.topic).replica.lender.loan is None)
+        await consumer.become_lent()
+        consumer.client.writer.transport.pause_reading()
+        before = broker.traffic.fetched_bytes
+        for _ in range(300):
+            consumer.client.send(fetch_request("t", consumer.offset), VERSION)
+            await broker.node.context.new_producer_id()  # the broker has had some turns
+        assert broker.traffic.fetched_bytes - before < 40 << 20
+        consumer.client.writer.transport.resume_reading()
+        for _ in range(300):
+            assert (await consumer.client.receive()).responses[0].partitions[0].error_code == 0
+
+    run(tmp_path, test, has_tls=has_tls)
