@@ -17,10 +17,10 @@ PARTITIONS = 3
 plain_and_tls = pytest.mark.parametrize("has_tls", [False, True], ids=["plain", "tls"])
 
 
-def run(folder, test, *settings, has_tls=False):
+def run(folder, test, *settings, has_tls=False, segment_bytes=1 << 20):
     async def main():
         async with real_node.running(folder, *settings, has_tls=has_tls) as broker:
-            topic = await broker.create_topic("t", PARTITIONS, segment_bytes=str(1 << 20))
+            topic = await broker.create_topic("t", PARTITIONS, segment_bytes=str(segment_bytes))
             producer = BusyProducer(broker, await broker.connect(), topic)
             await test(broker, producer, BusyConsumer(broker, await broker.connect(), topic))
 
@@ -289,20 +289,25 @@ def test_a_request_behind_a_fetch_that_waits_gives_its_connection_back(tmp_path,
 
 
 @plain_and_tls
-def test_a_consumer_that_does_not_read_is_sent_no_more_than_a_few_responses(tmp_path, has_tls):
+def test_a_consumer_that_asks_on_without_reading_goes_back_to_python(tmp_path, has_tls):
     async def test(broker, producer, consumer):
-        for _ in range(60):
-            await producer.produce(some_batch(bytes(10_000)))
-        await until(lambda: broker.partition(producer.topic).replica.lender.loan is None)
+        for _ in range(120):
+            await producer.produce(some_batch(bytes(300_000)))
+        await until(lambda: not broker.lent_connections)
         await consumer.become_lent()
         consumer.client.writer.transport.pause_reading()
-        before = broker.traffic.fetched_bytes
-        for _ in range(300):
-            consumer.client.send(fetch_request("t", consumer.offset), VERSION)
-            await broker.node.context.new_producer_id()  # the broker has had some turns
-        assert broker.traffic.fetched_bytes - before < 40 << 20
+        sent = 0
+        while broker.lent_connections and sent < 100:
+            before, sent = broker.traffic.fetched_bytes, sent + 1
+            consumer.client.send(
+                fetch_request("t", consumer.offset + sent - 1, max_bytes=1), VERSION
+            )
+            await until(
+                lambda b=before: broker.traffic.fetched_bytes > b or not broker.lent_connections
+            )
+        assert sent < 100
         consumer.client.writer.transport.resume_reading()
-        for _ in range(300):
+        for _ in range(sent):
             assert (await consumer.client.receive()).responses[0].partitions[0].error_code == 0
 
-    run(tmp_path, test, has_tls=has_tls)
+    run(tmp_path, test, has_tls=has_tls, segment_bytes=1 << 30)
