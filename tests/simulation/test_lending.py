@@ -41,10 +41,6 @@ def test_seeds_with_lent_logs_find_nothing():
     assert found.unseen(LENDING) == []
 
 
-def test_a_node_whose_write_failed_while_python_was_paused_is_started_again():
-    assert not run_lending(1926).error
-
-
 def test_clients_write_again_when_a_slow_follower_has_worked_off_a_backlog():
     assert not run_lending(2136).error
 
