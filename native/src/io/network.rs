@@ -26,6 +26,8 @@ use crate::lending::terms::SocketId;
 use crate::locks::lock;
 
 const INBOX: u64 = 0;
+/// A turn that has taken so long ends before the next socket: others wait for this thread's logs.
+const LONG_TURN_MS: i64 = 2;
 /// Buffers are freed after this time without a read.
 const SWEEP_MS: i64 = 200;
 /// Of the buffers that its clients hold for incomplete requests.
@@ -135,7 +137,12 @@ impl Network {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => panic!("epoll_wait failed: {error}"),
             }
+            let mut began_ms = monotonic_ms();
             for &epoll::Event { flags, data, .. } in &events {
+                if monotonic_ms() - began_ms >= LONG_TURN_MS {
+                    self.end_turn();
+                    began_ms = monotonic_ms();
+                }
                 match data.u64() {
                     INBOX if !self.run_commands() => return,
                     INBOX => {}
