@@ -71,10 +71,10 @@ def produce(settings: dict[str, Any], records: int, topic: str = "written") -> N
     assert not failed, failed[0]
 
 
-def fetch(settings: dict[str, Any], records: int) -> None:
+def fetch(settings: dict[str, Any], records: int, topic: str = READ) -> None:
     """All of a topic: a client fetches more than it is asked for."""
     consumer = confluent_kafka.Consumer(settings | {"group.id": "bench"})
-    consumer.assign([confluent_kafka.TopicPartition(READ, 0, 0)])
+    consumer.assign([confluent_kafka.TopicPartition(topic, 0, 0)])
     while records > 0:
         found = consumer.consume(min(records, 10_000), PATIENCE_S)
         assert found, "nothing more to read"

@@ -21,6 +21,7 @@ import tempfile
 from collections.abc import Iterator
 
 import confluent_kafka
+import tls
 
 from comparison import page, systems
 from comparison.results import spread
@@ -67,14 +68,8 @@ def write(settings: dict[str, object], topic: str, records: int) -> None:
 
 
 def read(settings: dict[str, object], topic: str, records: int) -> None:
-    own = {"group.id": "bench", "isolation.level": "read_committed", "fetch.queue.backoff.ms": 10}
-    consumer = confluent_kafka.Consumer(settings | own)
-    consumer.assign([confluent_kafka.TopicPartition(topic, 0, 0)])
-    while records > 0:
-        found = consumer.consume(min(records, 10_000), PATIENCE_S)
-        assert found, "nothing more to read"
-        records -= len(found)
-    consumer.close()
+    own = {"isolation.level": "read_committed", "fetch.queue.backoff.ms": 10}
+    tls.fetch(settings | own, records, topic)
 
 
 def measure(

@@ -121,10 +121,8 @@ def grant_reads(context: Context, call: Call, wanted: Iterable[uuid.UUID]) -> Re
 
 def find_shares(context: Context, call: Call, is_producer: bool) -> Shares:
     """The client's quotas."""
-    client, find = (
-        (call.client.principal.name, call.client_id or ""),
-        context.quota_manager.find_share,
-    )
+    client = (call.client.principal.name, call.client_id or "")
+    find = context.quota_manager.find_share
     rate = PRODUCER_BYTE_RATE if is_producer else CONSUMER_BYTE_RATE
     return find(rate, *client), find(REQUEST_PERCENTAGE, *client)
 

@@ -1,4 +1,4 @@
-"""Tells from the progress of a lent log whether its borrower waits too long. Sans-I/O.
+"""Detects from the progress of a lent log that its borrower waits too long. Sans-I/O.
 
 A borrower sends nothing twice, and as leader acknowledges only what its own disk has, too. Raft
 does better in both cases, so the loan is then recalled. Next: `lending`.
@@ -25,7 +25,7 @@ class StallDetector:
     def record(self, appended: int, synced: int, committed: int, now_ms: int) -> bool:
         """The log's indexes at this moment. Returns whether it has stalled."""
         waiting = self._waiting
-        done = committed if self._is_leader and committed < synced else synced
+        done = min(synced, committed) if self._is_leader else synced
         while waiting and waiting[0][0] <= done:
             waiting.popleft()
         if appended > self._last_index:
