@@ -113,6 +113,9 @@ def create(one: Cluster, topic: str, *replicas: int) -> None:
     admin = AdminClient({"bootstrap.servers": one.bootstrap})
     new = NewTopic(topic, 1, replica_assignment=[list(replicas)])
     admin.create_topics([new])[topic].result(PATIENCE_S)
+    path = f"/v1/partitions/kafka/{topic}/0"
+    # On a busy machine a broker may need longer than the reply waits for it.
+    eventually(lambda: all(one.get(i, path) for i in one.running), "the topic known", PATIENCE_S)
 
 
 def test_only_committed_records_are_read_committed(brokers: Cluster) -> None:

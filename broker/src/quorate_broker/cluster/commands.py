@@ -329,6 +329,21 @@ class AlterUsers(msgspec.Struct, frozen=True, tag="alter-users"):
 SecurityCommand = CreateAcls | DeleteAcls | AlterClientQuotas | AlterCredentials | AlterUsers
 """Those of feature level 5."""
 
+ClientCommand = (
+    CreateTopics
+    | DeleteTopics
+    | RestoreTopic
+    | CreatePartitions
+    | ReassignPartitions
+    | ChangeTopicConfigs
+    | ChangeGroupConfigs
+    | ChangeClientMetrics
+    | ChangeSettings
+    | UpdateFeatures
+    | SecurityCommand
+)
+"""Those whose effect a client may look for at any broker, right after the reply."""
+
 Command = (
     FormCluster
     | RegisterBroker

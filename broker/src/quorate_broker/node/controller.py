@@ -26,6 +26,7 @@ from quorate_broker.cluster.state_machine import ClusterStateMachine, Defaults, 
 from quorate_broker.cluster.topics import always_up
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers import PeerLost, Peers
+from quorate_broker.node import metadata_propagation
 from quorate_broker.node.metadata_snapshots import MetadataSnapshots
 from quorate_broker.partition.hosted import Follower, Host, replay_all
 from quorate_broker.partition.partition import Partition
@@ -68,6 +69,7 @@ class Controller:
         """Whether a broker is alive, as seen from this one."""
         self.is_surveyed = False
         """A user looks into the loss of a majority: replicas are opened by uncommitted metadata."""
+        self.applied_offset = metadata_propagation.AppliedOffset()
         self._dynamic_config = dynamic_config
         self._applied = applied
         self._clock = clock
@@ -100,6 +102,7 @@ class Controller:
 
     def _on_applied(self) -> None:
         self._applied()
+        self.applied_offset.advance(self._follower.next_offset)
         self._snapshots.snapshot_if_due(self._follower.next_offset)
 
     @property
@@ -217,8 +220,7 @@ class Controller:
 
     async def _try(self, command: commands.Command, peers: Peers) -> commands.Reply:
         if self.leads:
-            reply: commands.Reply = await self._host.submit(command, confirmed=True)
-            return reply
+            return await self._decide(command, peers)
         leader = self.leader_id
         if leader in (-1, peers.me.node_id):
             raise KafkaError(ErrorCode.NOT_CONTROLLER, None)
@@ -227,10 +229,16 @@ class Controller:
         forwarded: commands.Reply = _replies.decode(answer)
         return forwarded
 
-    async def serve(self, body: bytes) -> bytes:
+    async def serve(self, body: bytes, peers: Peers) -> bytes:
         """A command that another broker forwarded. Raises KafkaError NOT_CONTROLLER."""
-        command = _commands.decode(body)
-        return msgspec.msgpack.encode(await self._host.submit(command, confirmed=True))
+        return msgspec.msgpack.encode(await self._decide(_commands.decode(body), peers))
+
+    async def _decide(self, command: commands.Command, peers: Peers) -> commands.Reply:
+        reply: commands.Reply = await self._host.submit(command, confirmed=True)
+        if isinstance(command, commands.ClientCommand):
+            offset = self.partition.high_watermark
+            await metadata_propagation.await_brokers(peers, self.image.brokers, offset)
+        return reply
 
     async def form(self, genesis: Genesis, peers: Peers) -> None:
         """Write the genesis as the first record unless it exists; retried until it does."""

@@ -17,6 +17,7 @@ from quorate_broker.net.peers import PeerLost
 from quorate_broker.node import (
     controller,
     marker_requests,
+    metadata_propagation,
     metadata_quorum,
     share_states,
     transactions,
@@ -51,6 +52,7 @@ SERVED = frozenset(
     {
         formation.METHOD,
         controller.METHOD,
+        metadata_propagation.METHOD,
         joining.METHOD,
         *ANSWERED_AT_ONCE,
         flanking_nodes.REGISTER,
@@ -124,7 +126,7 @@ class PeerRequests:
         try:
             match method:
                 case controller.METHOD:
-                    return await self._parts.controller.serve(body)
+                    return await self._parts.controller.serve(body, self._parts.peers)
                 case joining.METHOD:
                     return await joining.serve(self._parts, body)
                 case _ if method in ANSWERED_AT_ONCE:
@@ -140,6 +142,8 @@ class PeerRequests:
     async def _serve_with_context(self, method: str, body: bytes, bulk: memoryview) -> bytes:
         assert self._context is not None
         assert self._parts is not None
+        if method == metadata_propagation.METHOD:
+            return await self._parts.controller.applied_offset.serve(body)
         if method == unread_records.METHOD:
             return await unread_records.serve(self._parts, body)
         if method == group_explanation.METHOD:
