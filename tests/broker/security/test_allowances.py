@@ -25,7 +25,7 @@ def make_manager(key, limit):
 
 
 def lend(manager, key, client=CLIENT):
-    return manager.lend(manager.find_share(key, *client), Allowance, 0)
+    return manager.lend(manager.find_client_quota(key, *client), Allowance, 0)
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -49,11 +49,11 @@ def test_no_request_within_the_allowance_would_have_to_wait(seed):
 def test_clients_that_share_a_quota_share_its_allowance_until_the_last_is_back():
     key = PRODUCER_BYTE_RATE
     manager = make_manager(key, 1_000)
-    allowance, share = lend(manager, key), manager.find_share(key, *CLIENT)
+    allowance, applied = lend(manager, key), manager.find_client_quota(key, *CLIENT)
     assert lend(manager, key, ("alice", "other")) is allowance
     for _ in range(2):
         allowance.used += 3_000
-        manager.take_back(share, 0)
+        manager.take_back(applied, 0)
     assert lend(manager, key).limit == 4_000
 
 

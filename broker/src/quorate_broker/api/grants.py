@@ -18,7 +18,7 @@ from quorate_broker.cluster.image import Topic
 from quorate_broker.config.settings import RACK_AWARE
 from quorate_broker.log.lending import Cursor
 from quorate_broker.partition import admission
-from quorate_broker.security.allowances import Share
+from quorate_broker.security.allowances import ClientQuota
 from quorate_broker.security.principal import Operation, ResourceType
 from quorate_broker.security.quotas import (
     CONSUMER_BYTE_RATE,
@@ -29,7 +29,7 @@ from quorate_broker.security.quotas import (
 FAST_DISK_BYTES_PER_S = 400_000_000
 """Records that a slower disk has to deliver a second time are kept in the page cache."""
 
-Shares = tuple[Share | None, Share | None]
+ClientQuotas = tuple[ClientQuota | None, ClientQuota | None]
 """Of bytes, and of time."""
 Session = tuple[int, int, list[tuple[int, int, int, int, int, int, int]]]
 """A fetch session: id, epoch, partitions. Each with the number of its topic, its own number, leader
@@ -112,17 +112,18 @@ def grant_reads(context: Context, call: Call, wanted: Iterable[uuid.UUID]) -> Re
     settings = context.settings
     topics = [(topic.name, topic.id.bytes) for topic in granted]
     ignores_racks = settings.replica_selector_class != RACK_AWARE
-    max_bytes, (share, _) = settings.fetch_max_bytes, find_shares(context, call, is_producer=False)
-    if share is not None:  # as `net.throttling` does
-        max_bytes = int(min(max_bytes, max(1, share.burst)))
+    max_bytes = settings.fetch_max_bytes
+    byte_rate, _ = find_quotas(context, call, is_producer=False)
+    if byte_rate is not None:  # as `net.throttling` does
+        max_bytes = int(min(max_bytes, max(1, byte_rate.burst)))
     fast = FAST_DISK_BYTES_PER_S if settings.log_direct_io_enable else None
     return ReadGrant(topics, max_bytes, ignores_racks, fast)
 
 
-def find_shares(context: Context, call: Call, is_producer: bool) -> Shares:
+def find_quotas(context: Context, call: Call, is_producer: bool) -> ClientQuotas:
     """The client's quotas."""
     client = (call.client.principal.name, call.client_id or "")
-    find = context.quota_manager.find_share
+    find = context.quota_manager.find_client_quota
     rate = PRODUCER_BYTE_RATE if is_producer else CONSUMER_BYTE_RATE
     return find(rate, *client), find(REQUEST_PERCENTAGE, *client)
 

@@ -59,7 +59,7 @@ class ClientLending(Protocol):
         ...
 
     def lend_quotas(self, loan: ConnectionLoan) -> list[Allowance | None]:
-        """By member of `loan.shares`, until `remove`."""
+        """By member of `loan.quotas`, until `remove`."""
         ...
 
     def add(self, loan: ConnectionLoan) -> None: ...
@@ -93,7 +93,7 @@ class ConnectionLoan:
         self._session_id = 0
         self._transactional_id: str | None = None
         self._grant: grants.Grant | grants.ReadGrant | None = None
-        self.shares: grants.Shares = (None, None)
+        self.quotas: grants.ClientQuotas = (None, None)
         self.socket: LentSocket | None = None
         """While it is lent."""
 
@@ -149,7 +149,7 @@ class ConnectionLoan:
         lending = self._lending
         assert lending is not None, "it is due"
         self._grant = grant = self._make_grant()
-        self.shares, path = self._find_shares(), lending.sockets.path
+        self.quotas, path = self._find_quotas(), lending.sockets.path
         client = (received.copy_unread(), expires_ms, received.max_frame, lending.lend_quotas(self))
         if grant.topics and isinstance(grant, grants.Grant):
             self.socket = lending.sockets.lend(
@@ -172,14 +172,14 @@ class ConnectionLoan:
             return grants.grant_reads(self._context, self.call, self._topics)
         return grants.grant_writes(self._context, self.call, self._topics, self._transactional_id)
 
-    def _find_shares(self) -> grants.Shares:
-        return grants.find_shares(self._context, self.call, self._api_key == ApiKey.PRODUCE)
+    def _find_quotas(self) -> grants.ClientQuotas:
+        return grants.find_quotas(self._context, self.call, self._api_key == ApiKey.PRODUCE)
 
     # -- while it is lent
 
     def review(self) -> None:
         """Rights, quotas or settings may have changed."""
-        if self._make_grant() != self._grant or self._find_shares() != self.shares:
+        if self._make_grant() != self._grant or self._find_quotas() != self.quotas:
             self.revoke()
 
     def revoke(self) -> None:

@@ -62,7 +62,7 @@ class ClientLending:
     def lend_quotas(self, loan: ConnectionLoan) -> list[Allowance | None]:
         quotas, now_ms = self._context.quota_manager, self._context.clock.monotonic_ms()
         create = native.extension.Allowance
-        return [share and quotas.lend(share, create, now_ms) for share in loan.shares]
+        return [applied and quotas.lend(applied, create, now_ms) for applied in loan.quotas]
 
     def add(self, loan: ConnectionLoan) -> None:
         self._lent[loan] = None
@@ -70,8 +70,8 @@ class ClientLending:
 
     def remove(self, loan: ConnectionLoan, session: grants.Session | None) -> None:
         self._lent.pop(loan, None)
-        for share in filter(None, loan.shares):
-            self._context.quota_manager.take_back(share, self._context.clock.monotonic_ms())
+        for applied in filter(None, loan.quotas):
+            self._context.quota_manager.take_back(applied, self._context.clock.monotonic_ms())
         consumer = self._consumers.pop(loan, None)
         if consumer is None:
             return

@@ -17,7 +17,7 @@ _MICROSECONDS_PER_PERCENT = 10_000
 _MOST = 1 << 60
 
 
-class Share(NamedTuple):
+class ClientQuota(NamedTuple):
     """The quota of one kind that applies to a client."""
 
     key: str
@@ -43,14 +43,14 @@ class Allowance(Protocol):
 class LentQuota:
     """One allowance, and the lent connections that draw on it."""
 
-    share: Share
+    applied: ClientQuota
     allowance: Allowance
     connections: int = 0
     _collected: int = 0
 
     @property
     def _units(self) -> int:
-        return _MICROSECONDS_PER_PERCENT if self.share.key == REQUEST_PERCENTAGE else 1
+        return _MICROSECONDS_PER_PERCENT if self.applied.key == REQUEST_PERCENTAGE else 1
 
     def collect(self) -> float:
         """What was used since the last call, in the quota's unit."""
@@ -59,5 +59,5 @@ class LentQuota:
 
     def renew(self, total: float) -> None:
         """`total`: the sum within the windows, with all that was collected."""
-        left = (self.share.burst - total) * self._units
+        left = (self.applied.burst - total) * self._units
         self.allowance.set_limit(self._collected + math.floor(max(-1, min(left, _MOST))))

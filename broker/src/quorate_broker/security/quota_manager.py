@@ -16,7 +16,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from quorate_broker.security import quotas
-from quorate_broker.security.allowances import Allowance, LentQuota, Share
+from quorate_broker.security.allowances import Allowance, ClientQuota, LentQuota
 from quorate_broker.security.connection_rates import ConnectionRates
 from quorate_broker.security.mutation_rates import MutationRates
 from quorate_broker.security.quotas import Limits, Quota, Quotas
@@ -118,32 +118,32 @@ class QuotaManager:
         self.connections.configure(all_quotas, windows.full_ms)
         self.mutations.configure(all_quotas, windows.full_ms)
 
-    def find_share(self, key: str, user: str, client_id: str) -> Share | None:
+    def find_client_quota(self, key: str, user: str, client_id: str) -> ClientQuota | None:
         """None unless a quota of this kind applies to the client."""
         quota = self._find(key, user, client_id)
         burst = 0.0 if quota is None else quota.limit * self._windows.full_ms / 1000
-        return None if quota is None else Share(key, quota, burst)
+        return None if quota is None else ClientQuota(key, quota, burst)
 
-    def lend(self, share: Share, create: Callable[[], Allowance], now_ms: int) -> Allowance:
+    def lend(self, applied: ClientQuota, create: Callable[[], Allowance], now_ms: int) -> Allowance:
         """For one connection, until `take_back`. All that share the quota get the same one."""
-        lent = self._lent.get(share.shared_by) or LentQuota(share, create())
-        self._lent[share.shared_by] = lent
-        lent.share, lent.connections = share, lent.connections + 1
-        self._count(share.key, share.quota, 0, now_ms)
+        lent = self._lent.get(applied.shared_by) or LentQuota(applied, create())
+        self._lent[applied.shared_by] = lent
+        lent.applied, lent.connections = applied, lent.connections + 1
+        self._count(applied.key, applied.quota, 0, now_ms)
         return lent.allowance
 
-    def take_back(self, share: Share, now_ms: int) -> None:
+    def take_back(self, applied: ClientQuota, now_ms: int) -> None:
         """The connection is Python's again, or closed."""
-        lent = self._lent[share.shared_by]
-        self._count(share.key, lent.share.quota, 0, now_ms)
+        lent = self._lent[applied.shared_by]
+        self._count(applied.key, lent.applied.quota, 0, now_ms)
         lent.connections -= 1
         if not lent.connections:
-            del self._lent[share.shared_by]
+            del self._lent[applied.shared_by]
 
     def renew_allowances(self, now_ms: int) -> None:
         """Count what was used of them."""
         for lent in self._lent.values():
-            self._count(lent.share.key, lent.share.quota, 0, now_ms)
+            self._count(lent.applied.key, lent.applied.quota, 0, now_ms)
 
     def record(self, key: str, user: str, client_id: str, amount: float, now_ms: int) -> None:
         """Count `amount` for the client, if it has such a quota."""
@@ -168,8 +168,8 @@ class QuotaManager:
 
     def burst(self, key: str, user: str, client_id: str) -> float | None:
         """The largest amount that may be recorded at once without a wait; None: any."""
-        share = self.find_share(key, user, client_id)
-        return None if share is None else share.burst
+        applied = self.find_client_quota(key, user, client_id)
+        return None if applied is None else applied.burst
 
     def report(self, now_ms: int) -> QuotaReport:
         """For metrics. Those who are throttled come first; their number is limited, too."""
