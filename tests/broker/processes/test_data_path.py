@@ -1,5 +1,6 @@
 """The native data path on three real brokers, with a real client at full speed."""
 
+import asyncio
 import contextlib
 import itertools
 import signal
@@ -10,8 +11,10 @@ import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from quorate_broker.wire import batch
-from quorate_testkit.broker import processes, usage
+from quorate_broker.wire.messages import alter_client_quotas as quotas
+from quorate_testkit.broker import processes, small_disk, usage
 from quorate_testkit.broker.certificates import Authority
+from quorate_testkit.broker.kafka_client import KafkaClient
 from quorate_testkit.broker.processes import eventually
 
 pytestmark = pytest.mark.process
@@ -210,6 +213,12 @@ def has_other_leader(cluster, node_id):
     return state is not None and state["leader_id"] not in (-1, node_id)
 
 
+def move_leadership(cluster, target):
+    path = f"/v1/partitions/kafka/t/0/transfer_leadership?target={target}"
+    while (leader := cluster.partition_leader("t")) != target:
+        cluster.post(leader, path)
+
+
 def test_brokers_with_and_without_the_extension_lead_and_follow_each_other(tmp_path):
     cluster = processes.Cluster(tmp_path)
     cluster.own_settings[2] = ["native.enable=false"]
@@ -218,9 +227,7 @@ def test_brokers_with_and_without_the_extension_lead_and_follow_each_other(tmp_p
         wait_for_native_bytes(cluster, 0)
         load.go_on()
         for target in (2, 1):
-            path = f"/v1/partitions/kafka/t/0/transfer_leadership?target={target}"
-            while (leader := cluster.partition_leader("t")) != target:
-                cluster.post(leader, path)
+            move_leadership(cluster, target)
             wait_until_lent(cluster, (1, 3))
             load.go_on()
 
@@ -235,9 +242,54 @@ def test_the_next_leader_knows_the_transactions_that_it_has_got_while_it_was_len
             wait_for_native_bytes(cluster, direction)
         load.aborts_every_fourth = True
         for target in cluster.brokers:
-            path = f"/v1/partitions/kafka/t/0/transfer_leadership?target={target}"
-            while (leader := cluster.partition_leader("t")) != target:
-                cluster.post(leader, path)
+            move_leadership(cluster, target)
             for _ in range(4):
                 load.go_on()
         load.read_again()
+
+
+def test_writes_go_on_while_the_disk_of_a_leader_with_lent_logs_hangs(tmp_path):
+    cluster = processes.Cluster(tmp_path)
+    with (
+        small_disk.mounted(cluster.nodes[1].directory / "data", "ext4", 4_096) as disk,
+        loaded(cluster, {"bootstrap.servers": cluster.bootstrap}, "none") as load,
+    ):
+        move_leadership(cluster, 1)
+        wait_until_lent(cluster, cluster.brokers)
+        with disk.frozen():
+            load.go_on()
+        wait_until_lent(cluster, cluster.brokers)
+
+
+def set_quota(cluster, client_id, key, value):
+    async def main():
+        client = await KafkaClient.connect(int(cluster.bootstrap_of(1).rpartition(":")[2]))
+        entity = [quotas.EntityData(entity_type="client-id", entity_name=client_id)]
+        entry = quotas.EntryData(entity=entity, ops=[quotas.OpData(key=key, value=value)])
+        response = await client.ask(quotas.AlterClientQuotasRequest(entries=[entry]), 1)
+        await client.close()
+        assert response.entries[0].error_code == 0
+
+    asyncio.run(main())
+
+
+def test_a_client_is_served_natively_within_its_quota_and_throttled_beyond_it(tmp_path):
+    cluster = processes.Cluster(tmp_path, settings=["quota.window.num=2"])
+    throttled = []
+    settings = {"bootstrap.servers": cluster.bootstrap, "client.id": "app"}
+
+    def count_native_bytes(direction):
+        return sum(usage.native_bytes(cluster.url(one))[direction] for one in cluster.brokers)
+
+    with loaded(cluster, settings | {"throttle_cb": throttled.append}, "none") as load:
+        for direction, key in enumerate(("producer_byte_rate", "consumer_byte_rate")):
+            set_quota(cluster, "app", key, 1e9)
+            wanted = count_native_bytes(direction) + 1_000_000
+            eventually(lambda d=direction, n=wanted: count_native_bytes(d) > n, key, PATIENCE_S)
+        assert not any(event.throttle_time for event in throttled)
+        rate = 64e6
+        while not any(event.throttle_time for event in throttled):
+            assert rate > 10_000
+            set_quota(cluster, "app", "producer_byte_rate", rate)
+            load.go_on()
+            rate /= 2  # in steps: far beyond its quota a client waits for minutes

@@ -1,4 +1,4 @@
-"""A small separate file system for a data directory, which a test can fill completely.
+"""A small separate file system for a data directory, which a test can fill or freeze.
 
 Needs root. It is unmounted at the end, even while it is in use.
 """
@@ -40,6 +40,15 @@ class SmallDisk:
     def empty(self) -> None:
         """Deletes that file."""
         (self.folder / _FOREIGN).unlink()
+
+    @contextlib.contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Every write hangs until the end of the block. Not for a `tmpfs`."""
+        _run("fsfreeze", "--freeze", str(self.folder))
+        try:
+            yield
+        finally:
+            _run("fsfreeze", "--unfreeze", str(self.folder))
 
 
 @contextlib.contextmanager
