@@ -1,13 +1,20 @@
 """Images and wheels for the other of x86-64 and arm64. Its programs run under QEMU."""
 
+import contextlib
 import os
+import pathlib
+import shutil
+import subprocess
 import sys
 import zipfile
 
+import confluent_kafka
 import pytest
 
 from quorate_testbed import base, binaries, debian, images, native, paths
 from quorate_testbed.shell import run
+from quorate_testkit.broker import processes, usage
+from quorate_testkit.broker.processes import eventually
 
 pytestmark = pytest.mark.process
 ELF_MACHINES = {"x86_64": 0x3E, "aarch64": 0xB7}
@@ -43,6 +50,7 @@ def cross_compiler():
             f"libc6-dev-{ARCHITECTURE}-cross": f"/usr/{OTHER}-linux-gnu/include/stdio.h",
         }
     )
+    assert shutil.which("rustup"), f"Rust's library for {TARGET} comes from https://rustup.rs"
     run(["rustup", "target", "add", TARGET])
 
 
@@ -73,6 +81,79 @@ def test_the_brokers_of_an_image_pass_the_tests_of_the_native_data_path(tmp_path
         directory=paths.REPOSITORY,
         timeout_s=1_200,
     )
+
+
+@pytest.fixture
+def buildah(tmp_path):
+    """The start of its command line. It has a base image of the other architecture, and runs in a
+    user namespace with its own binfmt_misc (Linux 6.7), so the machine's stays as it is."""
+    rule = pathlib.Path(f"/usr/lib/binfmt.d/qemu-{OTHER}.conf")
+    debian.install({**debian.IMAGES, "qemu-user-static": str(rule)})
+    base.make_root(tmp_path / "root", f"--architectures={ARCHITECTURE}")
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(["unshare", "-Um", "sh", "-c", "echo; cat"], **pipes) as holder:
+        holder.stdout.readline()
+        for name in ("uid_map", "gid_map"):
+            pathlib.Path(f"/proc/{holder.pid}/{name}").write_text("0 0 4294967295")
+        inside = ["nsenter", "--user", "--mount", f"--target={holder.pid}"]
+        (folder := tmp_path / "binfmt").mkdir()
+        run([*inside, "mount", "-t", "binfmt_misc", "none", folder])
+        run([*inside, "tee", folder / "register"], stdin=rule.read_text())
+        command = [*inside, "unshare", "--pid", "--mount-proc", "--kill-child"]
+        command += ["env", "BUILDAH_ISOLATION=chroot", "buildah", "--storage-driver=vfs"]
+        command += ["--root", tmp_path / "storage", "--runroot", tmp_path / "run"]
+        run([*command, "from", "--name=empty", "scratch"])
+        run([*command, "add", "empty", tmp_path / "root", "/"])
+        run(
+            [*command, "config", f"--arch={ARCHITECTURE}", f"--env=QEMU_CPU={CPUS[OTHER]}", "empty"]
+        )
+        run([*command, "commit", "empty", "localhost/base"])
+        yield command
+
+
+def build_container(buildah, name, folder):
+    """From the image's Dockerfile, as the installation guide builds it."""
+    image, platform = images.IMAGES[name], f"--platform=linux/{ARCHITECTURE}"
+    context = images.make_context(image, folder / "context", OTHER)
+    options = ["--pull-never", "--network=host", "--build-arg=BASE=localhost/base", f"--tag={name}"]
+    dockerfile = paths.REPOSITORY / image.dockerfile
+    run([*buildah, "bud", platform, *options, "--file", dockerfile, context], timeout_s=1_200)
+    run([*buildah, "from", "--pull-never", platform, f"--name={name}", f"localhost/{name}"])
+    assert run([*buildah, "run", "--network=host", name, "uname", "-m"]).strip() == OTHER
+
+
+@contextlib.contextmanager
+def running_broker(buildah, node):
+    os.chown(node.directory, 10_001, 10_001)
+    command = [*buildah, "run", "--network=host", f"--volume={node.directory}:{node.directory}"]
+    command += ["broker", "quorate-broker", "run", "--config", node.config_file]
+    with subprocess.Popen(command) as container:
+        try:
+            yield
+        finally:
+            container.kill()
+
+
+@pytest.mark.full
+@pytest.mark.timeout(1_800)
+@pytest.mark.usefixtures("cross_compiler")
+def test_the_images_build_and_run_and_the_broker_writes_natively(tmp_path, buildah):
+    build_container(buildah, "operator", tmp_path)
+    usage_text = run([*buildah, "run", "--network=host", "operator", "quorate-operator", "--help"])
+    assert "quorate-operator" in usage_text
+    build_container(buildah, "broker", tmp_path)
+    cluster = processes.Cluster(tmp_path, nodes=1)
+    with running_broker(buildah, cluster.nodes[1]):
+        eventually(lambda: cluster.get(1, "/v1/status/ready"), "a broker that is ready", 300)
+        producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
+
+        def is_written_natively():
+            for _ in range(200):
+                producer.produce("t", b"value", partition=0)
+                assert producer.flush(60) == 0
+            return usage.native_bytes(cluster.url(1))[0] > 0
+
+        eventually(is_written_natively, "batches that the extension has taken", 300)
 
 
 @pytest.mark.full

@@ -102,17 +102,22 @@ def _configure(root: Path) -> None:
     run(["ldconfig", "-r", root])
 
 
+def make_root(root: Path, *options: str) -> None:
+    """Write the files of the base image. `options` are mmdebstrap's."""
+    unpack(PACKAGES, root, *options)
+    _configure(root)
+    for trimmed in TRIMMED:
+        shutil.rmtree(root / trimmed, ignore_errors=True)
+        (root / trimmed).mkdir(parents=True)
+    for device in (root / "dev").iterdir():
+        if device.is_char_device():
+            device.unlink()  # the runtime brings its own
+
+
 def _make() -> None:
     with tempfile.TemporaryDirectory(dir=paths.cache(), prefix="base-") as work:
         root = Path(work) / "root"
-        unpack(PACKAGES, root)
-        _configure(root)
-        for trimmed in TRIMMED:
-            shutil.rmtree(root / trimmed, ignore_errors=True)
-            (root / trimmed).mkdir(parents=True)
-        for device in (root / "dev").iterdir():
-            if device.is_char_device():
-                device.unlink()  # the runtime brings its own
+        make_root(root)
         container = buildah("from", "scratch").strip()
         try:
             buildah("add", "-q", container, root, "/")
