@@ -154,9 +154,33 @@ class Allowance:
     def set_limit(self, limit: int) -> None:
         """Of `used`."""
 
-_Client = tuple[int | None, bytes, int, int, Sequence[object | None]]
-"""Handle (None with TLS), unread bytes, when its session ends, the longest frame; and the
-`Allowance` of its bytes and that of its microseconds, where it has such a quota."""
+class TlsSession:
+    """The records of a TLS 1.3 connection after its handshake."""
+
+    def __init__(
+        self, suite: str, secrets: tuple[bytes, bytes], is_server: bool, sent: bytes
+    ) -> None:
+        """`secrets`: the traffic secrets to receive and to send. `sent`: all of this end's
+        handshake. Raises ValueError for a cipher suite that it does not have."""
+
+    def decrypt(self, ciphertext: _Buffer) -> bytes:
+        """Of all records that are complete now, up to the end of the stream."""
+
+    @property
+    def has_ended(self) -> bool: ...
+    @property
+    def failure(self) -> int | str | None:
+        """The other end's fatal alert, or OpenSSL's name for what is wrong with a record."""
+
+    def encrypt(self, plaintext: _Buffer) -> bytes: ...
+    def close(self) -> bytes:
+        """The record that ends the stream."""
+
+_Stream = tuple[int, TlsSession | None, bytes]
+"""Handle, its TLS, and unread plaintext."""
+_Client = tuple[_Stream, int, int, Sequence[object | None]]
+"""Its stream, when its session ends, the longest frame; and the `Allowance` of its bytes and that
+of its microseconds, where it has such a quota."""
 
 class Returned:
     """A socket that is Python's again."""
@@ -164,6 +188,8 @@ class Returned:
     socket: int
     is_open: bool
     unread: bytes
+    unsent_ciphertext: bytes
+    """With TLS: to be sent as it is, before `unsent`."""
     unsent: bytes
     requests: int
     """So many were taken."""
@@ -184,7 +210,7 @@ class DataPath(Borrower):
     def adopt_consumer(self, client: _Client, subscription: object) -> int:
         """The same by an `api.grants.Subscription`, whose files it opens once more."""
 
-    def adopt_link(self, handle: int | None, unread: bytes) -> int:
+    def adopt_link(self, stream: _Stream) -> int:
         """The same for a connection to another broker, until it ends."""
 
     def send(self, link: int, buffers: Sequence[_Buffer]) -> None: ...
@@ -193,17 +219,6 @@ class DataPath(Borrower):
         """Frames of links, and sockets that are back."""
 
     def take_fetched_bytes(self) -> int: ...
-    def encrypted_fileno(self) -> int:
-        """Readable when `take_plaintext` has something."""
-
-    def feed(self, socket: int, plaintext: _Buffer) -> bool:
-        """Of a connection with TLS. False: feed no more until it is resumed."""
-
-    def take_plaintext(self) -> tuple[list[tuple[int, bytes]], list[int], int | None]:
-        """For connections with TLS: whole frames to send; those that are resumed (first when they
-        are adopted); and the monotonic millisecond at which to call again. Call `take_received`
-        next, before any is fed again."""
-
     def close(self) -> None:
         """Stop all loans, close all sockets, and wait for the writes under way."""
 

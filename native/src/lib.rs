@@ -4,6 +4,7 @@
 //! python    the bindings
 //! io        threads, sockets and files
 //! lending   the deciding part, without input or output
+//! tls       the records of TLS 1.3
 //! wire      parsers and encoders
 //! ```
 
@@ -11,6 +12,7 @@ mod io;
 mod lending;
 mod locks;
 mod python;
+mod tls;
 mod wire;
 
 use pyo3::prelude::*;
@@ -19,11 +21,11 @@ use pyo3::prelude::*;
 mod quorate_native {
     /// Raised with every change of a signature or a meaning: the broker uses only its own.
     #[pymodule_export]
-    const INTERFACE: u32 = 3;
+    const INTERFACE: u32 = 4;
 
     #[pymodule_export]
     use crate::python::{
         allowance::Allowance, appender::Appender, borrower::Borrower, count_cores,
-        data_path::DataPath, simulation::Simulation, skip_records,
+        data_path::DataPath, simulation::Simulation, skip_records, tls::TlsSession,
     };
 }

@@ -49,6 +49,7 @@ def list_examples():
         [b"".join(frames.encode_request(request, version, 1)) for version in (4, 12, 18)],
         [lending.encode_frame(message) for message in messages],
         [b"".join(frames.encode_request(transactional, version, 1)) for version in (3, 12)],
+        [b"\2\x17data\n\x16\4\0\0\1t\n\x16\x18\0\0\1\1\n", b"\1\x15\1\0\n\x17\3\3\0\1x"],
     ]
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-INTERFACE = 3
+INTERFACE = 4
 """The version of the extension's functions that this broker calls."""
 
 

@@ -3,6 +3,12 @@
 #![no_main]
 
 #[allow(dead_code)]
+#[path = "../../src/locks.rs"]
+mod locks;
+#[allow(dead_code, unused_imports)]
+#[path = "../../src/tls/mod.rs"]
+mod tls;
+#[allow(dead_code)]
 #[path = "../../src/wire/mod.rs"]
 mod wire;
 
@@ -28,6 +34,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         Some((3, rest)) => read_fetch(rest),
         Some((4, rest)) => read_frame(rest.to_vec()),
         Some((5, rest)) => read_produce(rest, Some(b"id")),
+        Some((6, [step, rest @ ..])) => read_records(rest, usize::from(*step) + 1),
         _ => {}
     }
 });
@@ -108,4 +115,28 @@ fn read_frame(mut data: Vec<u8>) {
         let (append, replies) = (frame.read_append(), frame.read_replies());
         assert!(append.is_none() || (replies.is_none() && frame.group().is_some()));
     }
+}
+
+/// Lines become encrypted records, each with the type in its first byte; the last stays as it is.
+fn read_records(data: &[u8], step: usize) {
+    let suite = tls::Suite::find("TLS_AES_128_GCM_SHA256").unwrap();
+    let make_keys = || tls::Keys::new(suite, &[7; 32]).unwrap();
+    let (mut keys, mut stream) = (make_keys(), Vec::new());
+    let mut lines = data.split(|&it| it == b'\n');
+    let last = lines.next_back().unwrap_or_default();
+    for (&content_type, content) in lines.filter_map(<[u8]>::split_first) {
+        let begin = stream.len();
+        stream.extend([&[0; 5], content].concat());
+        keys.seal(&mut stream, begin, content_type);
+    }
+    stream.extend(last);
+    let [cut, whole] = [step, usize::MAX].map(|size| {
+        let session = tls::Session::new(make_keys(), make_keys(), step % 2 == 0, &mut []);
+        let mut plaintext = Vec::<u8>::new();
+        for part in stream.clone().chunks_mut(size) {
+            session.decrypt(part, |it| plaintext.extend(it));
+        }
+        (plaintext, session.end())
+    });
+    assert_eq!(cut, whole);
 }

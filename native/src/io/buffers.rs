@@ -4,7 +4,7 @@
 //! its last batch is gone, since the kernel would have to clear the pages of a new one. Only a
 //! connection with an incomplete frame holds a buffer.
 
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsRawFd, BorrowedFd};
 
 use bytes::BytesMut;
 use rustix::io::{Errno, retry_on_intr};
@@ -129,4 +129,23 @@ impl Received {
         unsafe { self.bytes.set_len(self.bytes.len() + size) };
         Ok((size, size == most))
     }
+}
+
+/// `SO_RCVLOWAT`, which rustix does not have. It cannot fail on an open socket.
+pub fn set_receive_low_water(socket: BorrowedFd<'_>, size: usize) {
+    let value = libc::c_int::try_from(size).unwrap_or(1);
+    let (place, size) = (
+        (&raw const value).cast(),
+        size_of_val(&value) as libc::socklen_t,
+    );
+    // SAFETY: the kernel reads `size` bytes of `value` during the call.
+    unsafe {
+        libc::setsockopt(
+            socket.as_raw_fd(),
+            libc::SOL_SOCKET,
+            libc::SO_RCVLOWAT,
+            place,
+            size,
+        )
+    };
 }

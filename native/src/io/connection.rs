@@ -6,13 +6,14 @@
 
 #![forbid(unsafe_code)]
 
+use std::mem;
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Buf;
-use rustix::io::Errno;
+use rustix::io::{Errno, retry_on_intr};
 
-use super::buffers::{Buffers, Received};
+use super::buffers::{Buffers, Received, set_receive_low_water};
 use super::consumer::{Consumer, Reads};
 use super::engine::{Shared, monotonic_ms, wall_ms};
 use super::loader::Loader;
@@ -20,6 +21,7 @@ use super::socket::Socket;
 use crate::lending::Verdict;
 use crate::lending::allowance::Quota;
 use crate::lending::subscription::Outcome;
+use crate::tls::{self, MAX_RECORD_BYTES};
 use crate::wire::fields::PREFIX_SIZE;
 use crate::wire::produce::{self, Grant};
 use crate::wire::{fetch, rpc};
@@ -31,6 +33,9 @@ const MAX_REQUEST_BYTES: usize = 8 << 20;
 const MAX_UNSENT_BYTES: usize = 1 << 20;
 /// A read ends shortly behind a frame of this size, so that the next one needs no copy.
 const LONG_FRAME_BYTES: usize = 64 << 10;
+const MAX_CIPHERTEXT_BYTES: usize = 256 << 10;
+/// Fewer missing bytes are not worth a change of the low-water mark.
+const LEAST_LOW_WATER: usize = 8 << 10;
 const READS_PER_TURN: usize = 8;
 
 pub enum Kind {
@@ -67,6 +72,8 @@ pub enum Stop {
 pub struct Tools {
     pub shared: Arc<Shared>,
     pub buffers: Buffers,
+    /// Where records of TLS are read and decrypted.
+    pub ciphertext: Vec<u8>,
     pub loader: Loader,
 }
 
@@ -79,6 +86,8 @@ pub struct Connection {
     pub stop: Stop,
     /// The earliest timer that its thread has for it.
     pub timer_ms: i64,
+    /// The socket is readable from so many bytes on.
+    pub low_water: usize,
 }
 
 impl Connection {
@@ -93,15 +102,10 @@ impl Connection {
         }
     }
 
-    /// Takes bytes that Python has read.
+    /// Takes the bytes that Python has read, before all others.
     pub fn add_bytes(&mut self, buffers: &mut Buffers, bytes: &[u8]) {
-        let wanted = match self.stop {
-            Stop::Incomplete(wanted) => wanted,
-            _ => 0,
-        };
-        let least = self.received.bytes.len() + bytes.len();
-        if least > self.received.bytes.capacity() {
-            buffers.make_room(&mut self.received, least.max(wanted + bytes.len()));
+        if !bytes.is_empty() {
+            buffers.make_room(&mut self.received, bytes.len());
         }
         self.received.bytes.extend_from_slice(bytes);
     }
@@ -122,26 +126,54 @@ impl Connection {
             if self.is_client() && !has_memory && !self.received.bytes.is_empty() {
                 return Stop::Refused;
             }
-            let Some(handle) = self.socket.handle().filter(|_| is_readable) else {
-                return Stop::Incomplete(wanted);
-            };
-            if reads == READS_PER_TURN {
+            if !is_readable || reads == READS_PER_TURN {
                 return Stop::Incomplete(wanted);
             }
-            let is_long = wanted >= LONG_FRAME_BYTES;
-            let behind = if is_long { 2 * PREFIX_SIZE } else { 0 };
-            tools.buffers.make_room(&mut self.received, wanted + behind);
-            let most = match is_long {
-                true => wanted + behind - self.received.bytes.len(),
-                false => 4 * LONG_FRAME_BYTES,
-            };
-            match self.received.read(handle, most) {
+            match self.read(tools, wanted) {
                 Err(Errno::AGAIN) => return Stop::Incomplete(wanted),
                 Ok((0, _)) | Err(_) => break,
                 Ok((_, has_more)) => is_readable = has_more,
             }
         }
         Stop::Ended
+    }
+
+    /// With TLS, lets the thread sleep until the rest of a frame is there: librdkafka sends each
+    /// short record by itself. After any other `stop`, one byte is enough.
+    pub fn set_low_water(&mut self, stop: Stop) {
+        let missing = match (stop, &self.socket.stream.tls) {
+            (Stop::Incomplete(wanted), Some(session)) => {
+                session.count_missing(wanted.saturating_sub(self.received.bytes.len()))
+            }
+            _ => 0,
+        };
+        let size = match missing {
+            ..LEAST_LOW_WATER => 1,
+            _ => missing.min(MAX_CIPHERTEXT_BYTES),
+        };
+        if mem::replace(&mut self.low_water, size) != size {
+            set_receive_low_water(self.socket.handle(), size);
+        }
+    }
+
+    /// Returns how many bytes have arrived, and whether the socket may have more.
+    fn read(&mut self, tools: &mut Tools, wanted: usize) -> Result<(usize, bool), Errno> {
+        let (socket, received) = (&*self.socket, &mut self.received);
+        let is_long = wanted >= LONG_FRAME_BYTES;
+        let behind = match (is_long, &socket.stream.tls) {
+            (false, _) => 0,
+            (true, None) => 2 * PREFIX_SIZE,
+            (true, Some(_)) => MAX_RECORD_BYTES,
+        };
+        let most = match is_long {
+            true => wanted + behind - received.bytes.len(),
+            false => 4 * LONG_FRAME_BYTES,
+        };
+        if let Some(session) = &socket.stream.tls {
+            return read_records(socket, session, received, tools, (wanted + behind, most));
+        }
+        tools.buffers.make_room(received, wanted + behind);
+        received.read(socket.handle(), most)
     }
 
     fn handle_frames(&mut self, tools: &mut Tools) -> Stop {
@@ -265,4 +297,25 @@ impl Connection {
             }
         }
     }
+}
+
+/// As `Connection::read`: reads `most` bytes at most, for a buffer that is to hold `wanted`.
+fn read_records(
+    socket: &Socket,
+    session: &tls::Session,
+    received: &mut Received,
+    tools: &mut Tools,
+    (wanted, most): (usize, usize),
+) -> Result<(usize, bool), Errno> {
+    if session.end().is_some() {
+        return Ok((0, false));
+    }
+    tools.ciphertext.resize(MAX_CIPHERTEXT_BYTES, 0);
+    let room = &mut tools.ciphertext[..most.min(MAX_CIPHERTEXT_BYTES)];
+    let size = retry_on_intr(|| rustix::io::read(socket.handle(), &mut *room))?;
+    // The session may hold the begin of a record.
+    let least = wanted.max(received.bytes.len() + size) + MAX_RECORD_BYTES;
+    tools.buffers.make_room(received, least);
+    session.decrypt(&mut room[..size], |it| received.bytes.extend_from_slice(it));
+    Ok((size, size == room.len() || session.end().is_some()))
 }

@@ -9,7 +9,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::mem;
-use std::os::fd::{OwnedFd, RawFd};
+use std::os::fd::RawFd;
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::thread::{self, JoinHandle};
 
@@ -19,7 +19,7 @@ use rustix::time::{ClockId, clock_gettime};
 use super::connection::Kind;
 use super::mailbox::{Mail, Mailbox};
 use super::network::{Command, Inbox, Network};
-use super::socket::Socket;
+use super::socket::{Socket, Stream};
 use super::writers::{Task, Writers};
 use crate::lending::terms::{LoanId, Recalled, SocketId, Terms};
 use crate::lending::writes::Write;
@@ -132,8 +132,6 @@ pub struct Engine {
     pub shared: Arc<Shared>,
     /// None once it is closed.
     network_threads: Mutex<Option<Vec<JoinHandle<()>>>>,
-    /// Of the connections with TLS; Python's thread runs it.
-    pub encrypted: Mutex<Network>,
 }
 
 impl Engine {
@@ -147,7 +145,6 @@ impl Engine {
             inboxes: vec![OnceLock::new(); network_threads],
         });
         Ok(Self {
-            encrypted: Mutex::new(Network::new(Arc::clone(&shared), None)?),
             shared,
             network_threads: Mutex::new(Some(Vec::new())),
         })
@@ -168,22 +165,13 @@ impl Engine {
         recalled
     }
 
-    /// `handle`: None for a connection with TLS.
-    pub fn adopt(
-        &self,
-        handle: Option<OwnedFd>,
-        kind: Kind,
-        unread: Vec<u8>,
-    ) -> io::Result<SocketId> {
-        let inbox = match handle {
-            Some(_) => self.start_thread(self.find_idlest_thread())?,
-            None => Arc::clone(&lock(&self.encrypted).inbox),
-        };
+    pub fn adopt(&self, stream: Stream, kind: Kind, unread: Vec<u8>) -> io::Result<SocketId> {
+        let inbox = self.start_thread(self.find_idlest_thread())?;
         let id = match kind {
             Kind::Link => self.shared.borrower.take_id(),
             _ => self.shared.borrower.add_client(),
         };
-        let socket = Arc::new(Socket::new(id, handle, Arc::clone(&inbox)));
+        let socket = Arc::new(Socket::new(id, stream, Arc::clone(&inbox)));
         write(&self.shared.sockets).insert(id, Arc::clone(&socket));
         inbox.post(Command::Adopt(socket, kind, unread));
         Ok(id)
@@ -205,7 +193,7 @@ impl Engine {
         if let Some(inbox) = place.get() {
             return Ok(Arc::clone(inbox));
         }
-        let network = Network::new(Arc::clone(&self.shared), Some(shard))?;
+        let network = Network::new(Arc::clone(&self.shared), shard)?;
         let inbox = Arc::clone(&network.inbox);
         let builder = thread::Builder::new().name(format!("network-{shard}"));
         threads.push(builder.spawn(move || network.run())?);

@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use rustix::event::{EventfdFlags, eventfd};
 
+use super::socket::Unsent;
 use crate::lending::subscription::Session;
 use crate::lending::terms::SocketId;
 use crate::locks::lock;
@@ -23,7 +24,7 @@ pub struct Returned {
     /// False: it has ended, and responses are missing.
     pub is_open: bool,
     pub unread: Vec<u8>,
-    pub unsent: Vec<Bytes>,
+    pub unsent: Unsent,
     pub requests: u64,
     /// A consumer's fetch session.
     pub session: Option<Session>,

@@ -10,7 +10,7 @@ mod mailbox;
 mod network;
 pub mod read_file;
 pub mod segment_file;
-mod socket;
+pub mod socket;
 #[cfg(test)]
 mod test_reads;
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Serves some lent sockets: as a thread that polls them, or called by Python for the connections
-//! that it encrypts.
+//! A thread that polls some lent sockets, and owns some lent logs.
 
 #![forbid(unsafe_code)]
 
@@ -10,7 +9,6 @@ use std::mem;
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::event::{EventfdFlags, Timespec, eventfd};
@@ -21,7 +19,6 @@ use super::connection::{Connection, IDLE_MS, Kind, Stop, Tools};
 use super::engine::{Shared, monotonic_ms};
 use super::mailbox::Returned;
 use super::socket::Socket;
-use crate::lending::Borrower;
 use crate::lending::terms::SocketId;
 use crate::locks::lock;
 
@@ -37,10 +34,8 @@ pub enum Command {
     /// With the bytes that Python has read and not handled.
     Adopt(Arc<Socket>, Kind, Vec<u8>),
     Resume(SocketId),
-    /// An encrypted connection has something to send.
-    Flush(SocketId),
     Close(SocketId),
-    /// Another thread has given its shard an input; or Python has to learn of a timer.
+    /// Another thread has given its shard an input.
     EndTurn,
     Stop,
 }
@@ -49,7 +44,7 @@ pub enum Command {
 pub struct Inbox {
     pub epoll: OwnedFd,
     /// Readable while there are commands.
-    pub event: OwnedFd,
+    event: OwnedFd,
     commands: Mutex<Vec<Command>>,
 }
 
@@ -81,24 +76,13 @@ impl Inbox {
     }
 }
 
-/// What Python has to do for its encrypted connections.
-#[derive(Default)]
-pub struct Plaintext {
-    pub sends: Vec<(SocketId, Vec<Bytes>)>,
-    /// To be read again.
-    pub resumed: Vec<SocketId>,
-    /// When to call again, for a Fetch that waits.
-    pub due_ms: Option<i64>,
-}
-
 pub struct Network {
     tools: Tools,
-    /// The one that it owns; None in Python's thread.
-    shard: Option<usize>,
+    /// The one that it owns.
+    shard: usize,
     pub inbox: Arc<Inbox>,
     connections: HashMap<SocketId, Connection>,
     timers: BinaryHeap<Reverse<(i64, SocketId)>>,
-    plaintext: Plaintext,
     clients: usize,
     client_bytes: usize,
     swept_ms: i64,
@@ -106,26 +90,24 @@ pub struct Network {
 }
 
 impl Network {
-    pub fn new(shared: Arc<Shared>, shard: Option<usize>) -> io::Result<Self> {
+    pub fn new(shared: Arc<Shared>, shard: usize) -> io::Result<Self> {
         Ok(Self {
             tools: Tools {
                 shared,
                 buffers: Default::default(),
+                ciphertext: Vec::new(),
                 loader: Default::default(),
             },
             shard,
             inbox: Arc::new(Inbox::new()?),
             connections: HashMap::new(),
             timers: BinaryHeap::new(),
-            plaintext: Plaintext::default(),
             clients: 0,
             client_bytes: 0,
             swept_ms: monotonic_ms(),
             has_read: false,
         })
     }
-
-    // -- as a thread
 
     pub fn run(mut self) {
         let mut events = Vec::with_capacity(256);
@@ -178,40 +160,12 @@ impl Network {
         }
     }
 
-    // -- called by Python
-
-    /// Takes decrypted bytes. False: Python must not read on until the socket is resumed.
-    pub fn feed(&mut self, id: SocketId, bytes: &[u8]) -> bool {
-        if let Some(connection) = self.connections.get_mut(&id) {
-            self.client_bytes -= count_client_bytes(connection);
-            connection.add_bytes(&mut self.tools.buffers, bytes);
-            self.client_bytes += count_client_bytes(connection);
-            let is_behind_a_wait = matches!(connection.stop, Stop::Waiting(_));
-            self.serve(id, is_behind_a_wait);
-            self.tools.shared.act(Borrower::end_due_turns);
-        }
-        (self.connections.get(&id)).is_some_and(|it| !is_paused(it.stop))
-    }
-
-    pub fn take_plaintext(&mut self) -> Plaintext {
-        self.run_commands();
-        self.end_turn();
-        self.plaintext.due_ms = self.timers.peek().map(|Reverse((due_ms, _))| *due_ms);
-        mem::take(&mut self.plaintext)
-    }
-
-    // -- both
-
     /// False: the thread is to end.
     fn run_commands(&mut self) -> bool {
         for command in self.inbox.take() {
             match command {
                 Command::Adopt(socket, kind, unread) => self.adopt(socket, kind, &unread),
                 Command::Resume(id) => self.serve(id, false),
-                Command::Flush(id) => {
-                    let pieces = self.connections.get(&id).map(|it| it.socket.take_unsent());
-                    self.plaintext.sends.extend(pieces.map(|it| (id, it)));
-                }
                 Command::Close(id) => self.give_back(id, false),
                 Command::EndTurn => {}
                 Command::Stop => return false,
@@ -234,10 +188,7 @@ impl Network {
         if now_ms - self.swept_ms >= SWEEP_MS {
             self.sweep(now_ms);
         }
-        match self.shard {
-            Some(own) => self.tools.shared.end_turns(own),
-            None => self.tools.shared.act(Borrower::end_due_turns),
-        }
+        self.tools.shared.end_turns(self.shard);
     }
 
     fn adopt(&mut self, socket: Arc<Socket>, kind: Kind, unread: &[u8]) {
@@ -250,6 +201,7 @@ impl Network {
             active_ms: monotonic_ms(),
             stop: Stop::Paused,
             timer_ms: i64::MAX,
+            low_water: 1,
         };
         connection.add_bytes(&mut self.tools.buffers, unread);
         self.client_bytes += count_client_bytes(&connection);
@@ -269,14 +221,12 @@ impl Network {
         self.client_bytes -= count_client_bytes(connection);
         let has_memory = self.client_bytes < MAX_CLIENT_BYTES;
         let stop = connection.serve(&mut self.tools, is_readable, has_memory);
+        connection.set_low_water(stop);
         let may_copy = !matches!(stop, Stop::Incomplete(_));
         self.tools.buffers.trim(&mut connection.received, may_copy);
         self.client_bytes += count_client_bytes(connection);
         if is_paused(stop) != is_paused(mem::replace(&mut connection.stop, stop)) {
             connection.socket.set_reading(!is_paused(stop));
-            if connection.socket.handle().is_none() && !is_paused(stop) {
-                self.plaintext.resumed.push(id);
-            }
         }
         match stop {
             Stop::Incomplete(_) | Stop::Paused => {}
@@ -284,9 +234,6 @@ impl Network {
                 if until_ms < connection.timer_ms {
                     connection.timer_ms = until_ms;
                     self.timers.push(Reverse((until_ms, id)));
-                    if self.shard.is_none() {
-                        self.inbox.post(Command::EndTurn);
-                    }
                 }
             }
             Stop::Refused => {

@@ -1,8 +1,8 @@
-//! A lent socket. One network thread reads it; any thread sends on it. Of a connection with TLS
-//! only the plaintext is lent: Python reads, decrypts, encrypts and sends.
+//! A lent socket. One network thread reads it; any thread sends on it.
 
 #![forbid(unsafe_code)]
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -12,18 +12,37 @@ use std::sync::{Arc, Mutex};
 use bytes::{Buf, Bytes};
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::io::Errno;
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use rustix::net::{SendAncillaryBuffer, SendFlags, send, sendmsg};
 
-use super::network::{Command, Inbox};
+use super::network::Inbox;
 use crate::lending::terms::SocketId;
 use crate::locks::lock;
+use crate::tls;
 
 const MAX_SLICES: usize = 1024;
+/// What is encrypted for one system call.
+const SEALED_BYTES: usize = 256 << 10;
+
+thread_local! {
+    static SEALED: RefCell<Vec<u8>> = RefCell::default();
+}
+
+/// What Python lends of a connection.
+pub struct Stream {
+    /// A duplicate of Python's.
+    pub handle: OwnedFd,
+    pub tls: Option<Arc<tls::Session>>,
+}
+
+pub struct Unsent {
+    /// With TLS: the rest of records that are encrypted already, which goes first.
+    pub ciphertext: Bytes,
+    pub pieces: Vec<Bytes>,
+}
 
 pub struct Socket {
     pub id: SocketId,
-    /// A duplicate of Python's; None with TLS.
-    handle: Option<OwnedFd>,
+    pub stream: Stream,
     /// Of the thread that reads it.
     pub inbox: Arc<Inbox>,
     /// Filled in the order of decisions, while a shard or the client is locked.
@@ -34,20 +53,28 @@ pub struct Socket {
 }
 
 struct Sending {
+    ciphertext: Bytes,
     pieces: VecDeque<Bytes>,
     /// None once it is no longer polled.
     interest: Option<EventFlags>,
 }
 
+impl Sending {
+    fn has_more(&self) -> bool {
+        !self.pieces.is_empty() || !self.ciphertext.is_empty()
+    }
+}
+
 impl Socket {
-    pub fn new(id: SocketId, handle: Option<OwnedFd>, inbox: Arc<Inbox>) -> Self {
+    pub fn new(id: SocketId, stream: Stream, inbox: Arc<Inbox>) -> Self {
         let sending = Sending {
+            ciphertext: Bytes::new(),
             pieces: VecDeque::new(),
             interest: None,
         };
         Self {
             id,
-            handle,
+            stream,
             inbox,
             queued: Mutex::default(),
             sending: Mutex::new(sending),
@@ -55,38 +82,37 @@ impl Socket {
         }
     }
 
-    pub fn handle(&self) -> Option<BorrowedFd<'_>> {
-        self.handle.as_ref().map(AsFd::as_fd)
+    pub fn handle(&self) -> BorrowedFd<'_> {
+        self.stream.handle.as_fd()
     }
 
     /// It is not read yet.
     pub fn start_polling(&self) -> io::Result<()> {
-        if let Some(handle) = self.handle() {
-            let mut sending = lock(&self.sending);
-            let (data, interest) = (EventData::new_u64(self.id), EventFlags::empty());
-            epoll::add(&self.inbox.epoll, handle, data, interest)?;
-            sending.interest = Some(interest);
-        }
+        let mut sending = lock(&self.sending);
+        let (data, interest) = (EventData::new_u64(self.id), EventFlags::empty());
+        epoll::add(&self.inbox.epoll, self.handle(), data, interest)?;
+        sending.interest = Some(interest);
         Ok(())
     }
 
-    /// Nothing is sent from here on.
+    /// Nothing is encrypted or sent from here on.
     pub fn stop_polling(&self) {
-        if let Some((handle, _)) = self.handle().zip(lock(&self.sending).interest.take()) {
+        if lock(&self.sending).interest.take().is_some() {
             // Closing would not do: Python has the socket open, too.
-            let _ = epoll::delete(&self.inbox.epoll, handle);
+            let _ = epoll::delete(&self.inbox.epoll, self.handle());
         }
     }
 
     /// For Python to send.
-    pub fn take_unsent(&self) -> Vec<Bytes> {
+    pub fn take_unsent(&self) -> Unsent {
         // Locked to the end: a flush would move what is queued to where this has looked already.
         let mut sending = lock(&self.sending);
         let mut pieces = Vec::from(std::mem::take(&mut sending.pieces));
         pieces.append(&mut lock(&self.queued));
         let size = pieces.iter().map(Bytes::len).sum();
         self.unsent_bytes.fetch_sub(size, Ordering::Relaxed);
-        pieces
+        let ciphertext = std::mem::take(&mut sending.ciphertext);
+        Unsent { ciphertext, pieces }
     }
 
     pub fn set_reading(&self, is_reading: bool) {
@@ -109,28 +135,61 @@ impl Socket {
 
     /// Sends what the kernel takes; its thread sends the rest later.
     pub fn flush(&self) {
-        let Some(handle) = self.handle() else {
-            return self.inbox.post(Command::Flush(self.id));
-        };
         let mut sending = lock(&self.sending);
         sending.pieces.extend(lock(&self.queued).drain(..));
-        while sending.interest.is_some() && !sending.pieces.is_empty() {
-            let pieces = sending.pieces.iter().take(MAX_SLICES);
-            let slices: Vec<_> = pieces.map(|piece| IoSlice::new(piece)).collect();
-            let none = &mut SendAncillaryBuffer::default();
-            match sendmsg(handle, &slices, none, SendFlags::NOSIGNAL) {
-                Ok(size) => self.drop_sent(&mut sending, size),
-                Err(Errno::INTR) => {}
+        while sending.interest.is_some() && sending.has_more() {
+            let sent = match &self.stream.tls {
+                None => self.send_pieces(&mut sending),
+                Some(session) => self.send_records(&mut sending, session),
+            };
+            match sent {
+                Ok(()) | Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => break,
                 Err(_) => {
                     // The stream has a gap now. Its reader finds it ended.
-                    let _ = rustix::net::shutdown(handle, rustix::net::Shutdown::Both);
+                    let _ = rustix::net::shutdown(self.handle(), rustix::net::Shutdown::Both);
+                    sending.ciphertext.clear();
                     self.drop_sent(&mut sending, usize::MAX);
                 }
             }
         }
-        let has_more = !sending.pieces.is_empty();
+        let has_more = sending.has_more();
         self.set_interest(&mut sending, EventFlags::OUT, has_more);
+    }
+
+    fn send_pieces(&self, sending: &mut Sending) -> Result<(), Errno> {
+        let pieces = sending.pieces.iter().take(MAX_SLICES);
+        let slices: Vec<_> = pieces.map(|piece| IoSlice::new(piece)).collect();
+        let none = &mut SendAncillaryBuffer::default();
+        let size = sendmsg(self.handle(), &slices, none, SendFlags::NOSIGNAL)?;
+        self.drop_sent(sending, size);
+        Ok(())
+    }
+
+    /// Encrypts only as fast as the other end reads.
+    fn send_records(&self, sending: &mut Sending, session: &tls::Session) -> Result<(), Errno> {
+        if !sending.ciphertext.is_empty() {
+            let size = send(self.handle(), &sending.ciphertext, SendFlags::NOSIGNAL)?;
+            sending.ciphertext = match size == sending.ciphertext.len() {
+                true => Bytes::new(), // frees its memory
+                false => sending.ciphertext.slice(size..),
+            };
+            return Ok(());
+        }
+        SEALED.with_borrow_mut(|records| {
+            let mut left = SEALED_BYTES;
+            let parts = sending.pieces.iter().map_while(|piece| {
+                let part = &piece[..left.min(piece.len())];
+                left -= part.len();
+                (!part.is_empty()).then_some(part)
+            });
+            records.clear();
+            session.encrypt(parts, records);
+            self.drop_sent(sending, SEALED_BYTES - left);
+            let sent = send(self.handle(), records, SendFlags::NOSIGNAL);
+            sending.ciphertext = Bytes::copy_from_slice(&records[sent.unwrap_or(0)..]);
+            sent.map(drop)
+        })
     }
 
     fn drop_sent(&self, sending: &mut Sending, mut size: usize) {
@@ -147,11 +206,11 @@ impl Socket {
 
     fn set_interest(&self, sending: &mut Sending, flag: EventFlags, is_set: bool) {
         let changed = (sending.interest.as_mut()).filter(|it| it.contains(flag) != is_set);
-        if let Some((handle, interest)) = self.handle().zip(changed) {
+        if let Some(interest) = changed {
             interest.set(flag, is_set);
             // Fails only for a socket that is not polled.
             let data = EventData::new_u64(self.id);
-            let _ = epoll::modify(&self.inbox.epoll, handle, data, *interest);
+            let _ = epoll::modify(&self.inbox.epoll, self.handle(), data, *interest);
         }
     }
 }

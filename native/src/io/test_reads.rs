@@ -11,7 +11,7 @@ use super::consumer::Reads;
 use super::loader::{Extent, Load, Loader};
 use super::network::Inbox;
 use super::read_file::ReadFile;
-use super::socket::Socket;
+use super::socket::{Socket, Stream};
 
 const MIB: usize = 1 << 20;
 const FILE_BYTES: u64 = 100 << 20;
@@ -33,10 +33,14 @@ struct Thread {
 
 impl Thread {
     fn new() -> Self {
+        let stream = Stream {
+            handle: create_file().into(),
+            tls: None,
+        };
         Self {
             loader: Loader::default(),
             buffers: Buffers::default(),
-            socket: Arc::new(Socket::new(1, None, Arc::new(Inbox::new().unwrap()))),
+            socket: Arc::new(Socket::new(1, stream, Arc::new(Inbox::new().unwrap()))),
         }
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 
 use super::network::Inbox;
-use super::socket::Socket;
+use super::socket::{Socket, Stream};
 
 #[test]
 fn a_socket_that_goes_back_during_a_flush_has_all_its_responses() {
@@ -15,14 +15,14 @@ fn a_socket_that_goes_back_during_a_flush_has_all_its_responses() {
     let (handle, _other) = socketpair(family, kind, SocketFlags::CLOEXEC, None).unwrap();
     let socket = Arc::new(Socket::new(
         1,
-        Some(handle),
+        Stream { handle, tls: None },
         Arc::new(Inbox::new().unwrap()),
     ));
     let flushed = Arc::downgrade(&socket);
     let flusher = thread::spawn(move || while flushed.upgrade().map(|it| it.flush()).is_some() {});
     for _ in 0..200_000 {
         socket.queue(vec![Bytes::from_static(b"response")]);
-        assert_eq!(socket.take_unsent().len(), 1);
+        assert_eq!(socket.take_unsent().pieces.len(), 1);
     }
     drop(socket);
     flusher.join().unwrap();

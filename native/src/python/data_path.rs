@@ -14,16 +14,17 @@ use pyo3::types::PyBytes;
 use super::Contiguous;
 use super::allowance::Allowance;
 use super::borrower::{Borrower, Driver};
+use super::tls::TlsSession;
 use super::values::{PackedSession, copy, join, pack_session, read_grant, read_subscription};
 use crate::io::connection::{Kind, Session};
 use crate::io::consumer::Consumer;
 use crate::io::engine::Engine;
 use crate::io::read_file::ReadFile;
 use crate::io::segment_file::supports_direct_io;
+use crate::io::socket::Stream;
 use crate::lending::allowance::Quota;
 use crate::lending::terms::{LoanId, Recalled, SocketId, Terms};
 use crate::lending::{self, Outputs};
-use crate::locks::lock;
 
 impl Driver for Engine {
     fn get(&self, _: Python) -> PyResult<&lending::Borrower> {
@@ -46,25 +47,23 @@ impl Driver for Engine {
 
 type Frames = Vec<(SocketId, Py<PyBytes>)>;
 
-/// Handle, unread bytes, the end of its session, the longest frame, its allowances.
+/// Handle, its TLS, and the bytes that Python has read and not handled.
 #[derive(FromPyObject)]
-struct Client(
-    Option<RawFd>,
-    PyBackedBytes,
-    i64,
-    usize,
-    [Option<Py<Allowance>>; 2],
-);
+struct Lent(RawFd, Option<Py<TlsSession>>, PyBackedBytes);
+
+/// Its stream, the end of its session, the longest frame, its allowances.
+#[derive(FromPyObject)]
+struct Client(Lent, i64, usize, [Option<Py<Allowance>>; 2]);
 
 impl Client {
     fn session(&self) -> Session {
         let share = |it: &Py<Allowance>| Arc::clone(&it.get().0);
-        let [bytes, time] = self.4.each_ref().map(|it| Quota(it.as_ref().map(share)));
+        let [bytes, time] = self.3.each_ref().map(|it| Quota(it.as_ref().map(share)));
         Session {
             bytes,
             time,
-            expires_ms: self.2,
-            max_frame_bytes: self.3,
+            expires_ms: self.1,
+            max_frame_bytes: self.2,
         }
     }
 }
@@ -74,6 +73,7 @@ struct Returned {
     socket: SocketId,
     is_open: bool,
     unread: Py<PyBytes>,
+    unsent_ciphertext: Py<PyBytes>,
     unsent: Py<PyBytes>,
     requests: u64,
     session: Option<PackedSession>,
@@ -101,13 +101,9 @@ impl DataPath {
         self.0.shared.writers.resize(disk_threads.get());
     }
 
-    fn encrypted_fileno(&self) -> RawFd {
-        lock(&self.0.encrypted).inbox.event.as_raw_fd()
-    }
-
     fn adopt_producer(&self, client: Client, grant: &Bound<PyAny>) -> PyResult<SocketId> {
         let kind = Kind::Producer(client.session(), read_grant(grant)?);
-        self.adopt(client.0, kind, client.1)
+        self.adopt(client.0, kind)
     }
 
     fn adopt_consumer(&self, client: Client, subscription: &Bound<PyAny>) -> PyResult<SocketId> {
@@ -124,27 +120,11 @@ impl DataPath {
             loads: Vec::new(),
         };
         let kind = Kind::Consumer(client.session(), Box::new(consumer));
-        self.adopt(client.0, kind, client.1)
+        self.adopt(client.0, kind)
     }
 
-    fn adopt_link(&self, handle: Option<RawFd>, unread: PyBackedBytes) -> PyResult<SocketId> {
-        self.adopt(handle, Kind::Link, unread)
-    }
-
-    fn feed(&self, socket: SocketId, plaintext: PyBuffer<u8>) -> PyResult<bool> {
-        let plaintext = Contiguous::new(plaintext)?;
-        Ok(lock(&self.0.encrypted).feed(socket, plaintext.as_slice()))
-    }
-
-    fn take_plaintext(&self, py: Python) -> PyResult<(Frames, Vec<SocketId>, Option<i64>)> {
-        let plaintext = lock(&self.0.encrypted).take_plaintext();
-        let sends = plaintext.sends.iter();
-        let sends = sends.map(|(socket, pieces)| Ok((*socket, join(py, pieces)?)));
-        Ok((
-            sends.collect::<PyResult<_>>()?,
-            plaintext.resumed,
-            plaintext.due_ms,
-        ))
+    fn adopt_link(&self, stream: Lent) -> PyResult<SocketId> {
+        self.adopt(stream, Kind::Link)
     }
 
     fn take_fetched_bytes(&self) -> u64 {
@@ -172,7 +152,8 @@ impl DataPath {
                 socket: it.socket,
                 is_open: it.is_open,
                 unread: copy(py, &it.unread),
-                unsent: join(py, if it.is_open { &it.unsent } else { &[] })?,
+                unsent_ciphertext: copy(py, &it.unsent.ciphertext),
+                unsent: join(py, if it.is_open { &it.unsent.pieces } else { &[] })?,
                 requests: it.requests,
                 session: it.session.as_ref().map(pack_session),
             })
@@ -187,14 +168,12 @@ impl DataPath {
 }
 
 impl DataPath {
-    fn adopt(
-        &self,
-        handle: Option<RawFd>,
-        kind: Kind,
-        unread: PyBackedBytes,
-    ) -> PyResult<SocketId> {
-        let handle = handle.map(duplicate).transpose()?;
-        Ok(self.0.adopt(handle, kind, unread.to_vec())?)
+    fn adopt(&self, Lent(handle, session, unread): Lent, kind: Kind) -> PyResult<SocketId> {
+        let stream = Stream {
+            handle: duplicate(handle)?,
+            tls: session.map(|it| Arc::clone(&it.get().0)),
+        };
+        Ok(self.0.adopt(stream, kind, unread.to_vec())?)
     }
 }
 

@@ -7,6 +7,7 @@ pub mod appender;
 pub mod borrower;
 pub mod data_path;
 pub mod simulation;
+pub mod tls;
 mod values;
 
 use pyo3::buffer::PyBuffer;

@@ -54,7 +54,7 @@ def issue(authority: Authority, node_id: int, cluster: str = "orders") -> Identi
 
 def make_tls(mode: str, identity: Identity, trusted: Authority, node_id: int) -> PeerTls:
     errors = RateLimitedLog(SystemClock().monotonic_ms)
-    return PeerTls(mode, files_of(identity, trusted), node_id, errors)
+    return PeerTls(mode, files_of(identity, trusted), node_id, errors, is_native=node_id == 1)
 
 
 def files_of(identity: Identity, trusted: Authority) -> TlsFiles:

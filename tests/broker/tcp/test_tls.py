@@ -29,6 +29,8 @@ from quorate_testkit.broker.kafka_client import (
 )
 from quorate_testkit.broker.stub_node import StubNode
 
+both_layers = pytest.mark.parametrize("is_native", [False, True], ids=["OpenSSL", "native"])
+
 
 @pytest.fixture(scope="module")
 def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
@@ -292,14 +294,15 @@ class Sender(asyncio.Protocol):
         self.lost = True
 
 
+@both_layers
 def test_a_large_response_is_encrypted_as_fast_as_the_client_reads(
-    authority: Authority, server: Identity
+    authority: Authority, server: Identity, is_native: bool
 ) -> None:
     data = random.Random(2).randbytes(30 << 20)
 
     async def run() -> None:
         files = TlsFiles(str(server.certificate), str(server.key))
-        port = tls.TlsServer("test", files, lambda *_: None)
+        port = tls.TlsServer("test", files, lambda *_: None, is_native=is_native)
         sender = Sender(data)
         listening = await asyncio.get_running_loop().create_server(
             lambda: port.accept(sender), "127.0.0.1", 0
@@ -354,14 +357,15 @@ class Pump(Sender):
             self.transport.close()
 
 
+@both_layers
 def test_a_protocol_that_is_paused_and_resumed_sends_all_in_order(
-    authority: Authority, server: Identity
+    authority: Authority, server: Identity, is_native: bool
 ) -> None:
     data = random.Random(3).randbytes(20 << 20)
 
     async def run() -> None:
         files = TlsFiles(str(server.certificate), str(server.key))
-        port = tls.TlsServer("test", files, lambda *_: None)
+        port = tls.TlsServer("test", files, lambda *_: None, is_native=is_native)
         pump = Pump(data)
         listening = await asyncio.get_running_loop().create_server(
             lambda: port.accept(pump), "127.0.0.1", 0
@@ -410,8 +414,9 @@ class Taker(asyncio.BufferedProtocol):
         self.transport.resume_reading()
 
 
+@both_layers
 def test_a_protocol_receives_all_in_order_whatever_its_buffer(
-    authority: Authority, server: Identity
+    authority: Authority, server: Identity, is_native: bool
 ) -> None:
     data = random.Random(5).randbytes(6 << 20)
 
@@ -427,7 +432,7 @@ def test_a_protocol_receives_all_in_order_whatever_its_buffer(
 
     async def run() -> None:
         files = TlsFiles(str(server.certificate), str(server.key))
-        port = tls.TlsServer("test", files, lambda *_: None)
+        port = tls.TlsServer("test", files, lambda *_: None, is_native=is_native)
         takers = [Taker(), Taker()]
         waiting = iter(takers)
         listening = await asyncio.get_running_loop().create_server(

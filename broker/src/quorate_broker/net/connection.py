@@ -111,8 +111,6 @@ class Connection(asyncio.BufferedProtocol):
             self._pause()
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        if self._loan.socket is not None:
-            return self._loan.socket.get_buffer()
         if self._received.capacity < self._received.required():
             # `_prepare` made room for an incomplete frame; this is for a frame's first bytes.
             self._received.resize(receive_buffer.BASE_BYTES)
@@ -121,11 +119,6 @@ class Connection(asyncio.BufferedProtocol):
     def buffer_updated(self, nbytes: int) -> None:
         if self._closed:  # not a client that only reads why it is refused
             self._transport.close()
-            return
-        if self._loan.socket is not None:
-            if self._writing_paused:  # it asks for more than it reads
-                self._loan.revoke()
-            self._loan.socket.feed(nbytes)
             return
         self._received.wrote(nbytes)
         self.active = True

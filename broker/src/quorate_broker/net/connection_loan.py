@@ -21,7 +21,6 @@ from quorate_broker.api.topics import lookup
 from quorate_broker.net.lent_sockets import LentSocket, LentSockets
 from quorate_broker.net.receive_buffer import ReceiveBuffer
 from quorate_broker.security.allowances import Allowance
-from quorate_broker.tcp import writing
 from quorate_broker.wire.apis import ApiKey
 from quorate_broker.wire.messages.fetch import FetchRequest
 from quorate_broker.wire.messages.produce import ProduceRequest
@@ -150,15 +149,16 @@ class ConnectionLoan:
         assert lending is not None, "it is due"
         self._grant = grant = self._make_grant()
         self.quotas, path = self._find_quotas(), lending.sockets.path
-        client = (received.copy_unread(), expires_ms, received.max_frame, lending.lend_quotas(self))
+        unread = received.copy_unread()
+        client = (expires_ms, received.max_frame, lending.lend_quotas(self))
         if grant.topics and isinstance(grant, grants.Grant):
             self.socket = lending.sockets.lend(
-                self, transport, lambda handle: path.adopt_producer((handle, *client), grant)
+                self, transport, unread, lambda it: path.adopt_producer((it, *client), grant)
             )
         elif isinstance(grant, grants.ReadGrant):
             wanted = lending.subscribe(self, grant, self._offsets, self._session_id)
             self.socket = wanted and lending.sockets.lend(
-                self, transport, lambda handle: path.adopt_consumer((handle, *client), wanted)
+                self, transport, unread, lambda it: path.adopt_consumer((it, *client), wanted)
             )
         if self.socket is None:
             self._end(0, None)
@@ -186,11 +186,6 @@ class ConnectionLoan:
         """The data path takes no further request of it."""
         if self.socket is not None:
             self.socket.path.revoke(self.socket.id)
-
-    def send_plaintext(self, frames: bytes) -> None:
-        """Implements `lent_sockets.Owner`."""
-        if self.socket is not None:
-            writing.write(self.socket.transport, (frames,))
 
     def returned(self, returned: Returned) -> None:
         """Implements `lent_sockets.Owner`."""

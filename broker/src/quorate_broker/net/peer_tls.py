@@ -32,6 +32,7 @@ from quorate_broker.net.rpc import RpcProtocol
 from quorate_broker.tcp import certificates, tls, x509
 from quorate_broker.tcp.certificates import CertificateError
 from quorate_broker.tcp.optional_tls import OptionalTls
+from quorate_broker.tcp.record_layers import allow_native_records
 from quorate_broker.tcp.reloading import LoadedFile, Reloading
 
 log = logging.getLogger(__name__)
@@ -76,9 +77,15 @@ class PeerTls:
     """Of one broker. Raises CertificateError."""
 
     def __init__(
-        self, mode: str, files: TlsFiles | None, node_id: int, errors: RateLimitedLog
+        self,
+        mode: str,
+        files: TlsFiles | None,
+        node_id: int,
+        errors: RateLimitedLog,
+        is_native: bool = False,
     ) -> None:
-        """`files`: needed in all modes but `disabled`."""
+        """`files`: needed in all modes but `disabled`. `is_native`: as of `tls.TlsServer`."""
+        self._is_native = is_native
         self.mode = mode
         """The one in effect, which a changed setting may be ahead of."""
         self._node_id = node_id
@@ -147,6 +154,8 @@ class PeerTls:
             raise CertificateError(f"{files.keystore}: {error}") from None
         if own.node_id != self._node_id:
             raise CertificateError(f"{files.keystore} is of {own}; this is broker {self._node_id}")
+        if self._is_native:
+            server, client = map(allow_native_records, (server, client))
         return PeerContexts(own, server, client)
 
     def _identify(self, certificate: bytes) -> BrokerName:

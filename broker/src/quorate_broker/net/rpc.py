@@ -227,8 +227,7 @@ class RpcProtocol(asyncio.BufferedProtocol):
         self._flush()
         if self._link is None:
             unread = self._reader.copy_unread()
-            adopt = lambda handle: sockets.path.adopt_link(handle, unread)  # noqa: E731
-            self._link = sockets.lend(self, self._transport, adopt)
+            self._link = sockets.lend(self, self._transport, unread, sockets.path.adopt_link)
             if self._link is None:
                 return None
             self._link.on_frame, self._reader = self._receive_frame, FrameReader()
@@ -241,23 +240,14 @@ class RpcProtocol(asyncio.BufferedProtocol):
         except FrameError:
             self.close()
 
-    def send_plaintext(self, frames: bytes) -> None:
-        """Implements `lent_sockets.Owner`. As with `send`, a full buffer drops them."""
-        transport = self._transport
-        if transport is not None and transport.get_write_buffer_size() <= MAX_UNSENT:
-            writing.write(transport, (frames,))
-
     def returned(self, returned: Returned) -> None:
         """Implements `lent_sockets.Owner`: a link comes back only when it has ended."""
         self.abort()
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        return self._reader.buffer() if self._link is None else self._link.get_buffer()
+        return self._reader.buffer()
 
     def buffer_updated(self, nbytes: int) -> None:
-        if self._link is not None:
-            self._link.feed(nbytes)
-            return
         try:
             for frame in self._reader.filled(nbytes):
                 self._on_frame(self, frame)

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Coroutine, Iterable
 from typing import TYPE_CHECKING, Any
 
+from quorate_broker import native
 from quorate_broker.net.budget import MemoryBudget
 from quorate_broker.net.connection import Connection
 from quorate_broker.net.connection_loan import ClientLending
@@ -62,7 +63,9 @@ class Server:
         self._sweeper: asyncio.TimerHandle | None = None
         self.tls: tls.TlsServer | None = None
         if listener.uses_tls:
-            self.tls = make_tls(f"Listener {listener.name}", listener.tls_files, self.client_errors)
+            name = f"Listener {listener.name}"
+            is_native = native.is_used(context.settings.native_enable)
+            self.tls = make_tls(name, listener.tls_files, self.client_errors, is_native)
 
     def limit(self, limits: ConnectionLimits) -> None:
         """Apply new limits. Open connections keep their maximum frame length."""

@@ -16,14 +16,17 @@ from quorate_broker.security import principal_rules
 from quorate_broker.tcp.tls import TlsServer
 
 
-def make_tls(name: str, files: TlsFiles, client_errors: RateLimitedLog) -> TlsServer:
+def make_tls(
+    name: str, files: TlsFiles, client_errors: RateLimitedLog, is_native: bool = False
+) -> TlsServer:
     """`name` is that of the port, for messages. Raises CertificateError."""
 
     def report(host: str, reason: str) -> None:
         client_errors.info(host, f"{name}: TLS handshake failed", reason)
 
     rules = mapping_rules.parse(files.mapping_rules)
-    return TlsServer(name, files, report, functools.partial(principal_rules.identify, rules))
+    identify = functools.partial(principal_rules.identify, rules)
+    return TlsServer(name, files, report, identify, is_native)
 
 
 def make_https(name: str, files: TlsFiles | None, clock: Clock) -> TlsServer | None:

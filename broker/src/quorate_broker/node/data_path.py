@@ -77,19 +77,16 @@ class DataPath:
         self._loop = asyncio.get_running_loop()
         self._next_report: asyncio.TimerHandle | None = None
         self._next_progress: asyncio.TimerHandle | None = None
-        self._next_plaintext: asyncio.TimerHandle | None = None
         self._loop.add_reader(self._path.fileno(), self._take_events)
-        self._loop.add_reader(self._path.encrypted_fileno(), self._send_plaintext)
         parts.dynamic_config.on_any_change(self.review)
         timer.other_syncs.append(self._list_syncs)
 
     def close(self) -> None:
         """After all logs are closed. Blocking, while a write of the extension is under way."""
-        for timer in filter(None, (self._next_report, self._next_progress, self._next_plaintext)):
+        for timer in filter(None, (self._next_report, self._next_progress)):
             timer.cancel()
         self._timer.other_syncs.remove(self._list_syncs)
         self._loop.remove_reader(self._path.fileno())
-        self._loop.remove_reader(self._path.encrypted_fileno())
         self._path.close()
 
     # -- lending
@@ -207,22 +204,10 @@ class DataPath:
                 del self._partitions[loan_id]
             elif not has_space:
                 partition.feed(lender.recall)
-        self._send_plaintext()  # also finds those that are idle
+        self._take_events()
         if not self._partitions and not self.clients:
             self._next_report.cancel()
             self._next_report = None
-
-    def _send_plaintext(self) -> None:
-        due_ms, timer = self._sockets.send_plaintext(), self._next_plaintext
-        if due_ms is not None and (timer is None or due_ms / 1000 < timer.when()):
-            if timer is not None:
-                timer.cancel()
-            self._next_plaintext = self._loop.call_at(due_ms / 1000, self._end_plaintext_wait)
-        self._take_events()
-
-    def _end_plaintext_wait(self) -> None:
-        self._next_plaintext = None
-        self._send_plaintext()
 
     def _take_events(self) -> None:
         frames, returned = self._path.take_received()

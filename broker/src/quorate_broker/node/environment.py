@@ -11,7 +11,7 @@ import random
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from quorate_broker import config
+from quorate_broker import config, native
 from quorate_broker.clock import Clock
 from quorate_broker.log.ballast import BALLAST_BYTES
 from quorate_broker.log.disk import Disk
@@ -66,7 +66,8 @@ def system_environment(
     def connect_peers(me: Peer, handler: Handler) -> Mesh:
         mesh = Mesh(me, handler, clock, source, bind)
         errors = RateLimitedLog(clock.monotonic_ms)
-        mesh.secure(PeerTls(settings.rpc_ssl_mode, settings.rpc_tls, me.node_id, errors))
+        is_native = native.is_used(settings.native_enable)
+        mesh.secure(PeerTls(settings.rpc_ssl_mode, settings.rpc_tls, me.node_id, errors, is_native))
         return mesh
 
     return Environment(

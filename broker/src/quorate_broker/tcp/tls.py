@@ -10,22 +10,25 @@ connections of a port share one buffer, a response is encrypted as fast as the c
 handshakes take turns: a thousand clients that connect at once after a restart would otherwise stop
 this broker's heartbeats for a second.
 
-`TlsServer` is for one port. Read next: `certificates`.
+`TlsServer` is for one port. Read next: `certificates`, `record_layers`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import ssl
 from collections import Counter, deque
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorate_broker.config.tls_files import TlsFiles
-from quorate_broker.tcp.certificates import server_context
+from quorate_broker.tcp.certificates import Read, server_context
+from quorate_broker.tcp.record_layers import NativeRecords, OpenSslRecords, allow_native_records
 from quorate_broker.tcp.reloading import LOOK_INTERVAL_S, LoadedFile, Reloading
 from quorate_broker.tcp.writing import Buffer
+
+if TYPE_CHECKING:
+    from quorate_native import TlsSession
 
 HANDSHAKE_TIMEOUT_S = 10.0
 HANDSHAKES_PER_TURN = 4
@@ -140,9 +143,16 @@ class TlsServer:
         files: TlsFiles,
         report_failure: ReportFailure,
         identify: Identify = no_identity,
+        is_native: bool = False,
     ) -> None:
+        """`is_native`: the extension encrypts where it can, so that connections can be lent."""
+
+        def build(files: TlsFiles, read: Read) -> ssl.SSLContext:
+            context = server_context(files, read)
+            return allow_native_records(context) if is_native else context
+
         self.is_optional = files.is_optional
-        self._context = Reloading(name, files, server_context)
+        self._context = Reloading(name, files, build)
         self._endpoint = Endpoint(report_failure, identify)
         self._timer: asyncio.TimerHandle | None = None
 
@@ -187,9 +197,9 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         self._protocol = protocol
         self.endpoint = endpoint
         self._principal: object = None
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        is_server = context.protocol == ssl.PROTOCOL_TLS_SERVER
-        self._ssl = context.wrap_bio(self._incoming, self._outgoing, is_server, server_hostname)
+        self._handshake = OpenSslRecords(context, server_hostname)
+        self._ssl = self._handshake.ssl
+        self._records: OpenSslRecords | NativeRecords = self._handshake
         self._tcp: asyncio.Transport
         self._timeout: asyncio.TimerHandle | None = None
         self._has_begun = False
@@ -200,7 +210,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         """For the next turn of its handshake."""
         self._is_closing = False
         self._arrived = memoryview(b"")
-        """The part of the receive buffer that OpenSSL has not got yet."""
+        """The part of the receive buffer that `_records` has not got yet."""
         self._reading_paused = False
         self._tcp_is_full = False
         self._sends_later = False
@@ -236,7 +246,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             if self._is_connected:
                 self._receive()
         finally:  # other connections use the same buffer
-            self._incoming.write(self._arrived)
+            self._records.feed(self._arrived)
             self._arrived = self._arrived[:0]
         if not self._is_connected and not self._is_waiting:
             self._is_waiting = self._has_begun = True
@@ -284,7 +294,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             return
         self._tcp.resume_reading()
         try:
-            self._ssl.do_handshake()
+            self._handshake.continue_handshake()
         except ssl.SSLWantReadError:
             self._flush()
         except ssl.SSLError as error:
@@ -303,6 +313,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
                 self._fail(str(error))
                 return
         self._end_handshake()
+        self._records = self._handshake.end_handshake()
         self._is_connected = True
         self._protocol.connection_made(self)
         self._receive()
@@ -329,53 +340,70 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         """Pass on what has arrived, as long as `protocol` reads."""
         try:
             while not self._reading_paused and not self._is_closing and self._has_received():
-                if isinstance(self._protocol, asyncio.BufferedProtocol):
-                    is_open = self._fill(self._protocol)
-                else:
-                    data = self._ssl.read(_PART_BYTES)
-                    is_open = bool(data)
-                    if data:
-                        self._protocol.data_received(data)
-                if not is_open:
+                if not self._pass_plaintext():
                     if not self._protocol.eof_received():
                         self.close()
                     return
-        except ssl.SSLWantReadError:
-            pass
         except ssl.SSLError as error:
             self._report(explain(error))
             self._tcp.abort()
             return
-        if self._outgoing.pending and not self._is_closing:
+        if not self._is_closing:
             self._flush()
 
     def _has_received(self) -> bool:
-        return bool(self._ssl.pending() or self._incoming.pending or self._pass_part())
+        return self._records.has_unread or self._pass_part()
 
     def _pass_part(self) -> bool:
-        """Give OpenSSL the next part of what has arrived; False if there is none."""
+        """Give `_records` the next part of what has arrived; False if there is none."""
         part, self._arrived = self._arrived[:_PART_BYTES], self._arrived[_PART_BYTES:]
-        return self._incoming.write(part) > 0
+        self._records.feed(part)
+        return bool(part)
 
-    def _fill(self, protocol: asyncio.BufferedProtocol) -> bool:
-        """Decrypt into the protocol's own buffer; False at the end of the stream."""
-        buffer = memoryview(protocol.get_buffer(-1))
+    def _pass_plaintext(self) -> bool:
+        """Decrypt into the protocol's own buffer, if it has one; False at the end of the stream."""
+        protocol = self._protocol
+        if isinstance(protocol, asyncio.BufferedProtocol):
+            filled, is_open = self._fill(memoryview(protocol.get_buffer(-1)))
+            if filled:
+                protocol.buffer_updated(filled)
+        else:
+            filled, is_open = self._fill(buffer := memoryview(bytearray(RECORD_BYTES)))
+            if filled:
+                protocol.data_received(bytes(buffer[:filled]))
+        return is_open
+
+    def _fill(self, buffer: memoryview) -> tuple[int, bool]:
         assert len(buffer), "a protocol without room pauses reading"
-        read, size = self._ssl.read, len(buffer)
-        filled, got = 0, 1
-        while got and filled < size:  # OpenSSL returns one record at a time
-            try:
-                got = read(size, buffer[filled:])  # type: ignore[assignment]
-                filled += got
-            except ssl.SSLWantReadError:
-                if self._pass_part():
-                    continue
-                if not filled:
-                    raise
-                break
-        if filled:
-            protocol.buffer_updated(filled)
-        return bool(got)
+        filled, is_open = self._records.read_into(buffer)
+        while is_open and filled < len(buffer) and self._pass_part():
+            got, is_open = self._records.read_into(buffer[filled:])
+            filled += got
+        return filled, is_open
+
+    # ------------------------------------------------------------- called for the native data path
+
+    def offer(self) -> tuple[TlsSession, bytes] | None:
+        """Its session and unread plaintext; None if it cannot be lent. Then call `lend`, or not."""
+        if not isinstance(self._records, NativeRecords):
+            return None
+        while self._pass_part():
+            pass
+        session = self._records.session
+        return None if session.has_ended else (session, bytes(self._records.unread))
+
+    def lend(self) -> None:
+        """The data path has taken the `offer`."""
+        assert isinstance(self._records, NativeRecords), "it was offered"
+        self._records.unread = memoryview(b"")
+
+    def take_back(self, unsent_ciphertext: bytes, is_open: bool) -> None:
+        """The data path has ended its use of the session."""
+        assert isinstance(self._records, NativeRecords), "it was lent"
+        if is_open and unsent_ciphertext and not self._tcp.is_closing():
+            self._tcp.write(unsent_ciphertext)
+        elif not is_open and (error := self._records.find_error()) is not None:
+            self._report(explain(error))
 
     # ----------------------------------------------------------- called by the protocol: reading
 
@@ -444,15 +472,13 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
 
     def _encrypt(self, chunk: Buffer) -> bool:
         """Send it; False if the stream is broken, which closes the connection."""
-        left = memoryview(chunk)
         try:
-            while left:  # OpenSSL takes one record at a time
-                left = left[self._ssl.write(left) :]
+            records = self._records.encrypt(chunk)
         except ssl.SSLError as error:
             self._report(explain(error))
             self.abort()
             return False
-        self._flush()
+        self._tcp.write(records)
         return True
 
     def _send_later(self) -> None:
@@ -460,7 +486,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         self._continue_sending()
 
     def _take_chunk(self) -> Buffer:
-        """A part of a large buffer, or small ones joined: each call of OpenSSL makes a record."""
+        """A part of a large buffer, or small ones joined: each call of `encrypt` makes a record."""
         first = self._unsent.popleft()
         if len(first) > CHUNK_BYTES:
             self._unsent.appendleft(first[CHUNK_BYTES:])
@@ -473,7 +499,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         return first if len(parts) == 1 else b"".join(parts)
 
     def _flush(self) -> None:
-        if data := self._outgoing.read():
+        if data := self._records.take_outgoing():
             self._tcp.write(data)
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
@@ -499,9 +525,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
         """Say that the stream ends here; the other end's answer is not waited for (RFC 8446)."""
         if self._tcp.is_closing():
             return
-        with contextlib.suppress(ssl.SSLError):  # also SSLWantReadError: there is no answer yet
-            self._ssl.unwrap()
-        self._flush()
+        self._tcp.write(self._records.close())
         self._tcp.close()
 
     def abort(self) -> None:

@@ -36,7 +36,7 @@ class RealNode:
         options = options_on_free_ports(1, 0)
         (planned,) = plan.nodes(options, folder)
         plan.write([planned])
-        self._tls = _add_tls(planned.config_file) if has_tls else None
+        self.client_tls = _add_tls(planned.config_file) if has_tls else None
         settings = config.load(planned.config_file, {}, overrides)
         self.port = options.port
         self.stop = asyncio.Event()
@@ -62,7 +62,7 @@ class RealNode:
 
     async def connect(self) -> KafkaClient:
         """A connection that is closed with the broker."""
-        self.clients.append(await KafkaClient.connect(self.port, tls=self._tls))
+        self.clients.append(await KafkaClient.connect(self.port, tls=self.client_tls))
         return self.clients[-1]
 
     async def create_topic(self, name: str, partitions: int = 1, **own: str) -> Topic:

@@ -256,19 +256,6 @@ def test_python_answers_what_does_not_continue_a_subscription(tmp_path, change, 
     run(tmp_path, test)
 
 
-def test_the_wait_of_a_fetch_with_tls_ends_without_a_renewal(tmp_path):
-    async def test(broker, producer, consumer):
-        await fill(broker, producer)
-        await consumer.become_lent()
-        while consumer.offset < 100:
-            await consumer.fetch()
-        broker.replicas.lending._next_report.cancel()
-        for _ in range(3):
-            assert not (await consumer.fetch(max_wait_ms=20)).records
-
-    run(tmp_path, test, has_tls=True)
-
-
 @plain_and_tls
 def test_a_request_behind_a_fetch_that_waits_gives_its_connection_back(tmp_path, has_tls):
     async def test(broker, producer, consumer):

@@ -1,0 +1,189 @@
+"""Encrypts and decrypts the records of a TLS connection: in OpenSSL, or in the native extension.
+
+OpenSSL makes every handshake. Where the native data path may get the connection, the extension then
+continues with the traffic secrets of TLS 1.3. Python's `ssl` gives them only to a key log, which
+here is a file in memory that is emptied after each step of a handshake. Read next: `tls`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import ssl
+import weakref
+from typing import TYPE_CHECKING
+
+from quorate_broker import native
+from quorate_broker.tcp.writing import Buffer
+
+if TYPE_CHECKING:
+    from quorate_native import TlsSession
+
+_MAX_KEY_LOG_BYTES = 4_096
+_MAX_HELLO_BYTES = 5 + (1 << 14)
+_MAX_FRAGMENT_LENGTH = 1
+"""The extension by which a client asks for short records (RFC 6066)."""
+_SECRETS = (b"CLIENT_TRAFFIC_SECRET_0", b"SERVER_TRAFFIC_SECRET_0")
+_ALERTS = {int(one): one.name.removeprefix("ALERT_DESCRIPTION_") for one in ssl.AlertDescription}
+_ALERTS |= {109: "MISSING_EXTENSION", 116: "CERTIFICATE_REQUIRED"}
+_key_logs: weakref.WeakKeyDictionary[ssl.SSLContext, int] = weakref.WeakKeyDictionary()
+
+
+def allow_native_records(context: ssl.SSLContext) -> ssl.SSLContext:
+    """For a context whose handshakes all run in one thread, in `OpenSslRecords`. Raises OSError."""
+    descriptor = _key_logs[context] = os.memfd_create("tls", os.MFD_CLOEXEC)
+    weakref.finalize(context, os.close, descriptor)
+    context.keylog_filename = f"/proc/self/fd/{descriptor}"
+    return context
+
+
+class OpenSslRecords:
+    """Every connection begins with one. It is the reference of `NativeRecords`."""
+
+    def __init__(self, context: ssl.SSLContext, server_hostname: str | None) -> None:
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        is_server = context.protocol == ssl.PROTOCOL_TLS_SERVER
+        self.ssl = context.wrap_bio(self._incoming, self._outgoing, is_server, server_hostname)
+        self._key_log = _key_logs.get(context)
+        """Until the handshake is complete; so are the next three."""
+        self._secrets: dict[bytes, bytes] = {}
+        self._first_received = self._sent = b""
+
+    def continue_handshake(self) -> None:
+        """Raises SSLWantReadError until it is complete, and SSLError."""
+        try:
+            self.ssl.do_handshake()
+        finally:
+            if self._key_log is not None:
+                lines = os.pread(self._key_log, _MAX_KEY_LOG_BYTES, 0).splitlines()
+                os.ftruncate(self._key_log, 0)
+                for label, *fields in map(bytes.split, lines):
+                    if label in _SECRETS:
+                        self._secrets[label] = bytes.fromhex(fields[1].decode())
+
+    def end_handshake(self) -> OpenSslRecords | NativeRecords:
+        """What continues. All outgoing bytes have been taken."""
+        secrets, hello, sent = self._secrets, self._first_received, self._sent
+        self._key_log, self._secrets, self._first_received, self._sent = None, {}, b"", b""
+        is_server, suite = self.ssl.server_side, self.ssl.cipher()
+        if len(secrets) < 2 or suite is None or (is_server and not takes_long_records(hello)):
+            return self
+        client, server = (secrets[label] for label in _SECRETS)
+        pair = (client, server) if is_server else (server, client)
+        try:
+            records = NativeRecords(native.extension.TlsSession(suite[0], pair, is_server, sent))
+        except ValueError:
+            return self
+        records.feed(self._incoming.read())
+        return records
+
+    def feed(self, ciphertext: Buffer) -> None:
+        if self._key_log is not None:
+            self._first_received += ciphertext[: _MAX_HELLO_BYTES - len(self._first_received)]
+        self._incoming.write(ciphertext)
+
+    @property
+    def has_unread(self) -> bool:
+        return bool(self.ssl.pending() or self._incoming.pending)
+
+    def read_into(self, buffer: memoryview) -> tuple[int, bool]:
+        """How many bytes it has got, and whether the stream goes on. Raises SSLError."""
+        read, size, filled = self.ssl.read, len(buffer), 0
+        try:
+            while filled < size:  # OpenSSL returns one record at a time
+                got: int = read(size, buffer[filled:])  # type: ignore[assignment]
+                if not got:
+                    return filled, False
+                filled += got
+        except ssl.SSLWantReadError:
+            pass
+        return filled, True
+
+    def encrypt(self, plaintext: Buffer) -> bytes:
+        """Raises SSLError."""
+        left = memoryview(plaintext)
+        while left:  # OpenSSL takes one record at a time
+            left = left[self.ssl.write(left) :]
+        return self._outgoing.read()
+
+    def take_outgoing(self) -> bytes:
+        """What TLS itself has to send."""
+        data = self._outgoing.read()
+        if self._key_log is not None:
+            self._sent += data
+        return data
+
+    def close(self) -> bytes:
+        """The record that ends the stream."""
+        with contextlib.suppress(ssl.SSLError):  # also SSLWantReadError: there is no answer yet
+            self.ssl.unwrap()
+        return self._outgoing.read()
+
+
+class NativeRecords:
+    """As `OpenSslRecords` after the handshake. While its socket is lent, the data path uses
+    `session`."""
+
+    def __init__(self, session: TlsSession) -> None:
+        self.session = session
+        self.unread = memoryview(b"")
+        """Plaintext."""
+        self._is_end_read = False
+
+    def feed(self, ciphertext: Buffer) -> None:
+        if ciphertext:
+            plaintext = self.session.decrypt(ciphertext)
+            self.unread = memoryview(bytes(self.unread) + plaintext if self.unread else plaintext)
+
+    @property
+    def has_unread(self) -> bool:
+        return bool(self.unread) or (self.session.has_ended and not self._is_end_read)
+
+    def read_into(self, buffer: memoryview) -> tuple[int, bool]:
+        if self.unread:
+            size = min(len(buffer), len(self.unread))
+            buffer[:size] = self.unread[:size]
+            self.unread = self.unread[size:] or memoryview(b"")  # an empty slice keeps the memory
+            return size, True
+        if (error := self.find_error()) is not None:
+            raise error
+        self._is_end_read = self.session.has_ended
+        return 0, not self._is_end_read
+
+    def find_error(self) -> ssl.SSLError | None:
+        """As OpenSSL would raise it."""
+        failure = self.session.failure
+        if failure is None:
+            return None
+        error = ssl.SSLError()
+        is_reason = isinstance(failure, str)
+        error.reason = str(failure) if is_reason else f"ALERT_{_ALERTS.get(int(failure), failure)}"
+        return error
+
+    def encrypt(self, plaintext: Buffer) -> bytes:
+        return self.session.encrypt(plaintext)
+
+    def take_outgoing(self) -> bytes:
+        return b""
+
+    def close(self) -> bytes:
+        return self.session.close()
+
+
+def takes_long_records(received: bytes) -> bool:
+    """Whether these bytes begin with one record that has a whole ClientHello, which does not limit
+    the length of records. OpenSSL has accepted that message."""
+
+    def read_number(at: int, size: int) -> int:
+        return int.from_bytes(received[at : at + size], "big")
+
+    end = 5 + read_number(3, 2)
+    if end > len(received) or 9 + read_number(6, 3) != end:
+        return False
+    at = 9 + 2 + 32  # the headers, the version and the random bytes
+    for size in (1, 2, 1):  # the session's id, the cipher suites, the compression methods
+        at += size + read_number(at, size)
+    at += 2
+    while at < end and read_number(at, 2) != _MAX_FRAGMENT_LENGTH:
+        at += 4 + read_number(at + 2, 2)
+    return at == end

@@ -1,0 +1,70 @@
+//! Joins plaintext into full records, and changes its keys when that is due.
+
+use super::{
+    ALERT, APPLICATION_DATA, CLOSE_NOTIFY, HANDSHAKE, HEADER_SIZE, KEY_UPDATE, Keys,
+    MAX_CONTENT_BYTES,
+};
+
+/// As in Java; AES-GCM allows about three times as much (RFC 8446, 5.5).
+const BYTES_PER_KEY: u64 = 1 << 37;
+const WARNING: u8 = 1;
+
+pub struct Sender {
+    keys: Keys,
+    /// Until the next KeyUpdate.
+    pub left_bytes: u64,
+}
+
+impl Sender {
+    pub fn new(keys: Keys) -> Self {
+        Self {
+            keys,
+            left_bytes: BYTES_PER_KEY,
+        }
+    }
+
+    /// One KeyUpdate before the next data answers all requests so far.
+    pub fn request_update(&mut self) {
+        self.left_bytes = 0;
+    }
+
+    pub fn send<'a>(&mut self, pieces: impl Iterator<Item = &'a [u8]>, records: &mut Vec<u8>) {
+        if self.left_bytes == 0 {
+            self.add_record(HANDSHAKE, &[KEY_UPDATE, 0, 0, 1, 0], records);
+            self.keys.update();
+            self.left_bytes = BYTES_PER_KEY;
+        }
+        let first = records.len();
+        let mut begin = first;
+        for mut piece in pieces {
+            while !piece.is_empty() {
+                if records.len() == begin {
+                    records.extend([0; HEADER_SIZE]);
+                }
+                let room = begin + HEADER_SIZE + MAX_CONTENT_BYTES - records.len();
+                let (part, behind) = piece.split_at(room.min(piece.len()));
+                records.extend_from_slice(part);
+                piece = behind;
+                if part.len() == room {
+                    self.keys.seal(records, begin, APPLICATION_DATA);
+                    begin = records.len();
+                }
+            }
+        }
+        if records.len() > begin {
+            self.keys.seal(records, begin, APPLICATION_DATA);
+        }
+        self.left_bytes = (self.left_bytes).saturating_sub((records.len() - first) as u64);
+    }
+
+    pub fn close(&mut self, records: &mut Vec<u8>) {
+        self.add_record(ALERT, &[WARNING, CLOSE_NOTIFY], records);
+    }
+
+    pub fn add_record(&mut self, content_type: u8, content: &[u8], records: &mut Vec<u8>) {
+        let begin = records.len();
+        records.extend([0; HEADER_SIZE]);
+        records.extend_from_slice(content);
+        self.keys.seal(records, begin, content_type);
+    }
+}

@@ -1,0 +1,118 @@
+"""Connections with TLS: the data path encrypts and decrypts while they are lent."""
+
+import asyncio
+import logging
+import os
+import random
+import ssl
+
+from quorate_broker.tcp.record_layers import NativeRecords
+from quorate_broker.wire.messages import metadata
+from quorate_testkit.broker import real_node
+from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProducer
+from quorate_testkit.broker.kafka_client import produce_request, some_batch, until
+from quorate_testkit.broker.single_node import consume
+
+
+def run(folder, test, version=ssl.TLSVersion.TLSv1_3):
+    async def main():
+        async with real_node.running(folder, has_tls=True) as broker:
+            broker.client_tls.maximum_version = version
+            producer = BusyProducer(broker, await broker.connect(), await broker.create_topic("t"))
+            await test(broker, producer)
+
+    asyncio.run(main())
+
+
+def test_python_sees_no_record_of_a_lent_connection(tmp_path, monkeypatch):
+    async def test(broker, producer):
+        calls = []
+        for name in ("feed", "encrypt"):
+            method = getattr(NativeRecords, name)
+            monkeypatch.setattr(
+                NativeRecords, name, lambda *it, m=method: calls.append(1) or m(*it)
+            )
+        consumer = BusyConsumer(broker, await broker.connect(), producer.topic)
+        for _ in range(400):
+            await producer.produce()
+        for client, ask in ((producer, producer.produce), (consumer, consumer.fetch)):
+            for _ in range(5):  # a loan may end at any time
+                await client.become_lent()
+                calls.clear()
+                await ask()
+                if not calls:
+                    break
+            assert not calls
+
+    run(tmp_path, test)
+
+
+def test_a_pipeline_goes_to_the_data_path_and_back_in_the_middle_of_records(tmp_path):
+    dice = random.Random(1)
+
+    async def send_pipeline(client):
+        values = [dice.randbytes(dice.choice([1, 900, 17_000, 70_000])) for _ in range(300)]
+        stream = []
+        for number, value in enumerate(values):
+            stream.append(client.encoded(produce_request("t", some_batch(value)), VERSION))
+            if number % 100 == 99:
+                stream.append(client.encoded(metadata.MetadataRequest(), 9))
+        client.writer.write(b"".join(stream))
+        for _ in stream:
+            await client.receive()
+        return values
+
+    async def test(broker, producer):
+        values = []
+        while broker.traffic.native_produced_bytes < 20_000_000:
+            values += await send_pipeline(producer.client)
+        assert consume(broker.partition(producer.topic)) == values
+
+    run(tmp_path, test)
+
+
+def test_python_gets_short_requests_after_a_long_one_has_come_back_in_part(tmp_path):
+    async def test(broker, producer):
+        end, client = await producer.become_lent(), producer.client
+        request = client.encoded(produce_request("t", some_batch(bytes(200_000))), VERSION)
+        client.writer.write(request[:50_000])
+        await until(lambda: not broker.lent_connections)
+        client.writer.write(request[50_000:])
+        await client.receive()
+        assert (await producer.produce()).base_offset == end + 1
+
+    run(tmp_path, test)
+
+
+def test_a_batch_right_before_the_end_of_the_stream_is_appended(tmp_path):
+    async def test(broker, producer):
+        await producer.become_lent()
+        request = produce_request("t", some_batch(b"last"))
+        request.acks = 0
+        producer.client.send(request, VERSION, reply=False)
+        producer.client.writer.close()
+        await until(lambda: broker.traffic and b"last" in consume(broker.partition(producer.topic)))
+        await until(lambda: not broker.lent_connections)
+
+    run(tmp_path, test)
+
+
+def test_a_changed_record_closes_a_lent_connection_with_the_reason(tmp_path, caplog):
+    async def test(broker, producer):
+        await producer.become_lent()
+        socket = producer.client.writer.get_extra_info("socket")
+        os.write(socket.fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))
+        assert await producer.client.closed()
+        assert "decryption failed or bad record mac" in caplog.text
+
+    caplog.set_level(logging.INFO)
+    run(tmp_path, test)
+
+
+def test_python_serves_a_busy_client_with_tls_1_2(tmp_path):
+    async def test(broker, producer):
+        for offset in range(600):
+            assert (await producer.produce()).base_offset == offset
+        assert broker.traffic.native_produced_bytes == 0
+
+    run(tmp_path, test, ssl.TLSVersion.TLSv1_2)
