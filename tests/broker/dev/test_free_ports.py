@@ -41,3 +41,7 @@ def test_a_machine_without_free_ports_is_reported(monkeypatch: pytest.MonkeyPatc
         free_ports.reserved_options(1),
     ):
         pass
+
+
+def test_single_ports_are_not_given_twice() -> None:
+    assert len({free_ports.free_port() for _ in range(500)}) == 500

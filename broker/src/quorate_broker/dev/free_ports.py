@@ -8,6 +8,7 @@ does not have it yet when it binds. So a port stays reserved while its node is d
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import random
 import socket
@@ -20,6 +21,8 @@ FIRST_EPHEMERAL_PORT = 32_768
 """Below the system's range for the ports of outgoing connections."""
 PORTS_PER_NODE = 4
 TRIES = 100
+_SINGLE_PORTS = range(LAST_PORT, FIRST_EPHEMERAL_PORT)
+_single_ports = itertools.cycle(random.SystemRandom().sample(_SINGLE_PORTS, len(_SINGLE_PORTS)))
 
 
 @contextlib.contextmanager
@@ -50,10 +53,10 @@ def reserved_options(nodes: int, flanking: int = 0) -> Iterator[plan.Options]:
 
 
 def free_port() -> int:
-    """One free port that no cluster gets. It is not reserved."""
-    source = random.Random(os.urandom(8))
+    """One free port that no cluster gets. It is not reserved, but this process gets all others
+    before it gets the same one again."""
     while True:
-        port = source.randrange(LAST_PORT, FIRST_EPHEMERAL_PORT)
+        port = next(_single_ports)
         with contextlib.ExitStack() as reserved:
             if _reserve(port, reserved):
                 return port
