@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Any
 
 import confluent_kafka
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
+from confluent_kafka.admin import AdminClient, OffsetSpec  # type: ignore[attr-defined]
+from confluent_kafka.cimpl import NewTopic, TopicPartition
 
 from quorate_testkit.broker.processes import eventually
 
@@ -22,12 +22,14 @@ class Topics:
         self._replicas = brokers
 
     def create(self, name: str, partitions: int) -> None:
-        """Returns once all replicas are in sync."""
+        """Returns once all replicas are in sync, and all leaders serve."""
         settings = {"min.insync.replicas": str(self._replicas // 2 + 1)}
         topic = NewTopic(name, partitions, self._replicas, config=settings)
         eventually(lambda: self._has_brokers(), "all brokers", PATIENCE_S)
         self._admin.create_topics([topic])[name].result(PATIENCE_S)
         self.wait_in_sync(name, partitions)
+        # Kafka never takes a first batch that it has refused, once it has taken the second.
+        eventually(lambda: self._has_leaders(name, partitions), f"leaders of {name}", PATIENCE_S)
 
     def delete(self, name: str) -> None:
         self._admin.delete_topics([name])[name].result(PATIENCE_S)
@@ -45,6 +47,12 @@ class Topics:
             )
 
         eventually(is_in_sync, f"every replica of {name} in sync", PATIENCE_S)
+
+    def _has_leaders(self, name: str, partitions: int) -> bool:
+        latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
+        wanted = {TopicPartition(name, one): latest for one in range(partitions)}
+        results = self._admin.list_offsets(wanted, request_timeout=5).values()
+        return not any(result.exception() for result in results)
 
     def _has_brokers(self) -> bool:
         try:
