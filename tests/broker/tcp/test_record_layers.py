@@ -69,6 +69,10 @@ async def check_echo(client):
     assert sorted(await client.stdout.readexactly(20 * len(LINE))) == sorted(20 * LINE)
 
 
+def measure_key_log(echo):
+    return os.fstat(record_layers._key_logs[echo.transport.get_extra_info("sslcontext")]).st_size
+
+
 async def end(client, echo):
     await client.communicate(b"")
     await until(lambda: echo.is_lost)
@@ -125,8 +129,21 @@ def test_a_resumed_session_goes_on_natively_and_no_secret_stays_in_the_key_log(i
                 await end(client, echo)
                 assert echo.is_native
             assert echo.transport.get_extra_info("ssl_object").session_reused
-            key_log = record_layers._key_logs[echo.transport.get_extra_info("sslcontext")]
-            assert os.fstat(key_log).st_size == 0
+            assert measure_key_log(echo) == 0
+
+    asyncio.run(main())
+
+
+def test_key_updates_that_openssl_handles_leave_nothing_in_the_key_log(identity):
+    async def main():
+        async with echoing(identity, is_native=True) as (echo, port):
+            client = await start_client(port, "-maxfraglen", "512")
+            await check_echo(client)
+            client.stdin.write(b"K\n")
+            await client.stderr.readuntil(b"KEYUPDATE")
+            await check_echo(client)
+            await end(client, echo)
+            assert measure_key_log(echo) == 0
 
     asyncio.run(main())
 

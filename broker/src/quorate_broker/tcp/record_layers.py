@@ -45,7 +45,8 @@ class OpenSslRecords:
         is_server = context.protocol == ssl.PROTOCOL_TLS_SERVER
         self.ssl = context.wrap_bio(self._incoming, self._outgoing, is_server, server_hostname)
         self._key_log = _key_logs.get(context)
-        """Until the handshake is complete; so are the next three."""
+        self._may_go_native = self._key_log is not None
+        """Until the handshake is complete; so long the next three are kept."""
         self._secrets: dict[bytes, bytes] = {}
         self._first_received = self._sent = b""
 
@@ -64,7 +65,8 @@ class OpenSslRecords:
     def end_handshake(self) -> OpenSslRecords | NativeRecords:
         """What continues. All outgoing bytes have been taken."""
         secrets, hello, sent = self._secrets, self._first_received, self._sent
-        self._key_log, self._secrets, self._first_received, self._sent = None, {}, b"", b""
+        self._may_go_native = False
+        self._secrets, self._first_received, self._sent = {}, b"", b""
         is_server, suite = self.ssl.server_side, self.ssl.cipher()
         if len(secrets) < 2 or suite is None or (is_server and not takes_long_records(hello)):
             return self
@@ -78,7 +80,7 @@ class OpenSslRecords:
         return records
 
     def feed(self, ciphertext: Buffer) -> None:
-        if self._key_log is not None:
+        if self._may_go_native:
             self._first_received += ciphertext[: _MAX_HELLO_BYTES - len(self._first_received)]
         self._incoming.write(ciphertext)
 
@@ -97,6 +99,9 @@ class OpenSslRecords:
                 filled += got
         except ssl.SSLWantReadError:
             pass
+        finally:
+            if self._key_log is not None:  # OpenSSL logs each update of the keys, too
+                os.ftruncate(self._key_log, 0)
         return filled, True
 
     def encrypt(self, plaintext: Buffer) -> bytes:
@@ -109,7 +114,7 @@ class OpenSslRecords:
     def take_outgoing(self) -> bytes:
         """What TLS itself has to send."""
         data = self._outgoing.read()
-        if self._key_log is not None:
+        if self._may_go_native:
             self._sent += data
         return data
 
