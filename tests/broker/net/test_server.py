@@ -225,3 +225,19 @@ def test_closing_waits_only_a_limited_time_for_a_response() -> None:
 async def connections(server: Server, count: int) -> list[Connection]:
     await until(lambda: server.connections == count)
     return list(server._connections)
+
+
+def test_a_request_to_a_broker_that_has_failed_closes_its_connection_quietly(caplog) -> None:
+    async def run() -> None:
+        async with asyncio.TaskGroup() as ended:
+            pass
+        async with serving(StubNode()) as server:
+            client = await KafkaClient.connect(server.port)
+            server.tasks = ended
+            missing = [metadata.MetadataRequestTopic(name="missing")]
+            client.send(metadata.MetadataRequest(topics=missing, allow_auto_topic_creation=True), 9)
+            assert await client.closed()
+            await client.close()
+
+    asyncio.run(run())
+    assert "internal error" not in caplog.text

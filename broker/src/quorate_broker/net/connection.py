@@ -453,7 +453,11 @@ class Connection(asyncio.BufferedProtocol):
         self._answer(slot, response)
 
     def _run(self, slot: Slot, coroutine: Coroutine[Any, Any, Any]) -> None:
-        task = self._server.tasks.create_task(self._await_response(slot, coroutine))
+        task = self._server.start_task(self._await_response(slot, coroutine))
+        if task is None:
+            coroutine.close()
+            self.abort()
+            return
         task.add_done_callback(lambda _: coroutine.close())  # cancelled before it began
         slot.stop, slot.task = task.cancel, task
         slot.exclusive = True  # what it has yet to do must not be overtaken

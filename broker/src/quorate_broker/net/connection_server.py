@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 class ConnectionServer(RequestServer, Protocol):
     """The state that the connections of one listener share."""
 
-    tasks: asyncio.TaskGroup
     budget: MemoryBudget
     scheduler: RequestScheduler
     lending: ClientLending | None
@@ -31,6 +30,8 @@ class ConnectionServer(RequestServer, Protocol):
     def remove(self, connection: Connection) -> None: ...
 
     def reclaim_buffers(self) -> None: ...
+
+    def start_task(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None] | None: ...
 
     def finish_orphaned(
         self,

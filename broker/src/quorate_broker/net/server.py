@@ -181,6 +181,14 @@ class Server:
         if not self._connections:
             self._empty.set()
 
+    def start_task(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None] | None:
+        """None: the broker has failed, and ends."""
+        try:
+            return self.tasks.create_task(coroutine)
+        except RuntimeError:
+            coroutine.close()
+            return None
+
     def finish_orphaned(
         self,
         requests: Coroutine[Any, Any, None],
@@ -188,7 +196,8 @@ class Server:
         charged: int,
     ) -> None:
         """Run the requests of a disconnected client; their buffer is released afterwards."""
-        task = self.tasks.create_task(requests)
+        if (task := self.start_task(requests)) is None:
+            return
         task.add_done_callback(lambda _: self.budget.release(charged))
         for each in (task, *under_way):
             self._orphaned.add(each)
