@@ -159,7 +159,7 @@ def test_a_changed_record_ends_the_connection_with_the_reason(authority, identit
             os.write(writer.get_extra_info("socket").fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))
             await until(lambda: echo.is_lost)
             writer.transport.abort()
-            assert echo.failures == ["decryption failed or bad record mac"]
+            assert echo.failures == ["a TLS record is damaged"]
 
     asyncio.run(main())
 

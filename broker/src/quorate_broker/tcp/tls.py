@@ -50,7 +50,9 @@ _PART_BYTES = 64 * 1024
 """What OpenSSL gets of it at once: it keeps a buffer of that size for each connection, too."""
 
 _NO_TLS = "the other end does not speak TLS"
+_DAMAGED = "a TLS record is damaged"
 _EXPLANATIONS = {
+    "DECRYPTION_FAILED_OR_BAD_RECORD_MAC": _DAMAGED,
     "HTTP_REQUEST": _NO_TLS,
     "PACKET_LENGTH_TOO_LONG": _NO_TLS,
     "RECORD_LAYER_FAILURE": _NO_TLS,
@@ -345,7 +347,8 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
                         self.close()
                     return
         except ssl.SSLError as error:
-            self._report(explain(error))
+            reason = explain(error)
+            self._report(_DAMAGED if reason == _NO_TLS else reason)  # it has made a handshake
             self._tcp.abort()
             return
         if not self._is_closing:

@@ -103,7 +103,7 @@ def test_a_changed_record_closes_a_lent_connection_with_the_reason(tmp_path, cap
         socket = producer.client.writer.get_extra_info("socket")
         os.write(socket.fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))
         assert await producer.client.closed()
-        assert "decryption failed or bad record mac" in caplog.text
+        assert "a TLS record is damaged" in caplog.text
 
     caplog.set_level(logging.INFO)
     run(tmp_path, test)
