@@ -1,5 +1,7 @@
 """Brokers in pods, with their image's extension and rights, serve busy clients natively."""
 
+import functools
+
 from quorate_testbed import kube
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import Api, BrokerCluster
@@ -35,7 +37,11 @@ def test_records_are_written_and_read_on_the_native_data_path(
     three.apply(storage={"size": "1Gi"})  # on a smaller disk no log is lent
     three.client.start()
     three.settle()
-    urls = [f"http://{three.host(number)}:9644/public_metrics" for number in three.broker_ids()]
+    hosts = [three.host(number) for number in three.broker_ids()]
+    urls = [f"http://{host}:9644/public_metrics" for host in hosts]
+    for host in hosts:  # the name service remembers for some seconds that a name did not exist
+        resolve = functools.partial(three.client.run, "sh", "-c", f"getent hosts {host} || true")
+        eventually(resolve, deadline_s=60, what=f"the address of {host}")
 
     def count_native_bytes() -> list[float]:
         lines = three.client.python(READ_METRICS, *urls)
