@@ -67,6 +67,8 @@ class OpenSslRecords:
         secrets, hello, sent = self._secrets, self._first_received, self._sent
         self._may_go_native = False
         self._secrets, self._first_received, self._sent = {}, b"", b""
+        if self.ssl.version() != "TLSv1.3":  # its keys are never updated, so nothing more is logged
+            self._key_log = None
         is_server, suite = self.ssl.server_side, self.ssl.cipher()
         if len(secrets) < 2 or suite is None or (is_server and not takes_long_records(hello)):
             return self
