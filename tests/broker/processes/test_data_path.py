@@ -11,10 +11,9 @@ import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from quorate_broker.wire import batch
-from quorate_broker.wire.messages import alter_client_quotas as quotas
 from quorate_testkit.broker import processes, small_disk, usage
 from quorate_testkit.broker.certificates import Authority
-from quorate_testkit.broker.kafka_client import KafkaClient
+from quorate_testkit.broker.kafka_client import KafkaClient, set_client_quota
 from quorate_testkit.broker.processes import eventually
 
 pytestmark = pytest.mark.process
@@ -264,11 +263,8 @@ def test_writes_go_on_while_the_disk_of_a_leader_with_lent_logs_hangs(tmp_path):
 def set_quota(cluster, client_id, key, value):
     async def main():
         client = await KafkaClient.connect(int(cluster.bootstrap_of(1).rpartition(":")[2]))
-        entity = [quotas.EntityData(entity_type="client-id", entity_name=client_id)]
-        entry = quotas.EntryData(entity=entity, ops=[quotas.OpData(key=key, value=value)])
-        response = await client.ask(quotas.AlterClientQuotasRequest(entries=[entry]), 1)
+        await set_client_quota(client, client_id, key, value)
         await client.close()
-        assert response.entries[0].error_code == 0
 
     asyncio.run(main())
 

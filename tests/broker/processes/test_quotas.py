@@ -10,8 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import confluent_kafka
 import pytest
 
-from quorate_broker.wire.messages import alter_client_quotas
-from quorate_testkit.broker.kafka_client import KafkaClient
+from quorate_testkit.broker.kafka_client import KafkaClient, set_client_quota
 from quorate_testkit.broker.processes import cluster
 
 pytestmark = pytest.mark.process
@@ -29,12 +28,7 @@ Progress = list[tuple[float, int]]
 
 async def limit(port: int, client_id: str, key: str) -> None:
     client = await KafkaClient.connect(port)
-    entity = alter_client_quotas.EntityData(entity_type="client-id", entity_name=client_id)
-    op = alter_client_quotas.OpData(key=key, value=RATE)
-    entry = alter_client_quotas.EntryData(entity=[entity], ops=[op])
-    request = alter_client_quotas.AlterClientQuotasRequest(entries=[entry])
-    (result,) = (await client.ask(request, 1)).entries
-    assert result.error_code == 0, result
+    await set_client_quota(client, client_id, key, RATE)
     await client.close()
 
 

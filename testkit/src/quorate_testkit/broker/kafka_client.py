@@ -18,7 +18,7 @@ from quorate_broker.net import server
 from quorate_broker.net.limits import ConnectionLimits
 from quorate_broker.wire import batch, frames
 from quorate_broker.wire.apis import BY_REQUEST
-from quorate_broker.wire.messages import fetch, produce
+from quorate_broker.wire.messages import alter_client_quotas, fetch, produce
 from quorate_testkit.broker.stub_node import LISTENER, StubNode
 
 _SIZE = struct.Struct(">i")
@@ -164,3 +164,13 @@ def some_batch(*values: bytes, timestamp_ms: int = 1_000) -> bytearray:
     """A batch with one record per value."""
     records = [batch.Record(None, value) for value in values or (b"value",)]
     return batch.build(records, timestamp_ms=timestamp_ms)
+
+
+async def set_client_quota(client: KafkaClient, client_id: str, key: str, value: float) -> None:
+    """Asserts that the broker accepts it."""
+    entity = alter_client_quotas.EntityData(entity_type="client-id", entity_name=client_id)
+    op = alter_client_quotas.OpData(key=key, value=value)
+    entry = alter_client_quotas.EntryData(entity=[entity], ops=[op])
+    request = alter_client_quotas.AlterClientQuotasRequest(entries=[entry])
+    (result,) = (await client.ask(request, 1)).entries
+    assert result.error_code == 0, result

@@ -14,10 +14,15 @@ from quorate_broker.security.quotas import (
 )
 from quorate_broker.wire import batch, frames
 from quorate_broker.wire.compression import Codec
-from quorate_broker.wire.messages import alter_client_quotas as quotas
 from quorate_testkit.broker import real_node
 from quorate_testkit.broker.busy_clients import VERSION, BusyConsumer, BusyProducer
-from quorate_testkit.broker.kafka_client import fetch_request, produce_request, some_batch, until
+from quorate_testkit.broker.kafka_client import (
+    fetch_request,
+    produce_request,
+    set_client_quota,
+    some_batch,
+    until,
+)
 
 WINDOW_S = 300
 """Nothing leaves the windows during a test. So many seconds of a quota may be used at once."""
@@ -35,10 +40,7 @@ def run(folder, test, settings=LONG_WINDOWS):
 
 
 async def set_quota(broker, key, value):
-    entity = [quotas.EntityData(entity_type="client-id", entity_name="test")]
-    entry = quotas.EntryData(entity=entity, ops=[quotas.OpData(key=key, value=value)])
-    request = quotas.AlterClientQuotasRequest(entries=[entry])
-    assert (await (await broker.connect()).ask(request, 1)).entries[0].error_code == 0
+    await set_client_quota(await broker.connect(), "test", key, value)
 
 
 async def count_until_delayed(clients, make_request):
