@@ -33,7 +33,7 @@ import aiohttp
 from aiohttp import web
 
 from quorate_operator import model
-from quorate_operator.runtime import watch_events
+from quorate_operator.runtime.watches import watch_events
 from quorate_testkit.operator.objects import Objects
 from quorate_testkit.operator.watched_kubernetes import WatchedKubernetes, kubeconfig
 

@@ -15,7 +15,7 @@ import pytest
 from quorate_operator import model
 from quorate_operator.clients import kube
 from quorate_operator.plan.objects import children
-from quorate_operator.runtime import watch_events
+from quorate_operator.runtime.watches import watch_events
 from quorate_testbed import charts
 from quorate_testkit.operator.simulation import api, world
 

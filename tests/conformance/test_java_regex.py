@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from quorate_broker.config import mapping_rules
+from quorate_broker.config.compatibility import mapping_rules
 from quorate_broker.security.principal_rules import find_principal
 
 Java = Callable[..., str]

@@ -6,7 +6,7 @@ import pathlib
 import ssl
 from collections.abc import Callable, Sequence
 
-from quorate_broker.config import mapping_rules
+from quorate_broker.config.compatibility import mapping_rules
 from quorate_broker.security.principal_rules import find_principal
 from quorate_broker.tcp import x509
 from quorate_testkit.broker.certificates import LOCAL, Authority

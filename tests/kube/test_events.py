@@ -8,7 +8,7 @@ from quorate_operator.clients.kube import Kube
 from quorate_operator.facts import Observed
 from quorate_operator.names import Key
 from quorate_operator.plan.status.events import Event
-from quorate_operator.runtime.executor import PlanExecutor
+from quorate_operator.runtime.cluster.executor import PlanExecutor
 from quorate_testbed import cluster as clusters
 from quorate_testkit.operator.fake_admin import FakeAdmin
 

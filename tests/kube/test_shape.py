@@ -13,7 +13,7 @@ from quorate_operator.manifests import pods, render
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.names import MANAGER, Key, Names
 from quorate_operator.plan.objects import children
-from quorate_operator.runtime.reconcile import OPTIONAL_KINDS
+from quorate_operator.runtime.cluster.reconcile import OPTIONAL_KINDS
 from quorate_testbed import cluster as clusters
 from quorate_testbed import kube, paths, product
 from quorate_testbed.kube import CLIENT_IMAGE

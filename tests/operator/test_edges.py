@@ -18,8 +18,9 @@ from quorate_operator.clients import access
 from quorate_operator.clients.kube import Conflict, Kube, KubeError, Preconditions
 from quorate_operator.names import Key
 from quorate_operator.plan import quantity
-from quorate_operator.runtime import handlers, health, watch_events
-from quorate_operator.runtime.lease import LeaseLost
+from quorate_operator.runtime import health
+from quorate_operator.runtime.leadership.lease import LeaseLost
+from quorate_operator.runtime.watches import handlers, watch_events
 from quorate_operator.settings import SettingsError, load
 from quorate_testkit.operator.fake_kubernetes import FakeKubernetes
 

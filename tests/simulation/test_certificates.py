@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from quorate_operator.plan.certificates import issuance, rotation
-from quorate_operator.runtime.certificates import CertificateIssuer
+from quorate_operator.runtime.cluster.certificates import CertificateIssuer
 from quorate_testkit.operator.certificate_simulation import NAMES, simulate
 
 

@@ -39,7 +39,8 @@ from typing import NoReturn, TypeAlias
 from quorate_broker import config, logging_setup
 from quorate_broker.cli.printing import prepare_output, printing
 from quorate_broker.clock import SystemClock
-from quorate_broker.config import kafka_settings, unused_security
+from quorate_broker.config.compatibility import kafka_settings
+from quorate_broker.config.loading import unused_security
 
 EXIT_MISTAKES = 1
 _STDERR = 2

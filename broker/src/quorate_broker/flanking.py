@@ -145,7 +145,7 @@ class FlankingNode:
     def _make_sign_in(self) -> SignIn | None:
         """Create the authenticator of HTTP clients, or return None if the brokers have no SASL.
 
-        Without SASL, credentials cannot be checked. `config.unused_security` rejects a
+        Without SASL, credentials cannot be checked. `config.loading.unused_security` rejects a
         configuration that requires credentials anyway.
         """
         if not self.settings.client_uses_sasl:

@@ -1,6 +1,6 @@
 """Configures logging: text or JSON lines on stderr, with levels that may change at run time.
 
-`config.watched_file` calls `Logs.apply` when the configuration file has changed.
+`config.loading.watched_file` calls `Logs.apply` when the configuration file has changed.
 """
 
 from __future__ import annotations

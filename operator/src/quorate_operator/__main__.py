@@ -1,14 +1,14 @@
 """`quorate-operator`: builds the operator's components and runs them until the process is stopped.
 
-Several operator processes may run, but only one is active (`runtime/lease.py`). The active process
-runs three things concurrently: kopf (an operator framework), one worker per cluster, and the
-resync. kopf watches Kubernetes objects and wakes the workers. A worker runs a reconcile pass when
-it is woken. The resync periodically lists objects to find changes whose watch events were missed.
-When any of the three ends unexpectedly, the process exits and is restarted; brokers are not
+Several operator processes may run, but only one is active (`runtime/leadership/lease.py`). The
+active process runs three things concurrently: kopf (an operator framework), one worker per cluster,
+and the resync. kopf watches Kubernetes objects and wakes the workers. A worker runs a reconcile
+pass when it is woken. The resync periodically lists objects to find changes whose watch events were
+missed. When any of the three ends unexpectedly, the process exits and is restarted; brokers are not
 affected.
 
-Read next: `runtime/lease.py`, `runtime/handlers.py`, `runtime/resync.py`, `runtime/workers.py`,
-`runtime/reconcile.py`.
+Read next: `runtime/leadership/lease.py`, `runtime/watches/handlers.py`,
+`runtime/watches/resync.py`, `runtime/workers.py`, `runtime/cluster/reconcile.py`.
 """
 
 from __future__ import annotations
@@ -36,23 +36,24 @@ from quorate_operator.clients.brokers import Brokers
 from quorate_operator.clients.kube import Kube, KubeError
 from quorate_operator.clock import Clock, SystemClock
 from quorate_operator.metrics import ACTIVE
-from quorate_operator.runtime import handlers, health
+from quorate_operator.runtime import health
 from quorate_operator.runtime.budget import Budget
-from quorate_operator.runtime.certificates import RANDOMNESS
-from quorate_operator.runtime.claims import Claims
-from quorate_operator.runtime.declared import Kinds, PassesWithDeclared
-from quorate_operator.runtime.deleted_namespaces import DeletedNamespaces
+from quorate_operator.runtime.cluster.certificates import RANDOMNESS
+from quorate_operator.runtime.cluster.reconcile import Reconciler
 from quorate_operator.runtime.health import PortTaken, Pulse
-from quorate_operator.runtime.lease import LeaseLost
-from quorate_operator.runtime.leases import Leases
-from quorate_operator.runtime.reconcile import Reconciler
-from quorate_operator.runtime.resync import Resync
-from quorate_operator.runtime.secret_versions import SecretVersions
-from quorate_operator.runtime.topics import TopicReconciler
-from quorate_operator.runtime.user_secrets import UserSecrets
-from quorate_operator.runtime.users import UserReconciler
-from quorate_operator.runtime.watch_events import WatchEventFilter
-from quorate_operator.runtime.watch_thread import Handover, watch
+from quorate_operator.runtime.leadership.claims import Claims
+from quorate_operator.runtime.leadership.lease import LeaseLost
+from quorate_operator.runtime.leadership.leases import Leases
+from quorate_operator.runtime.topics_and_users.declared import Kinds, PassesWithDeclared
+from quorate_operator.runtime.topics_and_users.topics import TopicReconciler
+from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
+from quorate_operator.runtime.topics_and_users.users import UserReconciler
+from quorate_operator.runtime.watches import handlers
+from quorate_operator.runtime.watches.deleted_namespaces import DeletedNamespaces
+from quorate_operator.runtime.watches.resync import Resync
+from quorate_operator.runtime.watches.secret_versions import SecretVersions
+from quorate_operator.runtime.watches.watch_events import WatchEventFilter
+from quorate_operator.runtime.watches.watch_thread import Handover, watch
 from quorate_operator.runtime.workers import Workers
 from quorate_operator.settings import Settings, SettingsError, load, parser
 

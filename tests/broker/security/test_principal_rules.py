@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate_broker.config import mapping_rules
+from quorate_broker.config.compatibility import mapping_rules
 from quorate_broker.security.principal_rules import find_principal
 
 ALL = (

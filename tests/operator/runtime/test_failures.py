@@ -13,10 +13,11 @@ import pytest
 from quorate_operator import model
 from quorate_operator.clients.kube import KubeError
 from quorate_operator.facts import ChangeError
-from quorate_operator.runtime import failures, refused_pods
-from quorate_operator.runtime.declared import PassesWithDeclared
+from quorate_operator.runtime import failures
+from quorate_operator.runtime.cluster import refused_pods
 from quorate_operator.runtime.health import ObjectRef, Pulse
-from quorate_operator.runtime.topics import TopicReconciler
+from quorate_operator.runtime.topics_and_users.declared import PassesWithDeclared
+from quorate_operator.runtime.topics_and_users.topics import TopicReconciler
 from quorate_testkit.operator.reconcile_harness import BC, ReconcileHarness, running_reconciler
 from quorate_testkit.operator.scene import KEY, Scene
 

@@ -12,7 +12,8 @@ from kopf._cogs.clients import api, errors
 
 from quorate_operator.__main__ import assigns_users
 from quorate_operator.clients.kube import KubeError
-from quorate_operator.runtime import handlers, health
+from quorate_operator.runtime import health
+from quorate_operator.runtime.watches import handlers
 from quorate_testkit.operator.simulation import loop
 
 HOUR_S = 3600

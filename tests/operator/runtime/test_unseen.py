@@ -11,7 +11,7 @@ import typing
 import pytest
 
 from quorate_operator.clients import kube
-from quorate_operator.runtime.reconcile import CHILD_KINDS, NEEDED, OPTIONAL_KINDS
+from quorate_operator.runtime.cluster.reconcile import CHILD_KINDS, NEEDED, OPTIONAL_KINDS
 from quorate_testkit.operator.reconcile_harness import running_reconciler
 
 OTHERS = sorted({*CHILD_KINDS, *OPTIONAL_KINDS, "ControllerRevision"} - NEEDED)

@@ -17,7 +17,7 @@ from quorate_operator.facts import LeaderTerm, View
 from quorate_operator.metrics import BLOCKED, UNREADY
 from quorate_operator.names import Key
 from quorate_operator.plan.blocked import Reason
-from quorate_operator.runtime.reconcile import Result
+from quorate_operator.runtime.cluster.reconcile import Result
 from quorate_operator.runtime.workers import Limits, Workers
 from quorate_testkit.operator.fake_broker import FakeBroker
 from quorate_testkit.operator.simulation import loop

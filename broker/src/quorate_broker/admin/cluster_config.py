@@ -27,8 +27,8 @@ from quorate_broker.admin.shapes import Json, plain
 from quorate_broker.admin.view import ClusterView, Overview
 from quorate_broker.cluster import commands, records
 from quorate_broker.config import dynamic_config
-from quorate_broker.config.defaults import default
-from quorate_broker.config.load import nearest
+from quorate_broker.config.definitions.defaults import default
+from quorate_broker.config.loading.load import nearest
 from quorate_broker.config.setting import Kind
 
 TYPES = {

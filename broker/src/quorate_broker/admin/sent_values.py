@@ -17,7 +17,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate_broker import config
-from quorate_broker.config import defaults, dynamic_config
+from quorate_broker.config import dynamic_config
+from quorate_broker.config.definitions import defaults
 from quorate_broker.config.setting import Kind, Setting
 
 Value = bool | int | float | str | list[bool | int | float | str] | None

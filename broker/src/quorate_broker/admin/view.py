@@ -24,7 +24,8 @@ from quorate_broker.cluster.commands import (
     UserResult,
 )
 from quorate_broker.cluster.image import Image
-from quorate_broker.config import Settings, defaults
+from quorate_broker.config import Settings
+from quorate_broker.config.definitions import defaults
 from quorate_broker.groups.departures import Reason
 from quorate_broker.groups.group_report import GroupReport
 from quorate_broker.partition.replica_state import NO_LEADER

@@ -17,7 +17,8 @@ from quorate_broker.cluster import acls, partition_assignment, quota_records, re
 from quorate_broker.cluster.credentials import Credentials
 from quorate_broker.cluster.partition_assignment import PartitionInfo as PartitionInfo
 from quorate_broker.cluster.records import Endpoint, Member
-from quorate_broker.config import Settings, TopicConfig, defaults
+from quorate_broker.config import Settings, TopicConfig
+from quorate_broker.config.definitions import defaults
 from quorate_broker.quotas.quotas import Quotas
 from quorate_broker.security.acl_index import AclIndex
 from quorate_broker.wire import batch

@@ -113,7 +113,7 @@ class ClusterFormed(msgspec.Struct, frozen=True, tag="cluster-formed"):
     feature_level: int
     defaults: int = 1
     """The version of the default settings that the cluster keeps permanently
-    (`config.defaults`)."""
+    (`config.definitions.defaults`)."""
 
 
 class BrokerRegistered(msgspec.Struct, frozen=True, tag="broker-registered"):

@@ -37,7 +37,7 @@ from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.topics import MAX_PARTITIONS_PER_COMMAND as MAX_PARTITIONS_PER_COMMAND
 from quorate_broker.cluster.topics import Decision, Topics, always_up
 from quorate_broker.cluster.topics import Defaults as Defaults
-from quorate_broker.config import defaults
+from quorate_broker.config.definitions import defaults
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.raft.state_machine import Outcome
 from quorate_broker.wire import batch

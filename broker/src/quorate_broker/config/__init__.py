@@ -1,7 +1,7 @@
 """Configuration: one registry of settings, and immutable objects that hold their values.
 
 All settings are fields of `settings.Settings`, a frozen dataclass; each field carries its
-description and limits (`setting.Setting`). `load.load` reads a TOML file, the environment and
+description and limits (`setting.Setting`). `load` reads a TOML file, the environment and
 `--set`, validates everything, and raises one `ConfigError` that lists every invalid key. No other
 module of the broker reads the environment or a configuration file. `DynamicConfig` holds the
 current `Settings`, which change with the cluster's metadata while a broker runs.
@@ -9,21 +9,28 @@ current `Settings`, which change with the cluster's metadata while a broker runs
 This package is the lowest layer. Other modules write `from quorate_broker import config` and use
 `config.Settings`, `config.SETTINGS`, `config.Listener` and `config.load`.
 
-Read next: `setting` (the definition of one setting), `settings` (the registry), `load` (the sources
-of values), `dynamic_config` and `watched_file` (changes at run time).
+Read next: `setting` (the definition of one setting), `settings` (the registry), `definitions` (the
+settings by subject), `loading` (the sources of values), `dynamic_config` (changes at run time),
+`compatibility` (Kafka's other settings).
 """
 
 from __future__ import annotations
 
+from quorate_broker.config.definitions.topic_config import TOPIC_SETTINGS, TopicConfig
 from quorate_broker.config.dynamic_config import ClusterConfig, DynamicConfig, Texts
 from quorate_broker.config.listeners import Listener
-from quorate_broker.config.load import ENVIRONMENT_PREFIX, check, find_mistakes, load, pinned
-from quorate_broker.config.mistakes import Mistake
+from quorate_broker.config.loading.load import (
+    ENVIRONMENT_PREFIX,
+    check,
+    find_mistakes,
+    load,
+    pinned,
+)
+from quorate_broker.config.loading.mistakes import Mistake
+from quorate_broker.config.loading.watched_file import WatchedFile
 from quorate_broker.config.network import Address, Seed, parse_address
 from quorate_broker.config.setting import ConfigError, Scope, Setting
 from quorate_broker.config.settings import SETTINGS, Settings
-from quorate_broker.config.topic_config import TOPIC_SETTINGS, TopicConfig
-from quorate_broker.config.watched_file import WatchedFile
 
 __all__ = [
     "ENVIRONMENT_PREFIX",

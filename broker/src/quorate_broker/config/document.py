@@ -6,7 +6,7 @@ from __future__ import annotations
 import json
 import textwrap
 
-from quorate_broker.config import kafka_settings
+from quorate_broker.config.compatibility import kafka_settings
 from quorate_broker.config.listeners import FIELDS
 from quorate_broker.config.setting import Setting
 from quorate_broker.config.settings import SETTINGS

@@ -24,10 +24,11 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Mapping
 
-from quorate_broker.config import accepted, defaults, kafka_settings
-from quorate_broker.config.complete import cross_problems, retention_ms
+from quorate_broker.config.compatibility import accepted, kafka_settings
+from quorate_broker.config.definitions import defaults
 from quorate_broker.config.listeners import Listener
-from quorate_broker.config.load import nearest
+from quorate_broker.config.loading.complete import cross_problems, retention_ms
+from quorate_broker.config.loading.load import nearest
 from quorate_broker.config.setting import Scope, Setting
 from quorate_broker.config.settings import SETTINGS, Settings
 

@@ -15,7 +15,7 @@ import difflib
 import re
 from collections.abc import Callable, Iterator, Mapping
 
-from quorate_broker.config import mapping_rules
+from quorate_broker.config.compatibility import mapping_rules
 from quorate_broker.config.network import WILDCARD_HOSTS, Address, bare, fill, parse_address
 from quorate_broker.config.tls_files import (
     CLIENT_AUTH,

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 import dataclasses
 
+from quorate_broker.config.definitions.rows import broker, shared, string
+from quorate_broker.config.definitions.share_group_settings import ShareGroupSettings
 from quorate_broker.config.network import WILDCARD_HOSTS, Address, bare, parse_address
-from quorate_broker.config.rows import broker, shared, string
 from quorate_broker.config.setting import MAX_INT64, Kind, Scope, Setting
-from quorate_broker.config.share_group_settings import ShareGroupSettings
 
 RACK_AWARE = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 REPLICA_SELECTORS = ("org.apache.kafka.common.replica.LeaderSelector", RACK_AWARE)

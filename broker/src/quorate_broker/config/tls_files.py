@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 
-from quorate_broker.config import mapping_rules
+from quorate_broker.config.compatibility import mapping_rules
 
 CLIENT_AUTH = ("none", "requested", "required")
 TLS_VERSIONS = ("TLSv1.2", "TLSv1.3")

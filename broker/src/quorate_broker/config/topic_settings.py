@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from quorate_broker.config import accepted
+from quorate_broker.config.compatibility import accepted
+from quorate_broker.config.definitions.topic_config import TOPIC_ONLY, TOPIC_SETTINGS
 from quorate_broker.config.dynamic_config import text_of
-from quorate_broker.config.topic_config import TOPIC_ONLY, TOPIC_SETTINGS
 
 
 class BadTopicSetting(ValueError):

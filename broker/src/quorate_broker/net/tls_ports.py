@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 
 from quorate_broker.clock import Clock
-from quorate_broker.config import mapping_rules
+from quorate_broker.config.compatibility import mapping_rules
 from quorate_broker.config.tls_files import TlsFiles
 from quorate_broker.net.rate_limited_log import RateLimitedLog
 from quorate_broker.security import principal_rules

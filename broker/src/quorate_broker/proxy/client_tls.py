@@ -4,7 +4,7 @@ brokers.
 The node uses its own certificate to register with the brokers. On the Kafka API, the node presents
 that certificate only in combination with SASL. Without SASL, the brokers would authenticate the
 connection by the certificate, and every HTTP client would get the node's permissions. Read next:
-`remote`; `config.client_settings`.
+`remote`; `config.definitions.client_settings`.
 """
 
 from __future__ import annotations

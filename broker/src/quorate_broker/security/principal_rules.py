@@ -2,15 +2,15 @@
 
 The rules are applied to the subject DN in Java's format (RFC 2253), for example
 `CN=orders,OU=shop,C=DE`. The first rule that matches the whole subject DN determines the user name.
-If no rule matches, the client is rejected. Read next: `config.mapping_rules`, for the syntax of
-rules.
+If no rule matches, the client is rejected. Read next: `config.compatibility.mapping_rules`, for the
+syntax of rules.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorate_broker.config.mapping_rules import MappingRule
+from quorate_broker.config.compatibility.mapping_rules import MappingRule
 from quorate_broker.security.principal import Principal
 from quorate_broker.tcp import x509
 

@@ -18,7 +18,7 @@ import re
 import ssl
 from collections.abc import Callable
 
-from quorate_broker.config import text_file
+from quorate_broker.config.loading import text_file
 from quorate_broker.config.tls_files import TlsFiles
 from quorate_broker.tcp import openssl, x509
 

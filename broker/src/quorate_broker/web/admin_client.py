@@ -19,7 +19,7 @@ import urllib.parse
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
-from quorate_broker.config import users_file
+from quorate_broker.config.loading import users_file
 from quorate_broker.config.tls_files import TlsFiles
 from quorate_broker.tcp import certificates
 

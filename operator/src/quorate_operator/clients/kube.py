@@ -5,7 +5,7 @@ they drop fields that were added in newer Kubernetes versions. Owned objects are
 server-side apply with one field manager, so fields that the operator does not set remain owned by
 their own field managers.
 
-Read next: `runtime/reconcile.py`, which calls this module; `access.py`, which finds the
+Read next: `runtime/cluster/reconcile.py`, which calls this module; `access.py`, which finds the
 credentials.
 """
 

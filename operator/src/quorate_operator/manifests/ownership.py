@@ -13,9 +13,9 @@ object. Its labels then decide:
 All other objects are foreign. The operator never changes, adopts or deletes them, and reports them
 as `NameTaken`.
 
-This module does no I/O. Read next: `runtime/name_conflicts.py`, which finds foreign objects;
-`plan/objects/name_conflicts.py`, which decides what foreign objects block; `runtime/executor.py`,
-which writes only to the cluster's own objects.
+This module does no I/O. Read next: `runtime/cluster/name_conflicts.py`, which finds foreign
+objects; `plan/objects/name_conflicts.py`, which decides what foreign objects block;
+`runtime/cluster/executor.py`, which writes only to the cluster's own objects.
 """
 
 from __future__ import annotations

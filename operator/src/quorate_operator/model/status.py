@@ -322,7 +322,7 @@ class BrokerClusterStatus(Model):
     )
     operator: Annotated[str, Field(max_length=320)] | None = Field(
         default=None,
-        exclude=True,  # written by `runtime/claims.py`
+        exclude=True,  # written by `runtime/leadership/claims.py`
         description=(
             "Operator that manages the cluster, identified by the namespace and name of its"
             " leader election Lease."

@@ -5,7 +5,8 @@ CRD is older or newer than the operator, or lacks its validation rules. Each val
 a ControllerRevision before the operator acts on it. Older revisions are deleted once a newer one
 exists.
 
-This module does no I/O. Read next: `runtime/reconcile.py`, which falls back on the stored spec.
+This module does no I/O. Read next: `runtime/cluster/reconcile.py`, which falls back on the stored
+spec.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """The running operator: watches, one worker per cluster, leader election, health.
 
-`workers.py` calls `reconcile.py`, which observes a cluster, calls `plan/` to decide on the actions,
-and calls `executor.py` to execute them.
+`leadership/` decides whether this process is active. `watches/` reports changes to `workers.py`,
+which schedules the reconcile passes of `cluster/` and `topics_and_users/`.
 """

@@ -33,7 +33,7 @@ from quorate_operator.facts import Pod, View
 from quorate_operator.metrics import BLOCKED, CLUSTERS, RECONCILE_SECONDS, RECONCILES, UNREADY
 from quorate_operator.names import Key, Names
 from quorate_operator.plan.blocked import Reason
-from quorate_operator.runtime.reconcile import Result
+from quorate_operator.runtime.cluster.reconcile import Result
 
 LOGGER: Final = logging.getLogger(__name__)
 

@@ -2,10 +2,11 @@
 
 from quorate_broker.api import feature_levels
 from quorate_broker.cluster import features, records
-from quorate_broker.config import accepted, document
+from quorate_broker.config import document
+from quorate_broker.config.compatibility import accepted
+from quorate_broker.config.definitions.topic_config import TOPIC_ONLY, TOPIC_SETTINGS
 from quorate_broker.config.dynamic_config import text_of
 from quorate_broker.config.setting import Setting
-from quorate_broker.config.topic_config import TOPIC_ONLY, TOPIC_SETTINGS
 from quorate_broker.wire.apis import APIS
 from quorate_testbed.generators import tables
 from quorate_testkit.broker.kafka import kafka_apis

@@ -28,7 +28,7 @@ from quorate_operator.manifests.security import DIR
 from quorate_operator.names import RENEW_ANNOTATION, RENEW_CA_ANNOTATION, USER_LABEL, Names
 from quorate_operator.plan.certificates.contents import Issuer
 from quorate_operator.plan.context import ReconcileContext
-from quorate_operator.runtime.certificates import CertificateIssuer
+from quorate_operator.runtime.cluster.certificates import CertificateIssuer
 from quorate_testkit.operator import certificates
 from quorate_testkit.operator.fake_admin import FakeAdmin
 from quorate_testkit.operator.objects import Json, Objects, copied

@@ -14,7 +14,7 @@ from typing import Any, Final
 from quorate_operator.clients.kube import Kube
 from quorate_operator.facts import DefaultImage, View
 from quorate_operator.names import CLUSTER_LABEL
-from quorate_operator.runtime.reconcile import Reconciler, Result
+from quorate_operator.runtime.cluster.reconcile import Reconciler, Result
 from quorate_testkit.operator.fake_admin import FakeAdmin
 from quorate_testkit.operator.fake_kubernetes import FakeKubernetes
 from quorate_testkit.operator.scene import KEY, Scene

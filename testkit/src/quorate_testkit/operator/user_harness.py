@@ -15,11 +15,11 @@ from quorate_operator.manifests import binding_secret, secrets
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.status import ListenerStatus
 from quorate_operator.names import Names
-from quorate_operator.runtime.declared_pass import DeclaredResult
-from quorate_operator.runtime.reconcile import Managed
-from quorate_operator.runtime.secret_versions import SecretVersions
-from quorate_operator.runtime.user_secrets import UserSecrets
-from quorate_operator.runtime.users import UserReconciler
+from quorate_operator.runtime.cluster.reconcile import Managed
+from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredResult
+from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
+from quorate_operator.runtime.topics_and_users.users import UserReconciler
+from quorate_operator.runtime.watches.secret_versions import SecretVersions
 from quorate_testkit.operator import certificates
 from quorate_testkit.operator.fake_admin import FakeAdmin
 from quorate_testkit.operator.fake_kubernetes import FakeKubernetes

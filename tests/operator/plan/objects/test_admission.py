@@ -26,7 +26,7 @@ from quorate_operator.plan.objects import admission_changes
 from quorate_operator.plan.objects.manifest_inputs import build_subject
 from quorate_operator.plan.planner import plan
 from quorate_operator.plan.rollout import outdated, pod_template, rollout
-from quorate_operator.runtime import reverted_writes
+from quorate_operator.runtime.cluster import reverted_writes
 from quorate_testkit.operator.live import as_live
 
 DEFAULT = DefaultImage("quorate-broker", "0.1.0")

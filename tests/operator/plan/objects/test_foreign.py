@@ -12,7 +12,7 @@ from quorate_operator.clients import kube
 from quorate_operator.manifests import ownership
 from quorate_operator.names import Key
 from quorate_operator.plan import last_valid_spec
-from quorate_operator.runtime import name_conflicts
+from quorate_operator.runtime.cluster import name_conflicts
 from quorate_testkit.operator.reconcile_harness import (
     BC,
     KEY,

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from quorate_operator.plan.status.blockers import find_pod_rejections
-from quorate_operator.runtime.refused_pods import refusal
+from quorate_operator.runtime.cluster.refused_pods import refusal
 
 QUOTA = "create Pod c-broker-{} in StatefulSet c-broker failed error: exceeded quota: {}"
 MADE = "create Pod c-broker-{} in StatefulSet c-broker successful"

@@ -15,7 +15,7 @@ from quorate_operator.plan.condition_inputs import ExecutionResult
 from quorate_operator.plan.planner import plan
 from quorate_operator.plan.status import status
 from quorate_operator.plan.volumes import volumes
-from quorate_operator.runtime import volume_nodes
+from quorate_operator.runtime.cluster import volume_nodes
 from quorate_testkit.operator.reconcile_harness import claim, running_reconciler
 
 MINUTE = datetime.timedelta(minutes=1)

@@ -1,7 +1,8 @@
 """The configuration entries in Kafka's responses: name, value, source and synonyms.
 
-The entries are derived from the registry of settings (`config.SETTINGS`, `config.topic_config`).
-Next: `describe_configs` and `create_topics`, which use this module.
+The entries are derived from the registry of settings (`config.SETTINGS`,
+`config.definitions.topic_config`). Next: `describe_configs` and `create_topics`, which use this
+module.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ from dataclasses import dataclass
 
 from quorate_broker import config
 from quorate_broker.api.client_metrics import settings as client_metrics
-from quorate_broker.config import accepted, kafka_settings, topic_config
+from quorate_broker.config.compatibility import accepted, kafka_settings
+from quorate_broker.config.definitions import topic_config
 from quorate_broker.config.dynamic_config import is_given, text_of
 from quorate_broker.config.group_configs import GROUP_CHOICES, GROUP_SETTINGS
 from quorate_broker.config.setting import Kind

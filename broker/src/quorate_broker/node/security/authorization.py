@@ -1,6 +1,6 @@
 """A broker's configured authorizer, for the Kafka API, the Admin API and the HTTP Proxy.
 
-Some of its settings may change while the broker runs (`config.watched_file`).
+Some of its settings may change while the broker runs (`config.loading.watched_file`).
 
 The ACLs are part of the metadata. A starting broker may not have received all of them yet, and
 could miss an ACL that denies access. Until the broker has caught up, only super users are
@@ -13,7 +13,7 @@ import asyncio
 
 from quorate_broker import config
 from quorate_broker.clock import Clock
-from quorate_broker.config.complete import split_principals
+from quorate_broker.config.loading.complete import split_principals
 from quorate_broker.node.metadata.controller import Controller
 from quorate_broker.security.acl_index import AclIndex
 from quorate_broker.security.audit import RefusalLog

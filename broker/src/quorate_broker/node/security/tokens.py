@@ -25,7 +25,7 @@ import aiohttp
 
 from quorate_broker import config
 from quorate_broker.clock import Clock
-from quorate_broker.config import text_file
+from quorate_broker.config.loading import text_file
 from quorate_broker.config.tls_files import TlsFiles
 from quorate_broker.security import oauth
 from quorate_broker.security.jwks import KeySet

@@ -23,7 +23,7 @@ from quorate_broker.api.security.context import CredentialContext
 from quorate_broker.cluster import commands, records
 from quorate_broker.cluster import users as user_changes
 from quorate_broker.cluster.credentials import find_problem, to_record
-from quorate_broker.config import users_file
+from quorate_broker.config.loading import users_file
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.quotas.quotas import Entity
 from quorate_broker.security import passwords, verifiers

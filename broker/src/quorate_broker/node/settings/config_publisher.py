@@ -27,7 +27,8 @@ from quorate_broker import config
 from quorate_broker.admin.view import Standing
 from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
-from quorate_broker.config import dynamic_config, kafka_settings
+from quorate_broker.config import dynamic_config
+from quorate_broker.config.compatibility import kafka_settings
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.disk import Disk

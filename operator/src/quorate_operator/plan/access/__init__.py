@@ -8,5 +8,6 @@ derives the salt from the password, so it detects a changed password by comparin
 
 This package does no I/O. Read next: `plan/declared/`, which is shared with topics;
 `permissions.py`, `identities.py`, `changes.py`, `connections.py`, `user_secret.py`,
-`assessment.py`, `revocation.py`, `status.py`; `runtime/users.py` executes the changes.
+`assessment.py`, `revocation.py`, `status.py`; `runtime/topics_and_users/users.py` executes the
+changes.
 """

@@ -4,7 +4,7 @@
     plan_next_states  takes the next step of a CA rotation, once all other writes are done
 
 This module does no I/O. Read next: `authorities.py`, `contents.py`, `rotation.py`;
-`runtime/certificates.py`, which executes the writes.
+`runtime/cluster/certificates.py`, which executes the writes.
 """
 
 from __future__ import annotations

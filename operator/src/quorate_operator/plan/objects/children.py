@@ -33,7 +33,7 @@ from quorate_operator.plan.objects.differences import find_differences, is_by_ad
 
 _ALWAYS_REAPPLIED: Final = (".spec.replicas",)
 """Essential fields that are reapplied even if an admission webhook or policy changes them. If the
-webhook reverts every write, `runtime/executor.py` reports the write as refused.
+webhook reverts every write, `runtime/cluster/executor.py` reports the write as refused.
 """
 REMOVABLE: Final = (
     "Service",

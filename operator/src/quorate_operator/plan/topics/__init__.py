@@ -4,5 +4,5 @@
                                                                            -> status, events
 
 This package does no I/O. Read next: `plan/declared/`, which is shared with users; `assessment.py`,
-`status.py`; `runtime/topics.py` executes the changes.
+`status.py`; `runtime/topics_and_users/topics.py` executes the changes.
 """

@@ -26,9 +26,10 @@ from quorate_operator.plan.rollout import permit, restart_safety, rollout
 from quorate_operator.plan.rollout.outdated import Why
 from quorate_operator.plan.rollout.rollout import Rollout
 from quorate_operator.plan.volumes import volume_owners, volumes
-from quorate_operator.runtime import handlers, workers
+from quorate_operator.runtime import workers
 from quorate_operator.runtime.health import ObjectRef, Pulse
-from quorate_operator.runtime.resync import Resync
+from quorate_operator.runtime.watches import handlers
+from quorate_operator.runtime.watches.resync import Resync
 from quorate_testkit.operator.objects import Json, copied
 from quorate_testkit.operator.simulation import options, process, user_actions
 from quorate_testkit.operator.simulation.api import Api

@@ -22,17 +22,17 @@ from quorate_operator.clients.kube import KubeError
 from quorate_operator.facts import DefaultImage, Pod, View
 from quorate_operator.names import Key
 from quorate_operator.runtime.budget import Budget
-from quorate_operator.runtime.claims import Claims
-from quorate_operator.runtime.declared import Kinds, PassesWithDeclared
+from quorate_operator.runtime.cluster.reconcile import Reconciler, Result
 from quorate_operator.runtime.health import Pulse
-from quorate_operator.runtime.lease import Lease, LeaseLost
-from quorate_operator.runtime.reconcile import Reconciler, Result
-from quorate_operator.runtime.resync import Resync
-from quorate_operator.runtime.secret_versions import SecretVersions
-from quorate_operator.runtime.topics import TopicReconciler
-from quorate_operator.runtime.user_secrets import UserSecrets
-from quorate_operator.runtime.users import UserReconciler
-from quorate_operator.runtime.watch_events import WatchEventFilter
+from quorate_operator.runtime.leadership.claims import Claims
+from quorate_operator.runtime.leadership.lease import Lease, LeaseLost
+from quorate_operator.runtime.topics_and_users.declared import Kinds, PassesWithDeclared
+from quorate_operator.runtime.topics_and_users.topics import TopicReconciler
+from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
+from quorate_operator.runtime.topics_and_users.users import UserReconciler
+from quorate_operator.runtime.watches.resync import Resync
+from quorate_operator.runtime.watches.secret_versions import SecretVersions
+from quorate_operator.runtime.watches.watch_events import WatchEventFilter
 from quorate_operator.runtime.workers import Limits, Passes, Sources, Workers
 from quorate_testkit.operator import certificates
 from quorate_testkit.operator.simulation import loop

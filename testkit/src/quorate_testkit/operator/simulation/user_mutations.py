@@ -9,8 +9,8 @@ from typing import Any, Final
 from quorate_operator.names import Key
 from quorate_operator.plan.access import revocation, user_secret
 from quorate_operator.plan.access.context import UsersContext
-from quorate_operator.runtime.secret_versions import SecretVersions
-from quorate_operator.runtime.users import UserReconciler
+from quorate_operator.runtime.topics_and_users.users import UserReconciler
+from quorate_operator.runtime.watches.secret_versions import SecretVersions
 from quorate_testkit.operator.simulation import users
 from quorate_testkit.operator.simulation.mutations import Patch
 from quorate_testkit.operator.simulation.user_actions import Deed, UserActions

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from quorate_operator.names import Key
-from quorate_operator.runtime.reconcile import Result
+from quorate_operator.runtime.cluster.reconcile import Result
 from quorate_operator.runtime.workers import Limits, Workers
 from quorate_testkit.operator.simulation.cluster import now_s
 

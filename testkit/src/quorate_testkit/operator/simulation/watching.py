@@ -5,7 +5,7 @@ last resource version, and the events in between arrive late. If that version ha
 (410), it lists again: existing objects are delivered once more, and deletions are not reported. A
 watch may also stop without an error: then it delivers nothing until its process ends.
 
-Read next: `quorate_operator.runtime.watch_events`, which receives the events.
+Read next: `quorate_operator.runtime.watches.watch_events`, which receives the events.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from typing import Final
 from quorate_operator import model
 from quorate_operator.clients.kube import KubeError
 from quorate_operator.names import CLUSTER_LABEL
-from quorate_operator.runtime import handlers
-from quorate_operator.runtime.watch_events import (
+from quorate_operator.runtime.watches import handlers
+from quorate_operator.runtime.watches.watch_events import (
     DECLARED,
     WATCHED,
     WatchEventFilter,

@@ -23,7 +23,7 @@ from typing import Any, Final
 
 from quorate_operator.facts import TopicChange, UserChange, View
 from quorate_operator.plan.access import changes
-from quorate_operator.runtime.resync import RESYNC_S
+from quorate_operator.runtime.watches.resync import RESYNC_S
 from quorate_testkit.operator.objects import Json
 from quorate_testkit.operator.simulation import (
     admission,

@@ -1,0 +1,63 @@
+"""Settings of share groups (KIP-932). A group may override them (`group_configs`).
+
+Read next: `settings`.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+
+from quorate_broker.config.definitions.consumer_group_settings import ConsumerGroupSettings
+from quorate_broker.config.definitions.rows import shared
+
+
+@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+class ShareGroupSettings(ConsumerGroupSettings):
+    """The part of `settings.Settings` for share groups."""
+
+    group_share_session_timeout_ms: int = shared(
+        "group.share.session.timeout.ms",
+        45_000,
+        "Time without a heartbeat after which a member of a share group is removed",
+        unit="ms",
+        minimum=1_000,
+        maximum=3_600_000,
+    )
+    group_share_heartbeat_interval_ms: int = shared(
+        "group.share.heartbeat.interval.ms",
+        5_000,
+        "Interval at which members of share groups send heartbeats",
+        unit="ms",
+        minimum=100,
+        maximum=60_000,
+    )
+    group_share_max_size: int = shared(
+        "group.share.max.size",
+        200,
+        "Maximum number of members of a share group",
+        maximum=1_000,
+    )
+    group_share_record_lock_duration_ms: int = shared(
+        "group.share.record.lock.duration.ms",
+        30_000,
+        "Time that a member of a share group has to acknowledge a record. After that time, the"
+        " record is delivered again",
+        unit="ms",
+        minimum=1_000,
+        maximum=3_600_000,
+    )
+    group_share_delivery_count_limit: int = shared(
+        "group.share.delivery.count.limit",
+        5,
+        "Maximum number of times that a record is delivered to a share group",
+        minimum=2,
+        maximum=10,
+    )
+    group_share_partition_max_record_locks: int = shared(
+        "group.share.partition.max.record.locks",
+        2_000,
+        "Maximum number of in-flight records per partition for a share group. A record is in"
+        " flight while a member has acquired it or while it is waiting for redelivery",
+        minimum=100,
+        maximum=10_000,
+    )

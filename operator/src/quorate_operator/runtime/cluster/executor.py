@@ -1,0 +1,406 @@
+"""Executes a plan step by step. A failed step does not block the others.
+
+A destructive action applies only to the observed object, identified by uid and resource version. If
+the object has changed, the next reconcile pass observes it again. Read next: `plan/actions.py`,
+which lists the actions.
+"""
+
+from __future__ import annotations
+
+import logging
+
+from quorate_operator import model
+from quorate_operator.clients import kube
+from quorate_operator.clients.admin import Admin, AdminError, ConfigRefused
+from quorate_operator.clients.kube import Conflict, KubeClient, KubeError, Preconditions
+from quorate_operator.facts import Json, Observed
+from quorate_operator.metrics import BROKER_CALLS, RESTARTS, WRITES
+from quorate_operator.names import (
+    CLUSTER_ID_ANNOTATION,
+    DRAINED_ANNOTATION,
+    GROWN_ANNOTATION,
+    LEADER_LABEL,
+    MANAGER,
+    NODE_GONE_ANNOTATION,
+    PERMIT_ANNOTATION,
+    SCALING_MANAGER,
+    SPARED_ANNOTATION,
+)
+from quorate_operator.plan.actions import (
+    Action,
+    AnnotatePod,
+    Apply,
+    AskForLess,
+    Call,
+    Configure,
+    Decommission,
+    DeleteVolume,
+    DropClaim,
+    EndConsent,
+    GrowVolume,
+    LendReplicas,
+    MarkDrained,
+    MarkLeader,
+    MarkVolume,
+    NoteNodeGone,
+    OwnVolume,
+    RaiseLevel,
+    Readmit,
+    Recreate,
+    Remove,
+    Replace,
+    Reseed,
+    Restart,
+    RevokePermit,
+    TakePermit,
+    Transfer,
+)
+from quorate_operator.plan.condition_inputs import ExecutionResult
+from quorate_operator.plan.context import ReconcileContext
+from quorate_operator.plan.planner import leader_pod
+from quorate_operator.plan.rollout.outdated import Why
+from quorate_operator.plan.status.events import Event
+from quorate_operator.runtime import event_objects
+from quorate_operator.runtime.cluster import reseeding, reverted_writes
+
+LOGGER = logging.getLogger("quorate_operator.runtime.executor")
+CLAIM = "PersistentVolumeClaim"
+ClaimAction = (
+    GrowVolume
+    | AskForLess
+    | MarkVolume
+    | MarkDrained
+    | NoteNodeGone
+    | OwnVolume
+    | DropClaim
+    | DeleteVolume
+)
+TRIES = 5
+"""The number of attempts for a write that is retried after a resource version conflict."""
+
+
+class PlanExecutor:
+    """Executes the actions of a plan."""
+
+    def __init__(self, kube_client: KubeClient, admin: Admin) -> None:
+        self._kube = kube_client
+        self._admin = admin
+
+    async def execute(
+        self, context: ReconcileContext, actions: tuple[Action, ...]
+    ) -> ExecutionResult:
+        observed = context.observed
+        refused: list[str] = []
+        failed: list[str] = []
+        config_refused: dict[str, str] = {}
+        unlent: set[str] = set()
+        """The StatefulSets whose `replicas` could not be handed over to a second field manager.
+        They are not applied, because applying them would reset `replicas` to 1."""
+        version = ""
+        for action in actions:
+            if isinstance(action, Apply) and action.manifest["metadata"]["name"] in unlent:
+                continue
+            try:
+                version = await self._execute(context, action) or version
+            except ConfigRefused as error:
+                LOGGER.warning("%s: cannot %s: %s", observed.key, action, error)
+                config_refused |= error.problems
+                refused.append(f"cannot {action}: {error}")
+            except AdminError as error:
+                LOGGER.warning("%s: cannot %s: %s", observed.key, action, error)
+                failed.append(f"cannot {action}: {error}")
+            except KubeError as error:
+                if error.leaving:
+                    raise
+                LOGGER.warning("%s: cannot %s: %s", observed.key, action, error.message)
+                if isinstance(action, LendReplicas):
+                    unlent.add(action.workload)
+                sentence = f"cannot {action}: {error.message}"
+                (refused if error.final else failed).append(sentence)
+            else:
+                LOGGER.info("%s: %s", observed.key, action)
+        return ExecutionResult(
+            actions, tuple(refused), tuple(failed), config_refused, version=version
+        )
+
+    async def _execute(self, context: ReconcileContext, action: Action) -> str:
+        """Executes an action. Returns the new version of the `BrokerCluster`, if it was written."""
+        observed = context.observed
+        match action:
+            case Transfer() | Decommission() | Readmit() | Configure() | RaiseLevel():
+                BROKER_CALLS.labels(type(action).__name__).inc()
+                await self._call(context, action)
+            case Apply(manifest, _, onto):
+                WRITES.labels("child").inc()
+                await self._apply(observed, _require_version(manifest, onto))
+            case MarkLeader() | AnnotatePod():
+                WRITES.labels("label").inc()
+                await self._label(observed, action)
+            case LendReplicas():
+                WRITES.labels("child").inc()
+                await self._hand_over_replicas(observed, action)
+            case (
+                GrowVolume()
+                | AskForLess()
+                | MarkVolume()
+                | MarkDrained()
+                | NoteNodeGone()
+                | OwnVolume()
+                | DropClaim()
+                | DeleteVolume()
+            ):
+                WRITES.labels("volume").inc()
+                await self._change_claim(observed, action)
+            case TakePermit() | RevokePermit():
+                WRITES.labels("permit").inc()
+                await self._permit(observed, action)
+            case Reseed():
+                await self._reseed(context, action)
+            case Restart() | Replace() | Remove() | Recreate():
+                await self._remove(observed, action)
+            case EndConsent():
+                WRITES.labels("label").inc()
+                return await self._end_consent(observed, action)
+        return ""
+
+    async def _end_consent(self, observed: Observed, action: EndConsent) -> str:
+        annotations = {name: value or None for name, value in action.annotations.items()}
+        metadata = {"resourceVersion": action.resource_version, "annotations": annotations}
+        namespace, name = observed.key.namespace, observed.key.name
+        found = await self._kube.merge(model.KIND, namespace, name, {"metadata": metadata})
+        return str(found["metadata"]["resourceVersion"])
+
+    async def _label(self, observed: Observed, action: MarkLeader | AnnotatePod) -> None:
+        match action:
+            case MarkLeader(pod, uid, leads):
+                labels = {LEADER_LABEL: "true" if leads else None}
+                await self._merge(observed, "Pod", pod, {"uid": uid, "labels": labels})
+            case AnnotatePod(pod, uid, annotations):
+                metadata = {"uid": uid, "annotations": dict(annotations)}
+                await self._merge(observed, "Pod", pod, metadata)
+
+    async def _reseed(self, context: ReconcileContext, action: Reseed) -> None:
+        """Changes the list of seed brokers. The StatefulSet is written last. If the operator is
+        interrupted, the StatefulSet still has the old number of brokers, so the next pass starts
+        over."""
+        if action.config:
+            await self._execute(context, action.config)
+        for step in (*action.restarts, action.workload):
+            await self._execute_with_fresh_version(context, step)
+
+    async def _execute_with_fresh_version(
+        self, context: ReconcileContext, step: Restart | Apply | Recreate
+    ) -> None:
+        """Executes a step with a freshly read resource version. The observed version is outdated by
+        then, because deleting a pod changes its StatefulSet's status, and scheduling changes a pod.
+        """
+        for tries_left in reversed(range(TRIES)):
+            current = await reseeding.refresh_step(self._kube, context.observed, step)
+            if current is None:
+                return
+            try:
+                await self._execute(context, current)
+                return
+            except KubeError as error:
+                if error.status != kube.CONFLICT or not tries_left:
+                    raise
+
+    async def _call(self, context: ReconcileContext, action: Call) -> None:
+        """Calls the brokers' Admin API. Such actions are planned only while there is a leader."""
+        match action:
+            case Transfer(pod, to):
+                await self._admin.transfer(context.names.pod_host(pod), to)
+            case Configure(put, drop):
+                await self._admin.configure(context.names.pod_host(leader_pod(context)), put, drop)
+            case RaiseLevel(level):
+                await self._admin.raise_level(context.names.pod_host(leader_pod(context)), level)
+            case Decommission(node_id, leave):
+                host = context.names.pod_host(leader_pod(context))
+                await self._admin.decommission(host, node_id, leave=leave)
+            case Readmit(pod, uid, version, node_id):
+                if uid:
+                    # Restart the pod first, because a broker process that has left the cluster does
+                    # not rejoin until it is restarted.
+                    await self._restart(
+                        context.observed, Restart(pod, uid, version, Why.READMITTED)
+                    )
+                host = context.names.pod_host(leader_pod(context))
+                await self._admin.decommission(host, node_id, leave=False)
+
+    async def _change_claim(
+        self,
+        observed: Observed,
+        action: ClaimAction,
+    ) -> None:
+        """Executes an action on a volume claim."""
+        match action:
+            case GrowVolume(name, uid, size):
+                await self._resize(observed, name, uid, size)
+            case AskForLess():
+                await self._lower_request(observed, action)
+            case MarkVolume(name, uid, cluster_id):
+                noted = {CLUSTER_ID_ANNOTATION: cluster_id}
+                await self._merge(observed, CLAIM, name, {"uid": uid, "annotations": noted})
+            case MarkDrained(name, uid, version, cluster_id):
+                metadata = {
+                    "uid": uid,
+                    "resourceVersion": version,
+                    "annotations": {DRAINED_ANNOTATION: cluster_id or None},
+                }
+                await self._merge(observed, CLAIM, name, metadata)
+            case DropClaim(name, uid, version) | DeleteVolume(name, uid, version):
+                await self._delete(observed, CLAIM, name, Preconditions(uid, version))
+            case NoteNodeGone() | OwnVolume():
+                await self._update_claim_metadata(observed, action)
+
+    async def _resize(self, observed: Observed, name: str, uid: str, size: str) -> None:
+        metadata = {"uid": uid, "annotations": {GROWN_ANNOTATION: size}}
+        spec = {"resources": {"requests": {"storage": size}}}
+        await self._merge(observed, CLAIM, name, metadata, spec)
+
+    async def _lower_request(self, observed: Observed, action: AskForLess) -> None:
+        """Lowers a claim's storage request. Kubernetes before 1.32 rejects the change, and the
+        claim then keeps the larger request."""
+        try:
+            await self._resize(observed, action.name, action.uid, action.size)
+        except KubeError as error:
+            if not error.final:
+                raise
+            LOGGER.warning("%s: cannot %s: %s", observed.key, action, error.message)
+            metadata = {"uid": action.uid, "annotations": {GROWN_ANNOTATION: None}}
+            await self._merge(observed, CLAIM, action.name, metadata)
+
+    async def _update_claim_metadata(
+        self, observed: Observed, action: NoteNodeGone | OwnVolume
+    ) -> None:
+        match action:
+            case NoteNodeGone(name, uid, since):
+                metadata: Json = {"uid": uid, "annotations": {NODE_GONE_ANNOTATION: since or None}}
+            case OwnVolume(name, uid, version, owners):
+                metadata = {
+                    "uid": uid,
+                    "resourceVersion": version,
+                    "ownerReferences": list(owners),
+                }
+        await self._merge(observed, CLAIM, name, metadata)
+
+    async def _permit(self, observed: Observed, action: TakePermit | RevokePermit) -> None:
+        match action:
+            case TakePermit(workload, version, permit, _):
+                metadata = {"resourceVersion": version, "annotations": {PERMIT_ANNOTATION: permit}}
+                await self._merge(observed, "StatefulSet", workload, metadata)
+            case RevokePermit(pod, uid, permit_token):
+                metadata = {"uid": uid, "annotations": {SPARED_ANNOTATION: permit_token}}
+                await self._merge(observed, "Pod", pod, metadata)
+
+    async def _remove(
+        self, observed: Observed, action: Restart | Replace | Remove | Recreate
+    ) -> None:
+        match action:
+            case Restart():
+                await self._restart(observed, action)
+            case Replace(restart, claim, uid, version):
+                await self._restart(observed, restart)
+                # Delete the claim now, while the pod still exists or is terminating. The next pod
+                # is then not created until the old claim is gone.
+                WRITES.labels("volume").inc()
+                await self._delete(observed, CLAIM, claim, Preconditions(uid, version))
+            case Remove(kind, name, uid, version):
+                WRITES.labels("child").inc()
+                await self._delete(observed, kind, name, Preconditions(uid, version))
+            case Recreate(workload, uid, version):
+                WRITES.labels("child").inc()
+                only = Preconditions(uid, version, alone=True)
+                await self._delete(observed, "StatefulSet", workload, only)
+
+    async def _restart(self, observed: Observed, action: Restart) -> None:
+        """Deletes a pod. The event is written first and named after the pod's uid, so that each
+        restart has exactly one event, even after a crash."""
+        note = f"Restarting {action.pod}."
+        event = Event("Normal", action.why, "Restart", note)
+        await self.emit(observed, event, f"restart.{action.uid}")
+        WRITES.labels("restart").inc()
+        only = Preconditions(action.uid, action.resource_version, now=action.force)
+        await self._delete(observed, "Pod", action.pod, only)
+        RESTARTS.labels(action.why).inc()
+
+    async def _hand_over_replicas(self, observed: Observed, action: LendReplicas) -> None:
+        version, _ = kube.KINDS["StatefulSet"]
+        body: Json = {
+            "apiVersion": version,
+            "kind": "StatefulSet",
+            "metadata": {"name": action.workload, "namespace": observed.key.namespace},
+            "spec": {"replicas": action.replicas},
+        }
+        await self._kube.apply(
+            _require_observed_object(observed, body), SCALING_MANAGER, force=True
+        )
+
+    async def _merge(
+        self,
+        observed: Observed,
+        kind: str,
+        name: str,
+        metadata: Json,
+        spec: Json | None = None,
+    ) -> None:
+        body: Json = {"metadata": metadata} | ({"spec": spec} if spec else {})
+        reverted_writes.check_merge(
+            body, await self._kube.merge(kind, observed.key.namespace, name, body)
+        )
+
+    async def _delete(self, observed: Observed, kind: str, name: str, only: Preconditions) -> None:
+        await self._kube.delete(kind, observed.key.namespace, name, only=only)
+
+    async def _apply(self, observed: Observed, manifest: Json) -> None:
+        """Applies without force first. On a conflict, reports the other managers and applies again
+        with force."""
+        manifest = _require_observed_object(observed, manifest)
+        is_new = manifest["metadata"].get("resourceVersion") == kube.NOT_THERE
+        try:
+            found = await self._kube.apply(manifest, MANAGER, force=is_new)
+        except Conflict as conflict:
+            name = f"{manifest['kind']} {manifest['metadata']['name']}"
+            fields = ", ".join(str(owner) for owner in conflict.owners)
+            note = f"Overwriting fields of {name} that another manager changed: {fields}."
+            await self.emit(observed, Event("Warning", "FieldConflict", "Apply", note))
+            found = await self._kube.apply(manifest, MANAGER, force=True)
+        reverted_writes.check(manifest, found)
+
+    async def emit(self, observed: Observed, event: Event, name: str = "") -> None:
+        """Records an event. Events are informational, so a failure is only logged."""
+        WRITES.labels("event").inc()
+        try:
+            metadata = observed.cluster["metadata"]
+            await self._kube.create(
+                event_objects.build(model.KIND, metadata, event, observed.now, name)
+            )
+        except KubeError as error:
+            if name and error.status == kube.CONFLICT:
+                return  # an earlier, interrupted reconcile pass already wrote this event
+            LOGGER.warning(
+                "%s: event %s could not be recorded: %s", observed.key, event.reason, error.message
+            )
+
+
+def _require_observed_object(observed: Observed, manifest: Json) -> Json:
+    """Adds a precondition to the manifest. If the object was observed, it must still have the same
+    uid. Otherwise, the object must not exist yet.
+
+    Every applied manifest goes through this function, so that no apply overwrites an object that
+    was created in the meantime. The API server rejects such an apply, and the next pass observes
+    the object.
+    """
+    metadata = manifest["metadata"]
+    found = observed.children.get((manifest["kind"], metadata["name"]))
+    if found is None and "uid" not in metadata:
+        return _require_version(manifest, kube.NOT_THERE)
+    uid = metadata.get("uid") or (found or {})["metadata"]["uid"]
+    return {**manifest, "metadata": {**metadata, "uid": uid}}
+
+
+def _require_version(manifest: Json, version: str) -> Json:
+    """Adds a resource version to the manifest as a precondition."""
+    if not version:
+        return manifest
+    return {**manifest, "metadata": {**manifest["metadata"], "resourceVersion": version}}

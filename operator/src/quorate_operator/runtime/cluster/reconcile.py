@@ -1,0 +1,596 @@
+"""One reconcile pass over one cluster: observe, plan, apply, report the status.
+
+A pass reads everything that it needs, decides in `plan/`, and executes the actions one by one. A
+failed step does not block the others, and the status is written in any case. Nothing is remembered
+for the next pass.
+
+Read next: `plan/planner.py`; `workers.py`, which calls this module.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import logging
+from collections.abc import Awaitable, Hashable, Mapping
+from typing import Final, TypeVar
+
+import pydantic
+
+from quorate_operator import model
+from quorate_operator.clients import kube
+from quorate_operator.clients.admin import Admin
+from quorate_operator.clients.kube import KubeClient, KubeError
+from quorate_operator.clock import Clock, stamp
+from quorate_operator.facts import DefaultImage, Json, Observed, Place, Pod, Subject, View
+from quorate_operator.manifests import managed_users, ownership, parsing, render
+from quorate_operator.metrics import WRITES
+from quorate_operator.model.cluster import BrokerClusterSpec
+from quorate_operator.model.status import BrokerClusterStatus, ListenerStatus
+from quorate_operator.names import STATUS_MANAGER, Key, selector_text
+from quorate_operator.plan import cluster_state, last_valid_spec
+from quorate_operator.plan.actions import Action, TakePermit, Transfer
+from quorate_operator.plan.blocked import Reason
+from quorate_operator.plan.context import ReconcileContext
+from quorate_operator.plan.membership import loss, scaling
+from quorate_operator.plan.network import peer_tls, pod_annotations, routes
+from quorate_operator.plan.objects import admission_changes, children
+from quorate_operator.plan.objects.manifest_inputs import build_subject
+from quorate_operator.plan.planner import (
+    leader_pod,
+    list_deferred_actions,
+    plan,
+    survey_target,
+    with_survey,
+)
+from quorate_operator.plan.rollout import images, revisions, rollout, windows
+from quorate_operator.plan.status import authorizer, events, progress
+from quorate_operator.plan.status import status as status_plan
+from quorate_operator.plan.volumes import volumes
+from quorate_operator.runtime import failures
+from quorate_operator.runtime.budget import Budget
+from quorate_operator.runtime.cluster import (
+    name_conflicts,
+    refused_pods,
+    security_statuses,
+    volume_nodes,
+)
+from quorate_operator.runtime.cluster.certificates import CertificateIssuer
+from quorate_operator.runtime.cluster.executor import PlanExecutor
+
+CHILD_KINDS: Final = (
+    "ServiceAccount",
+    "ConfigMap",
+    "Service",
+    "PodDisruptionBudget",
+    "NetworkPolicy",
+    "HorizontalPodAutoscaler",
+    "StatefulSet",
+)
+OPTIONAL_KINDS: Final = ("PodMonitor", "TLSRoute", "Route")
+"""The kinds that are also listed, but whose CRDs need not be installed."""
+NEEDED: Final = frozenset({"ConfigMap", "StatefulSet", "Pod", "PersistentVolumeClaim"})
+"""The kinds that must be listed successfully for a reconcile pass to run. If another kind cannot be
+listed, only the objects of that kind are skipped.
+"""
+WAITS: Final = frozenset({Reason.APPROVAL, Reason.WINDOW, Reason.ONLY_COPY, Reason.NO_MAJORITY})
+"""The reasons for waiting that release the cluster's rollout slot to other clusters
+(`budget.py`)."""
+QUEUE_S: Final = 300.0
+"""The interval between passes of a cluster that waits for a rollout slot. Each pass updates the
+status with the cluster that currently holds the slot."""
+T = TypeVar("T")
+LOGGER: Final = logging.getLogger("quorate_operator.runtime.reconcile")
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Managed:
+    """The part of a cluster's state that is needed to reconcile its topics and users. It exists
+    only for a cluster with a valid spec."""
+
+    spec: BrokerClusterSpec
+    leader: str
+    """The host name of the cluster leader (Kafka's controller); empty while there is no leader."""
+    versions: Mapping[str, int] = dataclasses.field(default_factory=dict)
+    """The leader's change counters for topics and for users, keyed by the resource's plural
+    name."""
+    listeners: tuple[ListenerStatus, ...] = ()
+    trusted: str = ""
+    """Certificates of the CAs that clients trust, as PEM."""
+    brokers: int = 0
+    """How many brokers can take new partitions."""
+    capabilities: Hashable = ()
+    """A value that changes whenever the brokers might accept a request that they refused
+    earlier."""
+    record_owners: managed_users.Owners = frozenset()
+    """The cluster and its volume claims, which own the ConfigMap that records the managed users."""
+    record_version: str = ""
+    """The resource version of the ConfigMap that records the managed users, or "" if it is
+    missing."""
+
+    def has_record(self, plural: str) -> bool:
+        """Whether the brokers may still have users whose `BrokerUser` is gone. Always False for
+        topics.
+        """
+        return plural == model.USER_PLURAL and bool(self.record_version)
+
+    def basis(self, plural: str) -> tuple[object, ...]:
+        """Returns a value that changes whenever the `BrokerTopic`s or `BrokerUser`s have to be
+        reconciled again. `plural` selects the kind.
+        """
+        spec, has_leader = self.spec, bool(self.leader)
+        basis = (spec.declarations, spec.paused, spec.replicas, has_leader, self.capabilities)
+        version = self.versions.get(plural, 0)
+        if plural == model.TOPIC_PLURAL:
+            return (*basis, version)
+        return (
+            *basis,
+            version,
+            self.spec.listeners,
+            self.spec.authorization,
+            self.listeners,
+            self.trusted,
+            self.record_owners,
+            self.record_version,
+        )
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Result:
+    """The result of a reconcile pass, for the worker."""
+
+    exists: bool
+    pods: tuple[Pod, ...] = ()
+    busy: bool = False
+    """Whether to reconcile again soon, because something was written or is in progress."""
+    failed: bool = False
+    """Whether to retry with exponential backoff."""
+    soon: bool = False
+    """Whether to reconcile again within seconds, to poll for a change on the brokers."""
+    blocked: frozenset[str] = frozenset()
+    """The reasons (plan.blocked.Reason) that currently block an operation."""
+    unready: bool = False
+    """Whether the cluster is neither Ready nor hibernated."""
+    due_in_s: float | None = None
+    """The maximum delay until the next pass, for example until a maintenance window opens."""
+    next_to_roll: Key | None = None
+    """Another cluster that was waiting for a slot in the rollout budget and may now ask again."""
+    managed: Managed | None = None
+    """The input for reconciling topics and users. None if the cluster is gone, or if the pass ended
+    before planning.
+    """
+    again: bool = False
+    """Whether to reconcile again immediately."""
+    is_outage: bool = False
+    """Whether the pass failed because of an API server outage, which affects all clusters."""
+    outcome: str = "done"
+
+
+class Reconciler:
+    """Reconciles clusters. Its only per-cluster state is the rollout budget."""
+
+    def __init__(
+        self,
+        kube_client: KubeClient,
+        admin: Admin,
+        default: DefaultImage,
+        clock: Clock,
+        budget: Budget | None = None,
+    ) -> None:
+        self._kube = kube_client
+        self._admin = admin
+        self._executor = PlanExecutor(kube_client, admin)
+        self._certificates = CertificateIssuer(kube_client, admin)
+        self._default = default
+        self._clock = clock
+        self.budget = budget or Budget()
+
+    async def pods(self, key: Key) -> tuple[Pod, ...]:
+        """Lists the pods of a cluster before its first pass."""
+        found = await self._kube.all("Pod", key.namespace, selector_text(key))
+        several = map(parsing.pod, ownership.filter_owned(found, key))
+        pods = tuple(pod for pod in several if pod is not None)
+        if any(pod.uses_https for pod in pods):
+            await self._certificates.sign_in(key)
+        return pods
+
+    async def reconcile(self, key: Key, views: Mapping[str, View]) -> Result:
+        """Runs one pass. `views` has each broker's latest report of the cluster state, by pod
+        uid."""
+        try:
+            async with asyncio.timeout(failures.TIME_LIMIT_S):
+                result = await self._reconcile(key, views)
+        except Exception as error:
+            if message := failures.describe(error):
+                await self._report_failure(key, message)
+            raise
+        return dataclasses.replace(result, next_to_roll=self.budget.next())
+
+    async def _report_failure(self, key: Key, message: str) -> None:
+        """Reports a failed pass, since the status would otherwise still show the last success."""
+        try:
+            cluster = await self._kube.get(model.KIND, key.namespace, key.name)
+            if cluster is None:
+                return
+            observed = Observed(key, cluster, {}, (), (), {}, self._clock.now())
+            before, now = _previous_status(observed), stamp(observed.now)
+            after = status_plan.report_failure(before, now, observed.generation, message)
+            await self._report(observed, before, after, _version(observed))
+        except KubeError as error:
+            LOGGER.warning("%s: cannot report the failure: %s", key, error.message)
+
+    async def _reconcile(self, key: Key, views: Mapping[str, View]) -> Result:
+        observed = await self._observe(key, views)
+        if observed is None or "deletionTimestamp" in observed.cluster["metadata"]:
+            self.budget.release(key)
+            return Result(exists=observed is not None, outcome="gone")
+        if NEEDED & observed.unseen.keys():
+            return await self._report_list_failure(observed)
+        try:
+            context = _context(observed)
+        except pydantic.ValidationError as error:
+            if last_valid_spec.KIND in observed.unseen:
+                return await self._report_list_failure(observed)
+            before, now = _previous_status(observed), stamp(observed.now)
+            status = status_plan.report_invalid_spec(
+                before, now, observed.generation, _describe_validation_error(error)
+            )
+            await self._report(observed, before, status, _version(observed))
+            return Result(exists=True, pods=observed.pods, outcome="invalid")
+        try:
+            # Issue certificates first, because the pods and the operator's Admin API calls need
+            # them.
+            context = await self._certificates.update(context)
+            context = await self._with_refused_pods(
+                await self._with_volume_nodes(await self._with_node_labels(context))
+            )
+            context = await self._with_old_templates(await self._with_security(context))
+            return await self._pass(await self._with_leader_survey(context))
+        except KubeError as error:
+            if not error.leaving:
+                raise
+            LOGGER.info("%s: its namespace is being deleted", key)
+            return Result(exists=True, pods=observed.pods, outcome="gone")
+
+    async def _with_leader_survey(self, context: ReconcileContext) -> ReconcileContext:
+        """Adds the leader's current report on brokers and partitions (the survey) if this pass may
+        restart or remove a broker."""
+        pod = survey_target(context)
+        if not pod:
+            return context
+        return with_survey(context, await self._admin.survey(context.names.pod_host(pod)))
+
+    async def _with_node_labels(self, context: ReconcileContext) -> ReconcileContext:
+        """Adds the labels of Kubernetes nodes, which are needed only while a pod lacks its rack."""
+        places = {}
+        for name in sorted(pod_annotations.find_nodes_to_look_up(context)):
+            try:
+                node = await self._kube.get("Node", "", name)
+            except KubeError as error:
+                places[name] = Place({}, error.message)
+            else:
+                labels = node["metadata"].get("labels") or {} if node else {}
+                places[name] = Place(labels)
+        observed = dataclasses.replace(context.observed, places=places)
+        return dataclasses.replace(context, observed=observed)
+
+    async def _with_volume_nodes(self, context: ReconcileContext) -> ReconcileContext:
+        """Adds the state of the Kubernetes nodes whose volumes may have to be replaced."""
+        queries = [
+            (one.name, one.volume, pod.node) for pod, one in volumes.find_claims_to_check(context)
+        ]
+        found = await volume_nodes.find(self._kube, queries)
+        observed = dataclasses.replace(context.observed, holders=found)
+        return dataclasses.replace(context, observed=observed) if found else context
+
+    async def _with_refused_pods(self, context: ReconcileContext) -> ReconcileContext:
+        """Adds the reasons why Kubernetes refuses to create pods, if any pods are missing."""
+        found = await refused_pods.find(self._kube, context)
+        observed = dataclasses.replace(context.observed, refused_pods=found)
+        return dataclasses.replace(context, observed=observed) if found else context
+
+    async def _with_old_templates(self, context: ReconcileContext) -> ReconcileContext:
+        """Adds the pod templates of older revisions, if any broker still runs an older revision."""
+        if not revisions.needs_older_templates(context):
+            return context
+        key = context.observed.key
+        found = await _result_or_error(
+            self._kube.all(last_valid_spec.KIND, key.namespace, selector_text(key, "broker"))
+        )
+        several = [] if isinstance(found, KubeError) else map(parsing.template, found)
+        templates = {one.revision: one for one in several}
+        observed = dataclasses.replace(context.observed, templates=templates)
+        return dataclasses.replace(context, observed=observed)
+
+    async def _with_security(self, context: ReconcileContext) -> ReconcileContext:
+        """Adds the brokers' security status while TLS or the authorization mode is changing."""
+        if not (peer_tls.is_changing(context) or authorizer.is_changing(context)):
+            return context
+        return await security_statuses.observe(self._admin, context)
+
+    async def _with_name_conflicts(
+        self, context: ReconcileContext, desired: tuple[Json, ...]
+    ) -> ReconcileContext:
+        """Looks up missing objects by name, and adds any that lost their label or belong to another
+        owner."""
+        wanted = (*desired, *last_valid_spec.build_manifests(context))
+        observed = await name_conflicts.find(self._kube, context.observed, wanted)
+        return (
+            context
+            if observed is context.observed
+            else dataclasses.replace(context, observed=observed)
+        )
+
+    def _render_desired(self, context: ReconcileContext) -> tuple[Subject, tuple[Json, ...]]:
+        wanted = build_subject(context, self._default)
+        held = [one for one in context.observed.volumes if not one.terminating]
+        desired = children.keep_ip_families(render.render(wanted), context.observed.children)
+        return wanted, (*desired, *render.claims(wanted, held))
+
+    async def _pass(self, context: ReconcileContext) -> Result:
+        failed = images.find_failure(context, images.find_requested(context, self._default))
+        context = dataclasses.replace(context, failed_image=failed)
+        wanted, desired = self._render_desired(context)
+        known = len(context.observed.children)
+        context = await self._with_name_conflicts(context, desired)
+        if len(context.observed.children) > known:
+            wanted, desired = self._render_desired(
+                context
+            )  # render again with the newly found objects
+        context, actions = self._plan_within_budget(context, desired)
+        seen = _version(context.observed)
+        if not context.previous.conditions:
+            seen = await self._write(
+                context.observed, status_plan.build_initial_status(context), seen
+            )
+        passed = await self._executor.execute(context, actions)
+        changes = tuple(admission_changes.changes(desired, context.observed.children))
+        passed = dataclasses.replace(
+            passed, deferred=list_deferred_actions(context, desired), admission=changes
+        )
+        status = status_plan.build_status(context, passed, wanted.image)
+        await self._report(context.observed, context.previous, status, passed.version or seen)
+        reasons = frozenset(one.reason for one in status.blocked_by)
+        ready, changing = status.condition("Ready"), progress.may_restart(status)
+        asleep = context.spec.paused or context.spec.hibernate
+        # Release the rollout slot unless a rollout can make progress. Having planned actions is not
+        # enough, because a rejected action is planned again in every pass.
+        if asleep or bool(WAITS & reasons) or (status.rollout is None and not changing):
+            self.budget.release(context.observed.key)
+        # The following changes may trigger no watch event, so the operator has to poll: a pod that
+        # cannot run reaches the end of its grace period, or a Kubernetes node gets its labels.
+        stranded = any(pod.stranded_since for pod in context.observed.pods)
+        # Routes are not watched, since not every Kubernetes cluster has their CRDs.
+        needs_polling = (
+            stranded
+            or pod_annotations.unknown_racks(context)
+            or loss.is_any_loss_suspected(context)
+            or routes.find_unaccepted_routes(context)
+            or peer_tls.is_changing(context)
+            or authorizer.is_changing(context)
+        )
+        on_purpose = rollout.INTENTIONAL_WAITS & reasons
+        certificates = context.observed.certificates
+        outcome = "refused" if passed.refused else "failed" if passed.failed else "done"
+        return Result(
+            exists=True,
+            pods=context.observed.pods,
+            busy=status.unchanged_since is not None
+            or bool(actions or reasons - on_purpose or needs_polling),
+            failed=bool(passed.failed or passed.refused or context.observed.unseen),
+            soon=bool(survey_target(context))
+            and (not on_purpose or scaling.may_remove_broker(context)),
+            blocked=reasons,
+            unready=not context.spec.hibernate and not (ready and ready.status == "True"),
+            due_in_s=_due_in_s(context, reasons),
+            managed=_build_managed_state(context, status),
+            again=certificates is not None and certificates.written,
+            is_outage=context.observed.is_outage,
+            outcome="invalid" if context.unreadable else outcome,
+        )
+
+    def _plan_within_budget(
+        self, context: ReconcileContext, desired: tuple[Json, ...]
+    ) -> tuple[ReconcileContext, tuple[Action, ...]]:
+        """Plans the actions. A rollout that is about to begin needs a slot in the budget first."""
+        key, actions = context.observed.key, plan(context, desired)
+        if any(isinstance(one, TakePermit | Transfer) for one in actions):
+            context = dataclasses.replace(context, waits_for=self.budget.take(key))
+            actions = plan(context, desired)
+        return dataclasses.replace(context, rolling=self.budget.holds(key)), actions
+
+    async def _observe(self, key: Key, views: Mapping[str, View]) -> Observed | None:
+        selector, specs = selector_text(key), f"{last_valid_spec.SELECTOR}{key.name}"
+        async with asyncio.TaskGroup() as group:
+            cluster = group.create_task(
+                _result_or_error(self._kube.get(model.KIND, key.namespace, key.name))
+            )
+            kept_specs = group.create_task(
+                _result_or_error(self._kube.all(last_valid_spec.KIND, key.namespace, specs))
+            )
+            lists = {
+                kind: group.create_task(
+                    _result_or_error(self._kube.all(kind, key.namespace, selector))
+                )
+                for kind in (*CHILD_KINDS, *OPTIONAL_KINDS, "Pod", "PersistentVolumeClaim")
+            }
+        found = _raise_if_error(cluster.result())
+        if found is None:
+            return None
+        said = {kind: task.result() for kind, task in lists.items()}
+        said[last_valid_spec.KIND] = kept_specs.result()
+        absent = frozenset(kind for kind in OPTIONAL_KINDS if _is_absent(said[kind]))
+        said |= {kind: [] for kind in OPTIONAL_KINDS if _is_absent_or_forbidden(said[kind])}
+        unseen = {kind: one.message for kind, one in said.items() if isinstance(one, KubeError)}
+        seen = {kind: [] if isinstance(one, KubeError) else one for kind, one in said.items()}
+        seen = {kind: ownership.filter_owned(several, key) for kind, several in seen.items()}
+        running = tuple(pod for pod in map(parsing.pod, seen.pop("Pod")) if pod is not None)
+        uid = found["metadata"]["uid"]
+        revisions = (parsing.kept_spec(one, uid) for one in seen[last_valid_spec.KIND])
+        volumes = map(parsing.volume, seen["PersistentVolumeClaim"])
+        return Observed(
+            key=key,
+            cluster=found,
+            children={
+                (child["kind"], child["metadata"]["name"]): child
+                for each in seen.values()
+                for child in each
+            },
+            pods=running,
+            volumes=tuple(one for one in volumes if one is not None),
+            views={pod.name: views[pod.uid] for pod in running if pod.uid in views},
+            now=self._clock.now(),
+            specs=tuple(one for one in revisions if one is not None),
+            unseen=unseen,
+            is_outage=any(one.is_outage for one in said.values() if isinstance(one, KubeError)),
+            absent=absent,
+        )
+
+    async def _report_list_failure(self, observed: Observed) -> Result:
+        """Reports that essential objects could not be listed, and changes nothing else."""
+        before, now = _previous_status(observed), stamp(observed.now)
+        status = status_plan.report_list_failure(before, now, observed.generation, observed.unseen)
+        await self._report(observed, before, status, _version(observed))
+        blocked = frozenset({Reason.UNSEEN.value})
+        return Result(
+            exists=True,
+            failed=True,
+            blocked=blocked,
+            is_outage=observed.is_outage,
+            outcome="failed",
+        )
+
+    async def _report(
+        self,
+        observed: Observed,
+        before: BrokerClusterStatus,
+        after: BrokerClusterStatus,
+        seen: str,
+    ) -> None:
+        if after.dump() != before.dump():
+            await self._write(observed, after, seen)
+            for event in events.find_events(before, after):
+                await self._executor.emit(observed, event)
+
+    async def _write(self, observed: Observed, status: BrokerClusterStatus, seen: str) -> str:
+        """Writes the status and returns the resource's new version.
+
+        The write requires the observed version, so an older status never replaces a newer one.
+        """
+        version, _ = kube.KINDS[model.KIND]
+        manifest = {
+            "apiVersion": version,
+            "kind": model.KIND,
+            "metadata": {
+                "name": observed.key.name,
+                "namespace": observed.key.namespace,
+                "resourceVersion": seen,
+            },
+            "status": status.dump(),
+        }
+        WRITES.labels("status").inc()
+        found = await self._kube.apply(manifest, STATUS_MANAGER, force=True, part="/status")
+        return str(found["metadata"].get("resourceVersion", ""))
+
+
+def _context(observed: Observed) -> ReconcileContext:
+    """Builds the context, with the last valid spec if the current one is invalid.
+
+    Raises ValidationError if there is no valid spec.
+    """
+    try:
+        return ReconcileContext.parse(observed)
+    except pydantic.ValidationError as error:
+        last = last_valid_spec.find_newest(observed)
+        if last is None:
+            raise
+        cluster = {**observed.cluster, "spec": last.spec}
+        context = ReconcileContext.parse(dataclasses.replace(observed, cluster=cluster))
+        return dataclasses.replace(context, unreadable=_describe_validation_error(error))
+
+
+def _build_managed_state(context: ReconcileContext, status: BrokerClusterStatus) -> Managed:
+    view, pod = cluster_state.derive(context).view, leader_pod(context)
+    host = context.names.pod_host(pod) if pod else ""
+    versions = (
+        {model.TOPIC_PLURAL: view.topics_version, model.USER_PLURAL: view.users_version}
+        if view
+        else {}
+    )
+    certificates = context.observed.certificates
+    trusted = certificates.trusted if certificates else ""
+    observed = context.observed
+    record = observed.children.get(("ConfigMap", context.names.managed_users))
+    uid = observed.cluster["metadata"]["uid"]
+    return Managed(
+        context.spec,
+        host,
+        versions,
+        tuple(status.listeners),
+        trusted,
+        record_owners=managed_users.find_owners(observed.key, uid, observed.volumes),
+        record_version=str(record["metadata"]["resourceVersion"]) if record else "",
+        brokers=sum(one.alive and not one.draining for one in view.members) if view else 0,
+        capabilities=_find_capabilities(view) if view else (),
+    )
+
+
+def _find_capabilities(view: View) -> Hashable:
+    members = ((one.node_id, one.version, one.alive, one.draining) for one in view.members)
+    return frozenset(members), view.feature_level, view.config_version
+
+
+def _due_in_s(context: ReconcileContext, reasons: frozenset[str]) -> float | None:
+    certificates = context.observed.certificates
+    due = [certificates.due_in_s if certificates else None]
+    if Reason.WINDOW in reasons:
+        due.append(
+            windows.seconds_until_open(context.spec.update_strategy.windows, context.observed.now)
+        )
+    elif Reason.BUDGET in reasons:
+        due.append(QUEUE_S)
+    return min((one for one in due if one is not None), default=None)
+
+
+def _previous_status(observed: Observed) -> BrokerClusterStatus:
+    """Parses the current status, or returns an empty one if it is invalid."""
+    try:
+        return BrokerClusterStatus.model_validate(observed.cluster.get("status") or {})
+    except pydantic.ValidationError:
+        LOGGER.warning("%s: its status cannot be read", observed.key)
+        return BrokerClusterStatus.model_construct()
+
+
+def _version(observed: Observed) -> str:
+    return str(observed.cluster["metadata"].get("resourceVersion", ""))
+
+
+def _describe_validation_error(error: pydantic.ValidationError) -> str:
+    return "; ".join(".".join(map(str, one["loc"])) + ": " + one["msg"] for one in error.errors())
+
+
+async def _result_or_error(call: Awaitable[T]) -> T | KubeError:
+    """Returns the result of the call, or its KubeError as a value.
+
+    This avoids a bug in Python 3.11 and 3.12. If a task fails just as its TaskGroup is cancelled,
+    the group may lose the cancellation, and the caller would wait forever.
+    """
+    try:
+        return await call
+    except KubeError as error:
+        return error
+
+
+def _is_absent_or_forbidden(said: object) -> bool:
+    """Whether the API server lacks the kind, or the operator has no permission to list it."""
+    return isinstance(said, KubeError) and said.status in (403, 404)
+
+
+def _is_absent(said: object) -> bool:
+    return isinstance(said, KubeError) and said.status == 404
+
+
+def _raise_if_error(said: T | KubeError) -> T:
+    if isinstance(said, KubeError):
+        raise said
+    return said

@@ -1,0 +1,361 @@
+"""One reconcile pass over a cluster's `BrokerTopic`s or `BrokerUser`s (its declared resources). The
+pass lists the resources, compares them with the brokers' state, makes the changes, and writes the
+statuses.
+
+Changes are sent to the brokers in batches, and statuses are written a few at a time. A pass handles
+at most `PART` resources that need work, so that the reconciliation of the `BrokerCluster` itself is
+not delayed for long. `DeclaredResult.after` marks where the next pass begins.
+
+A namespace that cannot be listed is not treated as empty. Until the resources of all namespaces are
+known, nothing is deleted, and no resource takes over a topic or a user. Read next: `topics.py` and
+`users.py`, which call the brokers; `declared.py`, which calls this module.
+"""
+
+from __future__ import annotations
+
+import abc
+import asyncio
+import collections
+import dataclasses
+import functools
+import logging
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import Any, ClassVar, Final, Generic, TypeVar
+
+from quorate_operator.clients import kube
+from quorate_operator.clients.kube import KubeClient, KubeError
+from quorate_operator.clock import Clock
+from quorate_operator.facts import Json
+from quorate_operator.manifests import declared
+from quorate_operator.metrics import WRITES
+from quorate_operator.model.status import DeclaredStatus
+from quorate_operator.names import STATUS_MANAGER, Key
+from quorate_operator.plan.declared import conditions
+from quorate_operator.plan.declared.assessment import Assessment
+from quorate_operator.plan.declared.context import D, DeclaredContext
+from quorate_operator.plan.declared.owners import Problem, find_owners
+from quorate_operator.plan.status.events import Event
+from quorate_operator.runtime import event_objects, failures
+from quorate_operator.runtime.cluster.reconcile import Managed
+
+LOGGER: Final = logging.getLogger("quorate_operator.runtime.declared_pass")
+PART: Final = 100
+CONCURRENT_WRITES: Final = 8
+"""The maximum number of concurrent writes to the Kubernetes API."""
+CONCURRENT_URGENT_WRITES: Final = 32
+"""The concurrency limit while a namespace is being deleted. The limit is higher, because the
+operator has only a few seconds before its Role in that namespace is deleted."""
+EVERYWHERE: Final = "all namespaces"
+
+X = TypeVar("X", bound=DeclaredContext[Any])
+A = TypeVar("A", bound=Assessment[Any, Any])
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class DeclaredResult:
+    """The result of a pass, for the worker."""
+
+    failed: bool = False
+    after: str = ""
+    """The last resource that the pass handled, or "" if no resources remain."""
+
+
+class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
+    """Reconciles one kind of resource. It keeps state only for terminating namespaces."""
+
+    KIND: ClassVar[str]
+    FINALIZER: ClassVar[str]
+
+    def __init__(self, kube_client: KubeClient, namespaces: Sequence[str], clock: Clock) -> None:
+        self._kube = kube_client
+        self._namespaces: tuple[str | None, ...] = tuple(dict.fromkeys(namespaces)) or (None,)
+        self._clock = clock
+        self._released: dict[str, dict[str, tuple[Key, D]]] = {}
+        """The resources in terminating namespaces whose finalizer was removed before their topic or
+        user was deleted. Maps the namespace and the uid to the cluster and the resource."""
+        self._releases: collections.Counter[Key] = collections.Counter()
+
+    # -- Methods that the subclass for each kind implements
+
+    @abc.abstractmethod
+    def _parse(self, raw: Json) -> D: ...
+
+    @abc.abstractmethod
+    async def _observe(
+        self,
+        key: Key,
+        cluster: Managed | None,
+        found: tuple[D, ...],
+        unseen: frozenset[str],
+    ) -> X:
+        """Builds the planning context. It includes the brokers' state if the cluster has a
+        leader."""
+
+    @abc.abstractmethod
+    def _assess(self, context: X, owners: Mapping[str, D], one: D) -> A: ...
+
+    @abc.abstractmethod
+    async def _change(self, context: X, leader: str, several: Sequence[A]) -> X:
+        """Applies the changes and returns the updated context."""
+
+    @abc.abstractmethod
+    def _build_status(self, context: X, one: A) -> DeclaredStatus: ...
+
+    @abc.abstractmethod
+    def _find_events(
+        self, context: X, before: A | None, one: A, after: DeclaredStatus
+    ) -> Iterable[Event]:
+        """Returns the events. `before` is the assessment whose changes were applied, if any."""
+
+    @abc.abstractmethod
+    def _is_unanswered(self, context: X) -> bool:
+        """Whether the brokers have to be asked again."""
+
+    def _stop_watching(self, key: Key) -> None:
+        """Called when no resource refers to the cluster any more."""
+
+    def _needs_pass(self, cluster: Managed | None) -> bool:
+        """Whether a cluster needs a pass although no resource refers to the cluster."""
+        return False
+
+    async def _begin(self, context: X, leader: str) -> X:
+        """A hook for cluster-wide work that runs before the individual resources are checked."""
+        return context
+
+    async def _finish(self, context: X) -> X:
+        """A hook that runs after the changes were made. Returns the updated context."""
+        return context
+
+    # -- Methods that all kinds share
+
+    def count_changes(self, key: Key) -> int:
+        """Returns a counter that increases when an object that the resources depend on changes."""
+        return self._releases[key]
+
+    async def release(self, namespace: str, wake: Callable[[Key], None]) -> bool:
+        """Removes the finalizers in a namespace that is being deleted. The resources are kept in
+        memory, so that later passes can still delete their topics and users. Returns True if there
+        was no finalizer to remove. Raises KubeError.
+        """
+        found = await self._kube.each(
+            self.KIND, namespace, lambda raw: (declared.cluster_of(raw), self._parse(raw))
+        )
+        held = [(key, one) for key, one in found if self.FINALIZER in one.finalizers]
+        released = self._released.setdefault(namespace, {})
+        released |= {one.uid: (key, dataclasses.replace(one, deleted=True)) for key, one in held}
+
+        async def remove(one: D) -> D:
+            others = tuple(each for each in one.finalizers if each != self.FINALIZER)
+            return await self._set_finalizers(one, others)
+
+        writes = [(one, functools.partial(remove, one)) for _, one in held]
+        await self._write_each(writes, CONCURRENT_URGENT_WRITES)
+        for key in sorted({key for key, _ in held}, key=str):
+            self._releases[key] += 1
+            wake(key)
+        return not held
+
+    def resume(self, namespace: str) -> None:
+        """Resumes normal reconciliation of a namespace that was deleted and then recreated."""
+        self._released.pop(namespace, None)
+
+    async def reconcile(self, key: Key, cluster: Managed | None, after: str = "") -> DeclaredResult:
+        """Runs one pass. `cluster` is None if the cluster does not exist."""
+        try:
+            return await self._reconcile(key, cluster, after)
+        except Exception as error:
+            if message := failures.describe(error):
+                await self._report_problem(key, Problem(conditions.FAILED, message))
+            raise
+
+    async def report_invalid_cluster(self, key: Key) -> None:
+        """Reports in the resources' status that the cluster has no valid spec."""
+        message = f"The spec of BrokerCluster {key} is invalid: see its status."
+        await self._report_problem(key, Problem(conditions.CLUSTER_INVALID, message, False))
+
+    async def _report_problem(self, key: Key, problem: Problem) -> None:
+        """Reports the problem in the status of the next `PART` resources that do not show it
+        yet.
+        """
+        found, _ = await self._list(key)
+        several = ((one, conditions.with_problem(one, problem, self._clock.now())) for one in found)
+        due = [(one, after) for one, after in several if after.dump() != one.status.dump()]
+        for one, after in due[:PART]:
+            try:
+                await self._write_status(one, after)
+            except KubeError as error:
+                LOGGER.warning("%s %s: %s", self.KIND, one, error.message)
+
+    async def _reconcile(self, key: Key, cluster: Managed | None, after: str) -> DeclaredResult:
+        leader = cluster.leader if cluster else ""
+        found, unseen = await self._list(key)
+        if not (found or unseen):
+            self._stop_watching(key)
+        if not found and (EVERYWHERE in unseen or not self._needs_pass(cluster)):
+            return DeclaredResult(failed=bool(unseen))
+        context = await self._begin(await self._observe(key, cluster, found, unseen), leader)
+        part, last = self._next_part(context, after)
+        held = await self._each(part, self._add_finalizer)
+        ready = [one for one, now in zip(part, held, strict=True) if now is not None]
+        changing = {str(one.declared): one for one in ready if one.changes}
+        if changing:
+            context = await self._change(context, leader, [*changing.values()])
+        context = await self._finish(context)
+        owners = find_owners(context)
+        final = [self._assess(context, owners, now) for now in held if now is not None]
+        written = await self._each(
+            final, lambda one: self._report(context, changing.get(str(one.declared)), one)
+        )
+        unanswered = bool(leader) and not context.is_final and self._is_unanswered(context)
+        retries = any(one.retriable for one in context.errors.values())
+        failed = bool(unseen) or None in held or None in written or unanswered or retries
+        return DeclaredResult(failed, last)
+
+    async def _list(self, key: Key) -> tuple[tuple[D, ...], frozenset[str]]:
+        """The resources that belong to the cluster, and the namespaces that could not be listed."""
+
+        def take(raw: Json) -> D | None:
+            return self._parse(raw) if declared.cluster_of(raw) == key else None
+
+        found: list[D] = []
+        unseen = set()
+        for namespace in self._namespaces:
+            if namespace in self._released:
+                found += (one for its, one in self._released[namespace].values() if its == key)
+                continue
+            try:
+                found += await self._kube.each(self.KIND, namespace, take)
+            except KubeError as error:
+                where = namespace or EVERYWHERE
+                LOGGER.warning(
+                    "%s: cannot list %ss in %s: %s", key, self.KIND, where, error.message
+                )
+                unseen.add(where)
+        return tuple(found), frozenset(unseen)
+
+    def _next_part(self, context: X, after: str) -> tuple[list[A], str]:
+        """Returns the next batch of resources that need work, sorted by name. The second result is
+        the name after which to continue, or "" if no resources remain.
+        """
+        owners = find_owners(context)
+        part: list[A] = []
+        for one in sorted(context.declared, key=str):
+            if str(one) <= after:
+                continue
+            found = self._assess(context, owners, one)
+            if self._is_settled(context, found):
+                continue
+            if len(part) == PART:
+                return part, str(part[-1].declared)
+            part.append(found)
+        return part, ""
+
+    def _is_settled(self, context: X, one: A) -> bool:
+        before: DeclaredStatus = one.declared.status
+        return (
+            not one.changes
+            and one.finalizers == one.declared.finalizers
+            and self._build_status(context, one).dump() == before.dump()
+        )
+
+    async def _each(
+        self, several: Sequence[A], write: Callable[[A], Awaitable[D]]
+    ) -> list[D | None]:
+        """Runs the writes and returns the updated resources, with None for each failed write."""
+        writes = [(one.declared, functools.partial(write, one)) for one in several]
+        return await self._write_each(writes, CONCURRENT_WRITES)
+
+    async def _write_each(
+        self, writes: Sequence[tuple[D, Callable[[], Awaitable[D]]]], at_once: int
+    ) -> list[D | None]:
+        turns = asyncio.Semaphore(at_once)
+
+        async def write_one(one: D, write: Callable[[], Awaitable[D]]) -> D | None:
+            async with turns:
+                try:
+                    return await write()
+                except KubeError as error:
+                    # a concurrent deletion or change is normal, and is not logged
+                    if error.status not in (404, kube.CONFLICT):
+                        LOGGER.warning("%s %s: %s", self.KIND, one, error.message)
+                    return None
+
+        async with asyncio.TaskGroup() as group:
+            tasks = [group.create_task(write_one(*one)) for one in writes]
+        return [task.result() for task in tasks]
+
+    async def _add_finalizer(self, one: A) -> D:
+        """Adds the finalizer. This must happen before the topic or user is created."""
+        found: D = one.declared
+        if one.keeps_finalizer and one.finalizers != found.finalizers:
+            if found.namespace in self._released:
+                raise KubeError(kube.CONFLICT, "the namespace is being deleted")
+            return await self._set_finalizers(found, one.finalizers)
+        return found
+
+    async def _report(self, context: X, before: A | None, one: A) -> D:
+        """Writes the status, and removes the finalizer if nothing is left to do."""
+        now: D = one.declared
+        if now.namespace in self._released:
+            if now.deleted and not one.keeps_finalizer:
+                self._released[now.namespace].pop(now.uid, None)
+            return now
+        after = self._build_status(context, one)
+        events = self._find_events(context, before, one, after)
+        leaves = now.deleted and not one.keeps_finalizer
+        if after.dump() != now.status.dump() and not leaves:
+            now = await self._write_status(now, after)
+        for event in events:
+            await self._emit(context, now, event)
+        if one.finalizers != now.finalizers:
+            now = await self._set_finalizers(now, one.finalizers)
+        return now
+
+    async def _write_status(self, one: D, status: DeclaredStatus) -> D:
+        """Writes the status with a resource version, so that an older status never replaces a newer
+        one.
+        """
+        version, _ = kube.KINDS[self.KIND]
+        manifest = {
+            "apiVersion": version,
+            "kind": self.KIND,
+            "metadata": {
+                "name": one.name,
+                "namespace": one.namespace,
+                "resourceVersion": one.resource_version,
+            },
+            "status": status.dump(),
+        }
+        WRITES.labels("status").inc()
+        found = await self._kube.apply(manifest, STATUS_MANAGER, force=True, part="/status")
+        return _with_new_version(one, found)
+
+    async def _set_finalizers(self, one: D, finalizers: tuple[str, ...]) -> D:
+        metadata = {
+            "uid": one.uid,
+            "resourceVersion": one.resource_version,
+            "finalizers": list(finalizers) or None,
+        }
+        WRITES.labels("finalizer").inc()
+        found = await self._kube.merge(self.KIND, one.namespace, one.name, {"metadata": metadata})
+        return dataclasses.replace(_with_new_version(one, found), finalizers=finalizers)
+
+    async def _emit(self, context: X, one: D, event: Event) -> None:
+        """Records an event. Events are informational, so a failure is only logged."""
+        metadata = {"name": one.name, "namespace": one.namespace, "uid": one.uid}
+        WRITES.labels("event").inc()
+        try:
+            await self._kube.create(event_objects.build(self.KIND, metadata, event, context.now))
+        except KubeError as error:
+            LOGGER.warning(
+                "%s %s: event %s could not be recorded: %s",
+                self.KIND,
+                one,
+                event.reason,
+                error.message,
+            )
+
+
+def _with_new_version(one: D, found: Json) -> D:
+    version = str(found.get("metadata", {}).get("resourceVersion", ""))
+    return dataclasses.replace(one, resource_version=version)

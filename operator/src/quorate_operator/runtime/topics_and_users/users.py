@@ -1,0 +1,245 @@
+"""Reconciles the `BrokerUser`s of a cluster: the users on the brokers, and their Secrets.
+
+Read next: `declared_pass.py`, for the reconcile pass; `user_secrets.py`, `user_record.py`;
+`plan/access/`, which plans the changes.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+from typing import ClassVar, Final
+
+from quorate_operator import model
+from quorate_operator.clients.admin import Admin, AdminError, Unsupported
+from quorate_operator.clients.kube import KubeClient, KubeError, Preconditions
+from quorate_operator.clock import Clock
+from quorate_operator.facts import ChangeError, DeclaredUser, Json, UserChange
+from quorate_operator.manifests import declared
+from quorate_operator.metrics import BROKER_CALLS
+from quorate_operator.model.status import DeclaredStatus
+from quorate_operator.model.user import BrokerUserStatus
+from quorate_operator.names import Key, Names
+from quorate_operator.plan.access import changes, revocation
+from quorate_operator.plan.access import status as status_plan
+from quorate_operator.plan.access.assessment import (
+    DeleteSecret,
+    UserAssessment,
+    WriteSecret,
+    assess,
+)
+from quorate_operator.plan.access.context import UsersContext
+from quorate_operator.plan.declared.owners import Problem
+from quorate_operator.plan.status.events import Event
+from quorate_operator.runtime.cluster.reconcile import Managed
+from quorate_operator.runtime.topics_and_users import batches, user_secrets
+from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredReconciler
+from quorate_operator.runtime.topics_and_users.user_record import UserRecord
+from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
+
+LOGGER: Final = logging.getLogger("quorate_operator.runtime.users")
+BATCH_ACLS: Final = 5000
+"""The maximum number of ACLs in a batch. Brokers accept 4 MiB, and a typical ACL has 150 bytes."""
+
+
+class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessment]):
+    """Reconciles `BrokerUser`s."""
+
+    KIND: ClassVar[str] = model.USER_KIND
+    FINALIZER: ClassVar[str] = UserAssessment.FINALIZER
+
+    def __init__(
+        self,
+        kube_client: KubeClient,
+        admin: Admin,
+        namespaces: Sequence[str],
+        clock: Clock,
+        secrets: UserSecrets,
+    ) -> None:
+        super().__init__(kube_client, namespaces, clock)
+        self._admin = admin
+        self._secrets = secrets
+        self._record = UserRecord(kube_client)
+
+    def count_changes(self, key: Key) -> int:
+        return super().count_changes(key) + self._secrets.versions.count_changes(key)
+
+    def _stop_watching(self, key: Key) -> None:
+        self._secrets.versions.record(key, {})
+
+    def _needs_pass(self, cluster: Managed | None) -> bool:
+        return cluster is not None and cluster.has_record(model.USER_PLURAL)
+
+    def _parse(self, raw: Json) -> DeclaredUser:
+        return declared.declared_user(raw)
+
+    async def _observe(
+        self,
+        key: Key,
+        cluster: Managed | None,
+        found: tuple[DeclaredUser, ...],
+        unseen: frozenset[str],
+    ) -> UsersContext:
+        spec = cluster.spec if cluster else None
+        context = UsersContext(key, spec, found, self._clock.now(), unseen=unseen)
+        if cluster is None:
+            self._stop_watching(key)
+            return context
+        context = dataclasses.replace(
+            context,
+            listeners=cluster.listeners,
+            watched=tuple(filter(None, self._namespaces)),
+            record_owners=cluster.record_owners,
+        )
+        context = await self._with_users(await self._record.read(context), cluster.leader)
+        if context.users is None:
+            return context
+        return await self._secrets.read(context, cluster.trusted)
+
+    async def _with_users(self, context: UsersContext, leader: str) -> UsersContext:
+        if not leader:
+            return dataclasses.replace(context, unanswered="The cluster has no leader.")
+        try:
+            return dataclasses.replace(context, users=await self._admin.users(leader))
+        except Unsupported as error:
+            return dataclasses.replace(context, unanswered=str(error), is_final=True)
+        except AdminError as error:
+            LOGGER.warning("%s: cannot read the users: %s", context.key, error)
+            return dataclasses.replace(context, users=None)
+
+    def _is_unanswered(self, context: UsersContext) -> bool:
+        return context.users is None or context.waits
+
+    def _assess(
+        self, context: UsersContext, owners: Mapping[str, DeclaredUser], one: DeclaredUser
+    ) -> UserAssessment:
+        return assess(context, owners, one)
+
+    async def _begin(self, context: UsersContext, leader: str) -> UsersContext:
+        """Deletes the managed users whose `BrokerUser` is gone or is no longer allowed."""
+        lost = revocation.find_users_to_revoke(context)
+        if not lost:
+            return context
+        errors = await self._ask(context.key, leader, [*map(changes.remove, lost)])
+        revoked = frozenset(lost) - errors.keys()
+        for name in sorted(revoked):
+            LOGGER.warning("%s: deleted user %s: it has no allowed BrokerUser", context.key, name)
+        context = dataclasses.replace(context, revoked=revoked, is_unfinished=bool(errors))
+        return await self._with_users(context, leader)
+
+    async def _finish(self, context: UsersContext) -> UsersContext:
+        if context.spec is None or context.is_paused:
+            return context
+        try:
+            return await self._record.write(context, revocation.find_holders(context))
+        except KubeError as error:
+            LOGGER.warning("%s: cannot record its users: %s", context.key, error.message)
+            if error.final:
+                self._secrets.versions.retry(context.key)
+            return context if error.final else dataclasses.replace(context, is_unfinished=True)
+
+    async def _change(
+        self, context: UsersContext, leader: str, several: Sequence[UserAssessment]
+    ) -> UsersContext:
+        """Records new users, then changes the brokers, and then writes the Secrets."""
+        context, several = await self._record_new(context, several)
+        asked = [each for one in several for each in one.changes if isinstance(each, UserChange)]
+        errors = await self._ask(context.key, leader, asked)
+        if asked:
+            context = await self._with_users(context, leader)
+        done = [one for one in several if one.declared.declares not in errors]
+        for one in done:
+            context = await self._write_secrets(context, one, errors)
+        changed = frozenset(one.declared.declares for one in several) - errors.keys()
+        LOGGER.info("%s: changed %d users", context.key, len(changed))
+        granted = {one.declared.declares: str(one.declared) for one in done if one.grants}
+        deleted = {one.declared.declares for one in done if one.declared.deleted}
+        revoked = (context.revoked | deleted) - granted.keys()
+        return dataclasses.replace(
+            context, changed=changed, errors=errors, granted=granted, revoked=revoked
+        )
+
+    async def _record_new(
+        self, context: UsersContext, several: Sequence[UserAssessment]
+    ) -> tuple[UsersContext, Sequence[UserAssessment]]:
+        """Adds new users to the ConfigMap of managed users, and returns the planned changes that
+        can proceed. A user must be recorded before it is created. Otherwise, the operator could
+        fail to delete the user after its `BrokerUser` is gone.
+        """
+        holders = revocation.find_holders(context)
+        new = [
+            one.declared for one in several if one.grants and one.declared.declares not in holders
+        ]
+        if not new:
+            return context, several
+        try:
+            holders |= {one.declares: str(one) for one in new}
+            return await self._record.write(context, holders), several
+        except KubeError as error:
+            what = f"ConfigMap {Names(context.key).managed_users}"
+            problem = user_secrets.explain_write(error, what, context.key.namespace)
+            refused = dict.fromkeys((one.uid for one in new), problem)
+            context = self._with_problems(context, refused)
+            return context, [one for one in several if one.declared.uid not in refused]
+
+    async def _ask(
+        self, key: Key, leader: str, asked: Sequence[UserChange]
+    ) -> dict[str, ChangeError]:
+        """Sends the changes to the brokers, and returns the errors by user."""
+        errors: dict[str, ChangeError] = {}
+        for batch in batches.split(asked, _count_acls, BATCH_ACLS):
+            BROKER_CALLS.labels("ChangeUsers").inc()
+            try:
+                errors |= await self._admin.change_users(leader, batch)
+            except AdminError as error:
+                errors |= {one.name: ChangeError(str(error), retriable=True) for one in batch}
+        for name, why in errors.items():
+            LOGGER.warning("%s: cannot change user %s: %s", key, name, why.message)
+        return errors
+
+    async def _write_secrets(
+        self, context: UsersContext, one: UserAssessment, errors: dict[str, ChangeError]
+    ) -> UsersContext:
+        """Writes the Secrets; returns the context with their new state or with the errors."""
+        secrets = {(each.namespace, each.name): each for each in context.secrets}
+        try:
+            for change in one.changes:
+                if isinstance(change, WriteSecret):
+                    written = await self._secrets.write(context, one.declared, change)
+                    secrets[written.namespace, written.name] = written
+                elif isinstance(change, DeleteSecret):
+                    old = change.secret
+                    only = Preconditions(old.uid, old.resource_version)
+                    await self._kube.delete("Secret", old.namespace, old.name, only=only)
+                    del secrets[old.namespace, old.name]
+        except KubeError as error:
+            what = f"Secret {one.declared.secret}"
+            problem = user_secrets.explain_write(error, what, one.declared.namespace)
+            if problem.needs_user:
+                return self._with_problems(context, {one.declared.uid: problem})
+            errors[one.declared.declares] = ChangeError(error.message, retriable=True)
+        return dataclasses.replace(context, secrets=tuple(secrets.values()))
+
+    def _with_problems(self, context: UsersContext, refused: Mapping[str, Problem]) -> UsersContext:
+        """Records the writes that Kubernetes rejected, by resource uid, and schedules a retry."""
+        self._secrets.versions.retry(context.key)
+        return dataclasses.replace(context, identities={**context.identities, **refused})
+
+    def _build_status(self, context: UsersContext, one: UserAssessment) -> DeclaredStatus:
+        return status_plan.build_status(context, one)
+
+    def _find_events(
+        self,
+        context: UsersContext,
+        before: UserAssessment | None,
+        one: UserAssessment,
+        after: DeclaredStatus,
+    ) -> Iterable[Event]:
+        assert isinstance(after, BrokerUserStatus)
+        is_done = one.declared.declares in context.changed
+        return status_plan.find_events(before if is_done else None, one.declared, after)
+
+
+def _count_acls(change: UserChange) -> int:
+    return len(change.acls or ()) + 1

@@ -1,0 +1,138 @@
+"""Configures kopf (an operator framework), which the operator uses only to watch objects.
+
+Every handler passes its event on to `watch_events.py`. There are no on.create or on.update
+handlers, daemons, timers, finalizers or annotations, because these features of kopf are
+edge-triggered: a missed change would never be handled. `resync.py` finds the changes that kopf
+misses.
+
+Read next: `watch_events.py`, `workers.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any, Final, Protocol
+
+import kopf
+from kopf._core.reactor.inventory import ResourceMemories, ResourceMemory
+
+from quorate_operator import model
+from quorate_operator.facts import Json
+from quorate_operator.names import CLUSTER_LABEL
+from quorate_operator.runtime.watches import watch_events
+from quorate_operator.runtime.watches.watch_events import DECLARED, WATCHED
+
+FIRST_PAUSE_S: Final = 1.0
+LONGEST_PAUSE_S: Final = 60.0
+
+
+class Receiver(Protocol):
+    """A `watch_events.WatchEventFilter`, or an object that forwards events to it."""
+
+    def deliver(self, plural: str, what: str | None, metadata: Json) -> None: ...
+
+
+def registry(news: Receiver, login: Callable[[], kopf.ConnectionInfo]) -> kopf.OperatorRegistry:
+    """Registers all handlers of kopf."""
+    found = kopf.OperatorRegistry()
+
+    async def sign_in(**_: Any) -> kopf.ConnectionInfo:
+        return login()
+
+    async def deliver(*, event: kopf.RawEvent, param: Any = "", **_: Any) -> None:
+        found = watch_events.summary(param, dict(event["object"]))
+        news.deliver(param, event["type"], found)
+
+    kopf.on.login(registry=found, id="login")(sign_in)
+    for plural in (model.PLURAL, *DECLARED):
+        kopf.on.event(
+            f"{model.GROUP}/{model.VERSION}",
+            plural,
+            registry=found,
+            id=plural,
+            param=plural,
+        )(deliver)
+    for version, plural in WATCHED:
+        kopf.on.event(
+            version,
+            plural,
+            labels={CLUSTER_LABEL: kopf.PRESENT},
+            registry=found,
+            id=plural,
+            param=plural,
+        )(deliver)
+    return found
+
+
+class NoMemories(ResourceMemories):
+    """Disables the state that kopf keeps for each object (its "memories"). Event handlers do not
+    need this state, which takes one or two kilobytes per object.
+
+    The base class is private to kopf, although the `memories` argument of `kopf.operator` is
+    public, so a test checks that kopf still uses this class.
+    """
+
+    async def recall(
+        self,
+        raw_body: kopf.RawBody,
+        *,
+        memobase: Any = None,
+        noticed_by_listing: bool = False,
+        ephemeral: bool = False,
+    ) -> ResourceMemory:
+        return await super().recall(
+            raw_body, memobase=memobase, noticed_by_listing=noticed_by_listing, ephemeral=True
+        )
+
+
+class NoDiffs(kopf.DiffBaseStorage):
+    """Disables kopf's diffs. Event handlers do not need diffs, and kopf would copy each object four
+    times to compute a diff."""
+
+    def build(self, *, body: kopf.Body, extra_fields: Any = None) -> kopf.BodyEssence:
+        return kopf.BodyEssence()
+
+    def fetch(self, *, body: kopf.Body) -> kopf.BodyEssence | None:
+        return None
+
+    def store(self, *, body: kopf.Body, patch: kopf.Patch, essence: kopf.BodyEssence) -> None:
+        raise NotImplementedError("nothing here is handled by what has changed")
+
+
+class EndlessBackoff:
+    """The delays between retries of a request. The delays grow, and the retries never end.
+
+    kopf exits when it runs out of retries. With a limit, a short API server outage or one deleted
+    namespace would stop the watches of all clusters.
+    """
+
+    def __iter__(self) -> Iterator[float]:
+        pause_s = FIRST_PAUSE_S
+        while True:
+            yield pause_s
+            pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
+
+
+def settings() -> kopf.OperatorSettings:
+    """Returns kopf's settings: watches have an inactivity timeout, and kopf writes to no object."""
+    found = kopf.OperatorSettings()
+    found.posting.enabled = False
+    # Do not list namespaces and CRDs, which would require cluster-wide permissions.
+    found.scanning.disabled = True
+    found.watching.server_timeout = 300
+    found.watching.client_timeout = 330
+    found.watching.connect_timeout = 10
+    found.watching.inactivity_timeout = 70
+    found.networking.request_timeout = 30
+    found.networking.error_backoffs = EndlessBackoff()
+    found.execution.default_backoff = 5
+    # kopf runs one task per object with events. This is how long the task waits for more.
+    found.queueing.idle_timeout = 1.0
+    found.process.ultimate_exiting_timeout = 60
+    # If a handler ever needs a finalizer or annotations, they use the operator's own prefix.
+    found.persistence.finalizer = f"{model.GROUP}/kopf"
+    found.persistence.progress_storage = kopf.AnnotationsProgressStorage(prefix=model.GROUP)
+    found.persistence.diffbase_storage = NoDiffs()
+    for version, plural in WATCHED:
+        found.watching.label_selectors[version, plural] = CLUSTER_LABEL
+    return found

@@ -1,0 +1,217 @@
+"""Finds changes whose events were missed, by listing everything every two minutes.
+
+    list all watched kinds --an object has a version that no watch delivered--> wake its worker
+                           --a cluster has no worker--------------------------> start a worker
+
+An idle cluster therefore needs no full reconciliation. The resync sends about a dozen metadata-only
+list requests for all clusters together, whereas a reconciliation sends that many for each cluster.
+`health.py` records the listed versions to detect a watch that no longer delivers events. The
+recorded versions also keep a watch's initial events from waking the workers again.
+
+A namespace that cannot be listed is reported and does not block the other namespaces. This happens
+when a namespace is deleted together with the operator's RoleBinding. Every resync tries the
+namespace again.
+
+Read next: `workers.py`; `watch_events.py`, for the events.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import logging
+from collections.abc import Callable
+from typing import Final, Protocol
+
+from quorate_operator import model
+from quorate_operator.clients import kube
+from quorate_operator.clients.kube import KubeError
+from quorate_operator.facts import Json
+from quorate_operator.metrics import UNSEEN_NAMESPACES
+from quorate_operator.names import CLUSTER_LABEL, Key
+from quorate_operator.runtime.budget import Budget
+from quorate_operator.runtime.health import ObjectRef, Pulse
+from quorate_operator.runtime.watches import watch_events
+
+LOGGER: Final = logging.getLogger("quorate_operator.runtime.resync")
+RESYNC_S: Final = 120.0
+RETRY_S: Final = 2.0
+PACE_S: Final = 0.05
+"""The delay between the first passes of two clusters. The delay keeps a starting operator from
+sending a burst of requests. During a burst, requests to the brokers could time out before the
+operator reads the responses."""
+SPREAD_S: Final = 12.0
+"""The time within which the first passes of all clusters start, however many there are."""
+KINDS: Final = {plural: kind for kind, (_, plural) in kube.KINDS.items()}
+NO_DEFINITION: Final = (
+    f"the CRD {model.PLURAL}.{model.GROUP} is not installed: install the chart quorate-crds"
+)
+
+
+class Lister(Protocol):
+    """The methods of `kube.Kube` that this module uses."""
+
+    async def all(self, kind: str, namespace: str | None, selector: str = "") -> list[Json]: ...
+
+    async def metadata(self, kind: str, namespace: str | None, selector: str) -> list[Json]: ...
+
+    async def each(
+        self, kind: str, namespace: str | None, take: Callable[[Json], Json | None]
+    ) -> list[Json]: ...
+
+
+class WorkerPool(Protocol):
+    """The methods of `workers.Workers` that this module uses."""
+
+    def wake(self, key: Key) -> None: ...
+
+    def ensure_worker(self, key: Key) -> bool: ...
+
+
+class Resync:
+    """Lists objects and compares them with what the watches delivered."""
+
+    def __init__(
+        self,
+        kube_client: Lister,
+        namespaces: tuple[str, ...],
+        workers: WorkerPool,
+        pulse: Pulse,
+        budget: Budget,
+    ) -> None:
+        self._kube = kube_client
+        self._namespaces: tuple[str | None, ...] = tuple(dict.fromkeys(namespaces)) or (None,)
+        self._begun: set[str | None] = set()
+        """The namespaces whose ongoing rollouts have been registered with the rollout budget."""
+        self._versions: dict[str, dict[ObjectRef, str]] = {}
+        """The versions in the last list, for each resource type that is not watched."""
+        self._workers = workers
+        self._pulse = pulse
+        self._budget = budget
+
+    async def run(self, listed: asyncio.Event) -> None:
+        """Runs forever, and sets `listed` after the first list."""
+        while True:
+            first = not listed.is_set()
+            try:
+                clusters, absent, missed = await self._list_all()
+            except KubeError as error:
+                what = NO_DEFINITION if error.status == 404 else error.message
+                LOGGER.warning("cannot list clusters: %s", what)
+                await asyncio.sleep(RETRY_S)
+                continue
+            listed.set()
+            for key in sorted(absent if first else missed, key=str):
+                self._workers.wake(key)
+            pause_s = min(PACE_S, SPREAD_S / max(1, len(clusters)))
+            for key in clusters:
+                if self._workers.ensure_worker(key):
+                    await asyncio.sleep(pause_s)
+            await asyncio.sleep(RESYNC_S)
+
+    async def _list_all(self) -> tuple[list[Key], set[Key], set[Key]]:
+        """Lists all objects. Returns the existing clusters, the missing clusters that a
+        `BrokerTopic` or `BrokerUser` refers to, and the clusters with missed changes.
+        """
+        clusters, unseen = await self._list(model.PLURAL, frozenset())
+        UNSEEN_NAMESPACES.set(len(unseen))
+        late = await self._restore_rollouts(unseen)
+        self._pulse.record_success()
+        missed = late | self._find_missed_changes(model.PLURAL, clusters, unseen)
+        named: dict[Key, None] = {}
+        for plural in (*watch_events.DECLARED, *(plural for _, plural in watch_events.WATCHED)):
+            try:
+                found, without = await self._list(plural, unseen)
+            except KubeError as error:
+                if plural in watch_events.DECLARED and error.status == 404:
+                    missed |= self._find_missed_changes(
+                        plural, [], unseen
+                    )  # the CRD is not installed
+                else:
+                    LOGGER.warning("cannot list %s: %s", plural, error.message)
+                continue
+            missed |= self._find_missed_changes(plural, found, without)
+            if plural in watch_events.DECLARED:
+                named |= dict.fromkeys(watch_events.object_ref(plural, one).key for one in found)
+        for plural in watch_events.LISTED:
+            missed |= await self._find_changed_clusters(plural, unseen)
+        present = [watch_events.object_ref(model.PLURAL, one).key for one in clusters]
+        return present, named.keys() - {*present}, missed
+
+    async def _find_changed_clusters(self, plural: str, without: frozenset[str | None]) -> set[Key]:
+        """Returns the clusters whose objects of an unwatched kind have changed since the last list.
+
+        The result is empty if the kind is not installed or the operator may not list it.
+        """
+        try:
+            found, _ = await self._list(plural, without)
+        except KubeError:
+            return set()
+        versions = {
+            watch_events.object_ref(plural, one): str(one.get("resourceVersion", ""))
+            for one in found
+        }
+        before, self._versions[plural] = self._versions.get(plural, versions), versions
+        return {thing.key for thing, _ in versions.items() ^ before.items()}
+
+    async def _restore_rollouts(self, unseen: frozenset[str | None]) -> set[Key]:
+        """Registers the rollouts that were in progress when the operator started (`budget.py`).
+
+        Call this method after the clusters were listed, so that each cluster has a worker that
+        frees its slot when the cluster is gone. Returns the clusters in namespaces that are seen
+        for the first time.
+        """
+        found = set()
+        for namespace in self._namespaces:
+            if namespace not in self._begun and namespace not in unseen:
+                clusters = await self._kube.all(model.KIND, namespace)
+                self._budget.restore(clusters)
+                self._begun.add(namespace)
+                found |= {
+                    watch_events.object_ref(model.PLURAL, one["metadata"]).key for one in clusters
+                }
+        return found
+
+    async def _list(
+        self, plural: str, without: frozenset[str | None]
+    ) -> tuple[list[Json], frozenset[str | None]]:
+        """Returns the objects, and the namespaces that could not be listed.
+
+        Raises KubeError if no namespace could be listed.
+        """
+        selector = "" if plural == model.PLURAL else CLUSTER_LABEL
+        found: list[Json] = []
+        errors: dict[str | None, KubeError] = {}
+        for namespace in self._namespaces:
+            if namespace in without:
+                continue
+            self._pulse.record_attempt()
+            try:
+                if plural in watch_events.DECLARED:
+                    take = functools.partial(watch_events.summary, plural)
+                    found += await self._kube.each(KINDS[plural], namespace, take)
+                else:
+                    found += await self._kube.metadata(KINDS[plural], namespace, selector)
+            except KubeError as error:
+                errors[namespace] = error
+        if len(errors) + len(without) == len(self._namespaces):
+            raise next(iter(errors.values()))
+        for namespace, why in errors.items():
+            LOGGER.warning(
+                "cannot list %s in namespace %s: %s; all other namespaces are still managed, and "
+                "this one is retried",
+                plural,
+                namespace,
+                why.message,
+            )
+        return found, without | errors.keys()
+
+    def _find_missed_changes(
+        self, plural: str, found: list[Json], unseen: frozenset[str | None]
+    ) -> set[Key]:
+        versions = {
+            watch_events.object_ref(plural, one): str(one.get("resourceVersion", ""))
+            for one in found
+        }
+        hidden = {namespace for namespace in unseen if namespace is not None}
+        return {thing.key for thing in self._pulse.record_list(plural, versions, hidden)}
