@@ -27,7 +27,7 @@ import pydantic
 import quorate_broker
 import quorate_operator
 from quorate_broker.admin.flanking_registry import FlankingNode
-from quorate_broker.admin.view import Standing
+from quorate_broker.admin.view import AppliedSettings
 from quorate_broker.log.checkpoint import SegmentFacts
 from quorate_broker.log.datadir import NodeFile
 from quorate_broker.log.journal import TermAndVote, Vote
@@ -115,7 +115,7 @@ def test_stored_and_sent_names_are_those_that_were_released() -> None:
 
 def test_an_answer_of_the_admin_api_keeps_its_names() -> None:
     """It is made of the Python names of this class."""
-    assert Standing.__struct_fields__ == ("version", "restart", "invalid", "unknown", "own")
+    assert AppliedSettings.__struct_fields__ == ("version", "restart", "invalid", "unknown", "own")
 
 
 if __name__ == "__main__":

@@ -21,4 +21,6 @@ def test_a_setting_that_is_a_secret_to_kafka_is_refused(java: Callable[..., str]
     """Brokers show all values that they accept, also those without effect."""
     names = set(java("BrokerSettings.java", "secrets").split())
     assert len(names) >= 10
-    assert [one for one in names if one in config.SETTINGS or kafka_settings.why_ignored(one)] == []
+    assert [
+        one for one in names if one in config.SETTINGS or kafka_settings.explain_ignored(one)
+    ] == []

@@ -66,9 +66,9 @@ def test_an_invalid_setting_is_reported_by_name(environ):
 def test_readiness_depends_on_the_api_server_and_liveness_only_on_the_process():
     async def story():
         clock = ManualClock()
-        pulse = health.Pulse(clock)
+        health_monitor = health.HealthMonitor(clock)
         async with (
-            aiohttp.test_utils.TestServer(health.build(pulse)) as server,
+            aiohttp.test_utils.TestServer(health.build(health_monitor)) as server,
             aiohttp.test_utils.TestClient(server) as http,
         ):
 
@@ -77,19 +77,19 @@ def test_readiness_depends_on_the_api_server_and_liveness_only_on_the_process():
                 return live.status, ready.status
 
             assert await states() == (200, 503)
-            pulse.record_success()
+            health_monitor.record_success()
             assert await states() == (200, 200)
             clock.at = 400
-            pulse.record_attempt()
+            health_monitor.record_attempt()
             assert await states() == (503, 503), "the loop has not turned"
-            pulse.beat()
+            health_monitor.beat()
             assert await states() == (200, 503)
             clock.at = 800
-            pulse.beat()
+            health_monitor.beat()
             assert await states() == (503, 503)
-            pulse.standby = True
+            health_monitor.standby = True
             assert await states() == (200, 200), "the standby has nothing to resync"
-            pulse.describe = lambda: ["standby: pod-1 is active"]
+            health_monitor.describe = lambda: ["standby: pod-1 is active"]
             ready = await http.get("/readyz")
             assert await ready.text() == "ok\nstandby: pod-1 is active\n"
             metrics = await (await http.get("/metrics")).text()
@@ -115,7 +115,7 @@ def test_kopf_authenticates_with_the_current_token():
 
 
 def event_filter() -> watch_events.WatchEventFilter:
-    return watch_events.WatchEventFilter(health.Pulse(ManualClock()), lambda _: None)
+    return watch_events.WatchEventFilter(health.HealthMonitor(ManualClock()), lambda _: None)
 
 
 def test_kopf_has_only_watch_handlers():
@@ -167,7 +167,8 @@ def test_kopf_keeps_no_memory_of_watched_objects():
 def test_an_event_triggers_a_reconciliation_of_its_cluster_unless_it_is_known():
     woken: list[Key] = []
     registry = handlers.registry(
-        watch_events.WatchEventFilter(health.Pulse(ManualClock()), woken.append), lambda: None
+        watch_events.WatchEventFilter(health.HealthMonitor(ManualClock()), woken.append),
+        lambda: None,
     )
     by_id = {handler.id: handler for handler in registry._watching.get_all_handlers()}
 
@@ -266,17 +267,17 @@ def test_a_standby_operator_can_read_but_not_write():
 
 def test_a_stalled_watch_is_detected_by_comparison_with_lists():
     clock = ManualClock()
-    pulse = health.Pulse(clock)
+    health_monitor = health.HealthMonitor(clock)
     pod = health.ObjectRef("pods", "shop", "orders-broker-0", "orders")
 
     def at(now: float, listed: str, watched: str = "") -> str:
         clock.at = now
-        pulse.beat()
-        pulse.record_attempt()
+        health_monitor.beat()
+        health_monitor.record_attempt()
         if watched:
-            pulse.record_event(pod, watched)
-        pulse.record_list("pods", {pod: listed})
-        return pulse.trouble
+            health_monitor.record_event(pod, watched)
+        health_monitor.record_list("pods", {pod: listed})
+        return health_monitor.trouble
 
     assert at(0, "1", watched="1") == ""
     assert at(60, "2") == ""
@@ -286,14 +287,16 @@ def test_a_stalled_watch_is_detected_by_comparison_with_lists():
     assert at(300, "5") == "the watch of pods has missed changes that a list request shows"
     assert at(301, "5", watched="5") == ""
     clock.at = 600
-    pulse.beat()
-    pulse.record_attempt()
-    pulse.record_list("pods", {pod: "6"})
+    health_monitor.beat()
+    health_monitor.record_attempt()
+    health_monitor.record_list("pods", {pod: "6"})
     clock.at = 900
-    pulse.beat()
-    pulse.record_attempt()
-    assert pulse.trouble == "", "one list alone may have been older than the news"
-    pulse.record_list("pods", {pod: "6"})
-    assert pulse.trouble == "the watch of pods has missed changes that a list request shows"
-    pulse.record_list("pods", {})
-    assert pulse.trouble == "", "a deleted object has no more events"
+    health_monitor.beat()
+    health_monitor.record_attempt()
+    assert health_monitor.trouble == "", "one list alone may have been older than the news"
+    health_monitor.record_list("pods", {pod: "6"})
+    assert (
+        health_monitor.trouble == "the watch of pods has missed changes that a list request shows"
+    )
+    health_monitor.record_list("pods", {})
+    assert health_monitor.trouble == "", "a deleted object has no more events"

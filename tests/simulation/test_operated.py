@@ -352,7 +352,7 @@ class BrokerWatches(following.Brokers):
         self._caller = Caller(world, life)
 
     async def _watch(self, host: str, after: int, hold_ms: int) -> View | None:
-        hold_ms = 0 if after == following.NONE_YET else hold_ms
+        hold_ms = 0 if after == following.NO_VERSION else hold_ms
         path = f"/v1/watch?after={after}&timeout_ms={hold_ms}"
         limit_s = hold_ms / 1000 + self.timing.slack_s
         try:

@@ -38,4 +38,4 @@ def test_a_check_that_computes_is_followed_by_a_longer_pause(pauses: list[float]
         return bool(pauses)
 
     processes.eventually(check, "a pause")
-    assert pauses == [processes.LONGEST_PAUSE_S, admin_api.LOOK_EVERY_S]
+    assert pauses == [processes.LONGEST_PAUSE_S, admin_api.POLL_INTERVAL_S]

@@ -37,7 +37,7 @@ from quorate_broker.proxy.remote import RemotePort
 from quorate_broker.proxy.remote_users import RemoteIdentity, RemoteUsers
 from quorate_broker.tcp import listening
 from quorate_broker.tcp.certificates import CertificateError
-from quorate_broker.tcp.reloading import LOOK_INTERVAL_S
+from quorate_broker.tcp.reloading import CHECK_INTERVAL_S
 from quorate_broker.web import authentication, serve
 from quorate_broker.web.authentication import SignIn
 
@@ -48,7 +48,7 @@ REQUEST_SECONDS = 2.0
 RETRY_SECONDS = 0.5
 ATTEMPTS_PER_WARNING = 20
 DEREGISTER_SECONDS = 2.0
-RIGHTS_SECONDS = 10.0
+PERMISSION_REFRESH_S = 10.0
 """The interval at which the permissions of unauthenticated clients are refreshed."""
 NO_CERTIFICATES = "a flanking node cannot forward a client certificate to the brokers"
 
@@ -186,7 +186,7 @@ class FlankingNode:
         log.info("Flanking node %d is ready", self.settings.node_id)
         self._ready_changed.set()
         while True:
-            await asyncio.sleep(RIGHTS_SECONDS)
+            await asyncio.sleep(PERMISSION_REFRESH_S)
             await self._refresh_permissions()
 
     async def _refresh_permissions(self) -> None:
@@ -196,8 +196,8 @@ class FlankingNode:
 
     async def _maintain(self) -> None:
         while True:
-            await asyncio.sleep(LOOK_INTERVAL_S)
-            self._tls.look()
+            await asyncio.sleep(CHECK_INTERVAL_S)
+            self._tls.reload_if_changed()
             self._users.close_idle()
 
     async def _keep_registered(self, session: aiohttp.ClientSession) -> None:

@@ -40,7 +40,7 @@ from quorate_operator.runtime import health
 from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.cluster.certificates import RANDOMNESS
 from quorate_operator.runtime.cluster.reconcile import Reconciler
-from quorate_operator.runtime.health import PortTaken, Pulse
+from quorate_operator.runtime.health import HealthMonitor, PortTaken
 from quorate_operator.runtime.leadership.claims import Claims
 from quorate_operator.runtime.leadership.lease import LeaseLost
 from quorate_operator.runtime.leadership.leases import Leases
@@ -113,18 +113,18 @@ async def run(settings: Settings, clock: Clock) -> None:
         LOGGER.info("%s", acts)
     else:  # always print which Kubernetes cluster is managed, whatever the log level
         print(f"quorate-operator: {acts}", file=sys.stderr, flush=True)
-    pulse, stop = Pulse(clock), _stop_by_signal()
+    health_monitor, stop = HealthMonitor(clock), _stop_by_signal()
     async with (
         contextlib.aclosing(Kube(target.configuration)) as unguarded,
-        health.serve(pulse, settings.http_port),
+        health.serve(health_monitor, settings.http_port),
         asyncio.TaskGroup() as group,
     ):
-        beat = group.create_task(_beat(pulse))
+        beat = group.create_task(_record_heartbeats(health_monitor))
         leases = Leases(unguarded, place, settings.identity, clock)
-        pulse.describe = leases.describe
-        if await _wait_for_lease(group, leases, pulse, stop):
+        health_monitor.describe = leases.describe
+        if await _wait_for_lease(group, leases, health_monitor, stop):
             keeper = group.create_task(leases.keep())
-            await _run_as_active(target, settings, clock, pulse, leases, stop)
+            await _run_as_active(target, settings, clock, health_monitor, leases, stop)
             keeper.cancel()
             await leases.release()
         beat.cancel()
@@ -139,17 +139,17 @@ def _stop_by_signal() -> asyncio.Event:
 
 
 async def _wait_for_lease(
-    group: asyncio.TaskGroup, leases: Leases, pulse: Pulse, stop: asyncio.Event
+    group: asyncio.TaskGroup, leases: Leases, health_monitor: HealthMonitor, stop: asyncio.Event
 ) -> bool:
     """Waits for the lease. Returns False if the process was stopped first."""
     waiting, stopping = group.create_task(leases.acquire()), group.create_task(stop.wait())
-    pulse.standby = True
+    health_monitor.standby = True
     await asyncio.wait([waiting, stopping], return_when=asyncio.FIRST_COMPLETED)
     won = waiting.done() and waiting.exception() is None
     for task in (waiting, stopping):
         task.cancel()
-    pulse.record_attempt()
-    pulse.standby = False
+    health_monitor.record_attempt()
+    health_monitor.standby = False
     ACTIVE.set(int(won))
     return won
 
@@ -158,7 +158,7 @@ async def _run_as_active(
     target: access.Target,
     settings: Settings,
     clock: Clock,
-    pulse: Pulse,
+    health_monitor: HealthMonitor,
     leases: Leases,
     stop: asyncio.Event,
 ) -> None:
@@ -172,7 +172,7 @@ async def _run_as_active(
         # The brokers' NetworkPolicy admits the operator by its namespace. Outside of Kubernetes,
         # the operator has no namespace of its own.
         home = target.namespace if target.inside else settings.lease_namespace
-        assigned = await assigns_users(kube, pulse, stop)
+        assigned = await assigns_users(kube, health_monitor, stop)
         image = dataclasses.replace(settings.image, namespace=home, assigns_users=assigned)
         admin = HttpAdmin(brokers)
         reconciler = Reconciler(kube, admin, image, clock, budget)
@@ -181,16 +181,16 @@ async def _run_as_active(
         secrets = UserSecrets(kube, random.SystemRandom(), RANDOMNESS, versions)
         users = UserReconciler(kube, admin, settings.namespaces, clock, secrets)
         kinds: Kinds = {model.TOPIC_PLURAL: topics, model.USER_PLURAL: users}
-        passes = PassesWithDeclared(reconciler, kinds, pulse, clock)
+        passes = PassesWithDeclared(reconciler, kinds, health_monitor, clock)
         claims = Claims(passes, kube, leases.name, clock, budget)
-        pulse.describe = claims.describe
+        health_monitor.describe = claims.describe
         workers = Workers(group, claims, brokers, clock)
         workers.namespaces = settings.namespaces
         listed = asyncio.Event()
         resync = group.create_task(
-            Resync(kube, settings.namespaces, workers, pulse, budget).run(listed)
+            Resync(kube, settings.namespaces, workers, health_monitor, budget).run(listed)
         )
-        handover = Handover(WatchEventFilter(pulse, workers.wake))
+        handover = Handover(WatchEventFilter(health_monitor, workers.wake))
         watching = group.create_task(
             watch(lambda: _watch(target, settings, clock, handover), listed)
         )
@@ -204,13 +204,13 @@ async def _run_as_active(
         workers.stop()
 
 
-async def assigns_users(kube: Kube, pulse: Pulse, stop: asyncio.Event) -> bool:
+async def assigns_users(kube: Kube, health_monitor: HealthMonitor, stop: asyncio.Event) -> bool:
     """Whether the platform assigns user IDs to pods. OpenShift does, and rejects pods that set
     their own user ID. The check is retried until it succeeds, because pods cannot be rendered
     without the result.
     """
     while not stop.is_set():
-        pulse.record_attempt()
+        health_monitor.record_attempt()
         try:
             return await kube.has_group(SECURITY_GROUP)
         except KubeError as error:
@@ -237,10 +237,10 @@ async def _watch(
     )
 
 
-async def _beat(pulse: Pulse) -> None:
+async def _record_heartbeats(health_monitor: HealthMonitor) -> None:
     while True:
-        pulse.beat()
-        await asyncio.sleep(health.BEAT_S)
+        health_monitor.beat()
+        await asyncio.sleep(health.HEARTBEAT_INTERVAL_S)
 
 
 if __name__ == "__main__":

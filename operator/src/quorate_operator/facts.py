@@ -32,7 +32,7 @@ class LeaderTerm:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Standing:
+class AppliedSettings:
     """The version of the cluster's settings that a broker has applied, and any problems."""
 
     version: int
@@ -66,7 +66,7 @@ class Member:
     removed."""
     feature_level: int = 0
     """The highest feature level that the node supports, or 0 if it has not reported one."""
-    config: Standing | None = None
+    config: AppliedSettings | None = None
     """The state of the node's settings, or None if the node has not reported the state."""
     rack: str = ""
     filling: bool = False
@@ -479,7 +479,7 @@ class DeclaredUser(Declared[BrokerUserSpec, BrokerUserStatus]):
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Place:
+class NodeLabels:
     """The labels of a Kubernetes node, or the reason why the node could not be read."""
 
     labels: Mapping[str, str]
@@ -503,7 +503,7 @@ class Holder:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class KeptSpec:
+class StoredSpec:
     """A valid spec that the operator stored in a ControllerRevision."""
 
     name: str
@@ -540,7 +540,7 @@ class Observed:
     views: Mapping[str, View]
     """The brokers' current watch responses by pod. Unreachable brokers are omitted."""
     now: datetime.datetime
-    places: Mapping[str, Place] = dataclasses.field(default_factory=dict)
+    places: Mapping[str, NodeLabels] = dataclasses.field(default_factory=dict)
     """The Kubernetes nodes of the pods whose rack is not known yet, by node name."""
     holders: Mapping[str, Holder] = dataclasses.field(default_factory=dict)
     """For each volume that may have to be discarded, the Kubernetes nodes that the volume is tied
@@ -549,7 +549,7 @@ class Observed:
     templates: Mapping[str, Template] = dataclasses.field(default_factory=dict)
     """The brokers' pod templates by revision. They are fetched only while a pod has an older
     revision."""
-    specs: tuple[KeptSpec, ...] = ()
+    specs: tuple[StoredSpec, ...] = ()
     """The valid specs that earlier passes stored."""
     security: Mapping[str, SecurityStatus] | None = None
     """The security status of each responding broker, by pod. None if the brokers were not asked

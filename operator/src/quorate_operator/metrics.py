@@ -27,7 +27,7 @@ REQUESTS: Final = Counter(
 RESTARTS: Final = Counter(
     "quorate_operator_restarts_total", "Broker restarts that the operator has triggered", ["reason"]
 )
-"""The label `reason` is a value of `plan.rollout.outdated.Why`."""
+"""The label `reason` is a value of `plan.rollout.outdated.RestartReason`."""
 BLOCKED: Final = Gauge(
     "quorate_operator_blocked", "Number of clusters in which an operation is blocked", ["reason"]
 )

@@ -30,7 +30,7 @@ CLUSTER_ID_ANNOTATION: Final = "quorate.dev/cluster-id"
 BROKERS_ANNOTATION: Final = "quorate.dev/brokers"
 """On the brokers' StatefulSet: the number of brokers, even while it is scaled to zero."""
 CONFIG_HASH_ANNOTATION: Final = "quorate.dev/config-hash"
-ASKED_ANNOTATION: Final = "quorate.dev/asked"
+TEMPLATE_INPUTS_ANNOTATION: Final = "quorate.dev/asked"
 """On a StatefulSet: the digest of the inputs of its pod template."""
 IMAGE_ANNOTATION: Final = "quorate.dev/image"
 """On a StatefulSet: the image that the operator applied, before any admission webhook rewrote

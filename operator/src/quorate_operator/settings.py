@@ -116,7 +116,7 @@ OPTIONS: Final = (
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Reach:
+class KubeTarget:
     """Selects the Kubernetes cluster. The default is the cluster that the pod runs in, or else the
     cluster in the user's kubeconfig."""
 
@@ -142,7 +142,7 @@ class Settings:
     """The name of this process in the lease."""
     rollouts: int
     """The maximum number of clusters that roll out at the same time."""
-    reach: Reach = Reach()
+    reach: KubeTarget = KubeTarget()
 
 
 def parser() -> argparse.ArgumentParser:
@@ -182,7 +182,7 @@ def load(environ: Mapping[str, str], arguments: Sequence[str] = ()) -> Settings:
         lease_name=_check_name(chosen["lease_name"], source["lease_name"], _NAME),
         rollouts=_number(chosen["rollouts"], source["rollouts"], "a number of clusters", 1, 10**6),
         identity=chosen["identity"] or f"{socket.gethostname()}-{os.getpid()}",
-        reach=Reach(
+        reach=KubeTarget(
             kubeconfig=chosen["kubeconfig"],
             is_flag=given.kubeconfig is not None,
             context=chosen["context"],

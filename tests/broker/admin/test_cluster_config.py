@@ -10,7 +10,7 @@ import pytest
 
 from quorate_broker import config
 from quorate_broker.admin import app, probes
-from quorate_broker.admin.view import BrokerInfo, Overview, PartitionState, Standing
+from quorate_broker.admin.view import AppliedSettings, BrokerInfo, Overview, PartitionState
 from quorate_broker.cluster import commands
 
 
@@ -30,7 +30,7 @@ class FakeView:
         self.states: tuple[PartitionState, ...] = ()
 
     def overview(self) -> Overview:
-        standings = (Standing(4, True, ("a",), ("b",)), None)
+        standings = (AppliedSettings(4, True, ("a",), ("b",)), None)
         return Overview(
             version=7,
             cluster_id="c",

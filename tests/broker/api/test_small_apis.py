@@ -43,7 +43,7 @@ class TestApiVersions:
         ranges = {one.api_key: (one.min_version, one.max_version) for one in response.api_keys}
         assert response.error_code == 0
         assert ranges[ApiKey.PRODUCE][0] == 0, "or librdkafka does not compress"
-        assert APIS.keys() - ranges.keys() == feature_levels.OF_TELEMETRY
+        assert APIS.keys() - ranges.keys() == feature_levels.TELEMETRY_APIS
 
     @pytest.mark.parametrize(("name", "version"), [("", "1"), ("a", ""), ("-a", "1"), ("a b", "1")])
     def test_clients_that_cannot_name_themselves_are_refused(self, name: str, version: str) -> None:

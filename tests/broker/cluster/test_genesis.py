@@ -9,18 +9,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorate_broker.cluster import genesis
-from quorate_broker.cluster.genesis import Answer, Genesis, Phase
+from quorate_broker.cluster.genesis import Genesis, Phase, SeedState
 from quorate_broker.cluster.records import Member
 
 SEEDS = (1, 2, 3)
 
 
-def empty(node_id: int, seeds: tuple[int, ...] = SEEDS, incarnation: str | None = None) -> Answer:
-    return Answer(node_id, incarnation or f"disk-{node_id}", Phase.EMPTY, None, seeds)
+def empty(
+    node_id: int, seeds: tuple[int, ...] = SEEDS, incarnation: str | None = None
+) -> SeedState:
+    return SeedState(node_id, incarnation or f"disk-{node_id}", Phase.EMPTY, None, seeds)
 
 
-def holding(node_id: int, found: Genesis, phase: Phase = Phase.PREPARED) -> Answer:
-    return Answer(node_id, f"disk-{node_id}", phase, found, SEEDS)
+def holding(node_id: int, found: Genesis, phase: Phase = Phase.PREPARED) -> SeedState:
+    return SeedState(node_id, f"disk-{node_id}", phase, found, SEEDS)
 
 
 FOUND = Genesis("c1", tuple(Member(i, f"disk-{i}") for i in SEEDS))
@@ -64,7 +66,9 @@ def test_an_empty_seed_with_another_disk_asks_to_join_once_the_cluster_is_formed
     assert isinstance(step, genesis.Wait)
     assert "can join after" in step.reason
     formed = holding(1, FOUND, Phase.FORMED)
-    assert genesis.next_step(me, [formed, holding(2, FOUND)], "") == genesis.AskToJoin(FOUND, (1,))
+    assert genesis.next_step(me, [formed, holding(2, FOUND)], "") == genesis.RequestJoin(
+        FOUND, (1,)
+    )
 
 
 def test_a_broker_that_is_no_seed_joins_and_never_forms_a_cluster() -> None:
@@ -75,7 +79,7 @@ def test_a_broker_that_is_no_seed_joins_and_never_forms_a_cluster() -> None:
         genesis.next_step(lowest, [empty(2, (2, 3)), empty(3, (2, 3))], ""), genesis.Wait
     )
     formed = [holding(i, FOUND, Phase.FORMED) for i in (1, 2)]
-    assert genesis.next_step(me, formed, "c1") == genesis.AskToJoin(FOUND, (1, 2))
+    assert genesis.next_step(me, formed, "c1") == genesis.RequestJoin(FOUND, (1, 2))
     assert isinstance(genesis.next_step(me, formed, "c2"), genesis.Wait)
 
 
@@ -90,8 +94,8 @@ def test_an_empty_disk_with_a_configured_cluster_id_only_joins_that_cluster() ->
 def test_two_lost_disks_of_three_make_no_second_cluster() -> None:
     survivor = holding(3, FOUND, Phase.FORMED)
     lost = [empty(1, incarnation="new-1"), empty(2, incarnation="new-2")]
-    assert genesis.next_step(lost[0], [lost[1], survivor], "") == genesis.AskToJoin(FOUND, (3,))
-    assert genesis.next_step(lost[1], [lost[0], survivor], "") == genesis.AskToJoin(FOUND, (3,))
+    assert genesis.next_step(lost[0], [lost[1], survivor], "") == genesis.RequestJoin(FOUND, (3,))
+    assert genesis.next_step(lost[1], [lost[0], survivor], "") == genesis.RequestJoin(FOUND, (3,))
 
 
 def test_nobody_votes_before_every_seed_has_synced_the_genesis() -> None:
@@ -106,15 +110,15 @@ def test_one_formed_seed_proves_that_all_seeds_have_synced_the_genesis() -> None
     assert step == genesis.Form()
 
 
-def _formed(*node_ids: int) -> list[Answer]:
+def _formed(*node_ids: int) -> list[SeedState]:
     return [holding(node_id, FOUND, Phase.FORMED) for node_id in node_ids]
 
 
 def test_a_copy_asks_to_join_where_the_others_are_a_majority() -> None:
     me = holding(1, FOUND, Phase.COPIED)
     formed = _formed(2, 3)
-    assert genesis.next_step(me, formed, "") == genesis.AskToJoin(FOUND, (2, 3))
-    assert genesis.next_step(me, formed[:1], "") == genesis.AskToJoin(FOUND, (2,))
+    assert genesis.next_step(me, formed, "") == genesis.RequestJoin(FOUND, (2, 3))
+    assert genesis.next_step(me, formed[:1], "") == genesis.RequestJoin(FOUND, (2,))
     alone = genesis.next_step(me, [], "")
     assert isinstance(alone, genesis.Wait)
     assert "one of brokers [2, 3]" in alone.reason
@@ -124,7 +128,7 @@ def test_a_copy_takes_over_where_no_other_broker_can_refute_it() -> None:
     me = holding(1, FOUND, Phase.COPIED)
     assert genesis.next_step(me, [holding(2, FOUND, Phase.COPIED)], "") == genesis.TakeOver()
     for seeds in ((1,), (1, 2)):
-        few = Answer(1, "disk-1", Phase.COPIED, FOUND, seeds)
+        few = SeedState(1, "disk-1", Phase.COPIED, FOUND, seeds)
         assert genesis.next_step(few, [], "") == genesis.TakeOver()
     earlier = [msgspec.structs.replace(each, resumed=True) for each in _formed(2, 3)]
     assert genesis.next_step(me, earlier, "") == genesis.TakeOver()
@@ -162,5 +166,5 @@ def test_any_schedule_of_steps_and_timeouts_forms_at_most_one_cluster(data: st.D
     assert len({node.genesis for node in nodes.values()}) == 1
 
 
-def _with(me: Answer, phase: Phase, found: Genesis | None) -> Answer:
-    return Answer(me.node_id, me.incarnation, phase, found, me.seeds)
+def _with(me: SeedState, phase: Phase, found: Genesis | None) -> SeedState:
+    return SeedState(me.node_id, me.incarnation, phase, found, me.seeds)

@@ -8,7 +8,12 @@ import pytest
 
 from quorate_broker.cluster import commands, members, quorum_loss, records, state_machine, topics
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.quorum_loss import Answers, DiskState, Recoverability, ReplicaState
+from quorate_broker.cluster.quorum_loss import (
+    DiskState,
+    Recoverability,
+    ReplicaState,
+    SurveyResponses,
+)
 from quorate_broker.cluster.records import Member
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Peer
@@ -73,7 +78,7 @@ def image(*replicas: Member) -> Image:
 
 def find(lost: tuple[int, ...] = (), replaced: tuple[int, ...] = ()) -> quorum_loss.Findings:
     """The plan when broker 1 alone answers."""
-    answers = Answers({Peer(1, "disk-1"): {"m": held((1, 1)), "t": held((1, 1))}}, replaced)
+    answers = SurveyResponses({Peer(1, "disk-1"): {"m": held((1, 1)), "t": held((1, 1))}}, replaced)
     return quorum_loss.assess_cluster(image(*THREE), answers, lost, "m", lambda *_: "t")
 
 
@@ -102,7 +107,7 @@ def test_a_new_disk_whose_admission_is_not_committed_counts_as_empty_and_stays_a
     made = image(*THREE)
     made.apply(records.BrokerReplaced(2, "disk-2", "new", "host", 1))
     holds = {Peer(1, "disk-1"): {"m": held((1, 1)), "t": held((1, 1))}}
-    answers = Answers(holds, empty=(2,), reasons={2: "it is still starting"})
+    answers = SurveyResponses(holds, empty=(2,), reasons={2: "it is still starting"})
     found = quorum_loss.assess_cluster(made, answers, (3,), "m", lambda *_: "t")
     assert found.disks == {1: DiskState.ALIVE, 2: DiskState.REPLACED, 3: DiskState.LOST}
     assert not found.refusal
@@ -114,7 +119,7 @@ def test_lost_disks_are_retired_and_their_replacements_get_the_same_replicas() -
     gone = tuple(quorum_loss.disks_to_retire(find((2, 3))))
     assert gone == THREE[1:]
     for _ in range(2):  # the second time changes nothing
-        written, _ = members.give_up(made, commands.GiveUpDisks(gone))
+        written, _ = members.retire_lost_disks(made, commands.RetireLostDisks(gone))
         for record in written:
             made.apply(record)
     assert written == []
@@ -135,6 +140,6 @@ def test_a_cluster_of_the_first_released_version_can_be_recovered() -> None:
     """Its records are those that every version knows."""
     made = state_machine.ClusterStateMachine(state_machine.Defaults(1, 1), lambda: TOPIC)
     made.image.apply(records.ClusterFormed("c", THREE, records.OLDEST))
-    outcome = made.handle(1, commands.GiveUpDisks(THREE[1:]), 0)
+    outcome = made.handle(1, commands.RetireLostDisks(THREE[1:]), 0)
     kinds = {type(records.from_batch_record(one)) for one in outcome.records}
     assert kinds == {records.BrokerReplaced}

@@ -146,7 +146,7 @@ def test_each_file_is_synced_where_syncfs_does_not_report_failed_writes(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     waits = Waits(monkeypatch, tmp_path)
-    monkeypatch.setattr(disks, "_TELLS_ALL", False)
+    monkeypatch.setattr(disks, "_SYNCFS_REPORTS_ERRORS", False)
     OsDisk().sync_all(waits.unsynced)
     assert (waits.whole, waits.each) == ([], waits.handles)
 

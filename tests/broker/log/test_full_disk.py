@@ -94,7 +94,7 @@ def ballasted(capacity: int = 64 * MIB) -> tuple[SimDisk, BallastDisk]:
 def test_a_full_disk_still_takes_what_must_be_written() -> None:
     disk, ballast = ballasted()
     met: list[bool] = []
-    ballast.met_end = lambda: met.append(True)
+    ballast.on_full = lambda: met.append(True)
     disk.fill()
     ballast.mkdirs("/d/new")
     handle = ballast.open("/d/new/file", create=True)

@@ -30,7 +30,7 @@ def test_files_of_the_data_path_count_until_all_are_counted_again():
     assert budget.allows(300, is_busy=False)
     budget.record_opened(300)
     assert not budget.allows(1, is_busy=False)
-    now_ms = file_budget.COUNT_MS
+    now_ms = file_budget.COUNT_INTERVAL_MS
     assert budget.allows(300, is_busy=False)
 
 

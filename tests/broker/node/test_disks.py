@@ -190,5 +190,5 @@ def test_a_vote_waits_on_a_full_disk_and_does_not_end_the_broker(
         states = StateJournal.open(OsDisk(), str(tmp_path / "state.log")).states
         assert states["g"].term == 2
 
-    monkeypatch.setattr("quorate_broker.node.disks.AGAIN_S", 0.01)
+    monkeypatch.setattr("quorate_broker.node.disks.RETRY_DELAY_S", 0.01)
     asyncio.run(main())

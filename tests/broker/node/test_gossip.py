@@ -8,8 +8,8 @@ from typing import Any, cast
 
 import msgspec
 
-from quorate_broker.node.gossip import ALL_EVERY, EVERY_MS, Gossiping
-from quorate_broker.node.replicas.leaders import Gossip, Lead, Leaders
+from quorate_broker.node.gossip import FULL_GOSSIP_ROUNDS, INTERVAL_MS, GossipService
+from quorate_broker.node.replicas.leaders import Gossip, LeaderClaim, Leaders
 from quorate_broker.raft.messages import Peer
 
 
@@ -77,7 +77,7 @@ class Scene:
         self.replica_manager = FakeReplicaManager()
         self.leaders = Leaders()
         self.changes = 0
-        self.gossip = Gossiping(
+        self.gossip = GossipService(
             cast(Any, self.replica_manager),
             cast(Any, self.voice),
             self.leaders,
@@ -89,7 +89,7 @@ class Scene:
         self.changes += 1
 
     def receive(
-        self, teller: int, *leads: Lead, full: bool = True, lost: tuple[str, ...] = ()
+        self, teller: int, *leads: LeaderClaim, full: bool = True, lost: tuple[str, ...] = ()
     ) -> None:
         body = msgspec.msgpack.encode(Gossip(tuple(leads), full=full, lost=lost))
         self.gossip.receive(teller, memoryview(body))
@@ -109,7 +109,9 @@ def test_all_changes_of_one_loop_turn_share_a_message() -> None:
         assert scene.voice.said == []
         await asyncio.sleep(0)
         (word,) = scene.voice.said
-        assert word.leads == tuple(Lead(f"g{index}", 4, 1, (1, 2, 3), 7) for index in range(3))
+        assert word.leads == tuple(
+            LeaderClaim(f"g{index}", 4, 1, (1, 2, 3), 7) for index in range(3)
+        )
         assert not word.full
         assert scene.leaders.get("g0").leader_id == 1
         assert scene.changes == 3
@@ -132,12 +134,12 @@ def test_unchanged_state_is_not_sent_again() -> None:
 def test_only_a_full_message_iterates_over_all_groups() -> None:
     async def test(scene: Scene) -> None:
         scene.replica_manager.extend([Part("led", 4, 1), Part("followed", 4, 2)])
-        for turn in range(1, ALL_EVERY + 1):
+        for turn in range(1, FULL_GOSSIP_ROUNDS + 1):
             assert scene.replica_manager.walks == 0
-            scene.gossip.tick(turn * EVERY_MS)
+            scene.gossip.tick(turn * INTERVAL_MS)
         assert scene.replica_manager.walks == 1
         *empty, full = scene.voice.said
-        assert [word.leads for word in empty] == [()] * (ALL_EVERY - 1)
+        assert [word.leads for word in empty] == [()] * (FULL_GOSSIP_ROUNDS - 1)
         assert (full.full, [lead.group for lead in full.leads]) == (True, ["led"])
 
     run(test)
@@ -148,7 +150,7 @@ def test_a_quiesced_follower_is_woken_when_its_leader_no_longer_reports_the_grou
         kept, lost, older, others = (Part(group, 4, 2) for group in ("k", "l", "old", "o"))
         others.state.leader_id = 3
         scene.replica_manager.extend([kept, lost, older, others])
-        scene.receive(2, Lead("k", 4, 2, (1, 2)), Lead("old", 3, 2, (1, 2)))
+        scene.receive(2, LeaderClaim("k", 4, 2, (1, 2)), LeaderClaim("old", 3, 2, (1, 2)))
         assert [part.woken for part in (kept, lost, older, others)] == [0, 1, 1, 0]
 
     run(test)
@@ -170,9 +172,9 @@ def test_a_lost_replica_is_reported_with_the_next_message() -> None:
         lost, sound = Part("lost", 4, 2), Part("sound", 4, 2)
         lost.state.is_lost = True
         scene.replica_manager.extend([lost, sound])
-        scene.gossip.tick(EVERY_MS)
+        scene.gossip.tick(INTERVAL_MS)
         scene.gossip.send_all_soon()
-        scene.gossip.tick(2 * EVERY_MS)
+        scene.gossip.tick(2 * INTERVAL_MS)
         assert [(word.full, word.lost) for word in scene.voice.said] == [
             (False, ()),
             (True, ("lost",)),
@@ -193,9 +195,9 @@ def test_a_message_that_is_not_full_wakes_no_group() -> None:
 
 def test_delayed_gossip_does_not_restore_a_deleted_group() -> None:
     leaders = Leaders()
-    leaders.update_from_leader(Lead("g", 4, 2, (1, 2)))
+    leaders.update_from_leader(LeaderClaim("g", 4, 2, (1, 2)))
     leaders.remove(["g"])
-    assert not leaders.update_from_leader(Lead("g", 5, 2, (1, 2)))
+    assert not leaders.update_from_leader(LeaderClaim("g", 5, 2, (1, 2)))
     assert not leaders.update_from_replica("g", 6, 1)
     assert leaders.get("g").leader_id == -1
     assert len(leaders) == 0
@@ -204,11 +206,11 @@ def test_delayed_gossip_does_not_restore_a_deleted_group() -> None:
 def test_followers_receive_the_offset_that_all_members_hold() -> None:
     """A follower that compacts its log keeps tombstones that another replica may lack."""
     leaders = Leaders()
-    leaders.update_from_leader(Lead("g", 4, 2, (1, 2), 10))
+    leaders.update_from_leader(LeaderClaim("g", 4, 2, (1, 2), 10))
     version = leaders.version
-    assert not leaders.update_from_leader(Lead("g", 4, 2, (1, 2), 20))
+    assert not leaders.update_from_leader(LeaderClaim("g", 4, 2, (1, 2), 20))
     assert (leaders.held["g"], leaders.version) == (20, version)
-    leaders.update_from_leader(Lead("g", 3, 1, (1, 2), 99))
+    leaders.update_from_leader(LeaderClaim("g", 3, 1, (1, 2), 99))
     assert leaders.held["g"] == 20
     leaders.remove(["g"])
     assert leaders.held == {}

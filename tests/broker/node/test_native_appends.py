@@ -174,7 +174,7 @@ def test_a_write_to_a_full_disk_gets_reserved_space_and_is_tried_again(tmp_path,
         segment = log.segments[-1]
         file = f"{log.path}/{segment.name}"
         redirect(log, "/dev/full")
-        broker.ballast.met_end = lambda: redirect(log, file)
+        broker.ballast.on_full = lambda: redirect(log, file)
         append(log, b"second")
         assert await broker.flush(log) is None
         assert broker.ballast.ballast_bytes < 1 << 20
@@ -187,7 +187,7 @@ def test_a_write_to_a_full_disk_gets_reserved_space_and_is_tried_again(tmp_path,
 def test_written_bytes_lead_to_a_check_of_the_free_space(tmp_path, natively):
     async def test(broker):
         log, reports = await broker.open_log(), []
-        broker.ballast.wrote = lambda: reports.append(log.last_index)
+        broker.ballast.on_written = lambda: reports.append(log.last_index)
         broker.ballast.report_after(1_500)
         for _ in range(2):
             append(log, bytes(1_000))

@@ -133,5 +133,5 @@ def test_a_slow_disk_delays_the_opening_of_listeners_for_a_limited_time(
         monkeypatch.setattr(ReplicaReconciler, "wait_until_open", asyncio.Event().wait)
         assert await led_when_it_serves(disk) == PARTITIONS
 
-    monkeypatch.setattr(main, "OPENING_S", 0.3)
+    monkeypatch.setattr(main, "REPLICA_OPEN_TIMEOUT_S", 0.3)
     virtual_time.run(test())

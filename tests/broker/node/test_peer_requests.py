@@ -11,7 +11,7 @@ from quorate_broker.node import peer_requests
 from quorate_broker.node.coordinators import marker_requests
 from quorate_broker.partition import admission
 from quorate_broker.proxy.local import LocalPort
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.security.principal import UNKNOWN, Client, Principal
 from quorate_broker.wire import batch, transaction_marker
 from quorate_broker.wire.transaction_marker import TransactionMarker
@@ -27,7 +27,7 @@ async def post(
     topic: str,
     *records: ProxyRecord,
     client: Client = UNKNOWN,
-) -> list[Placed]:
+) -> list[RecordResult]:
     """What the HTTP Proxy of that broker does with them."""
     one = cluster.nodes[node]
     assert one.parts is not None
@@ -44,10 +44,10 @@ def test_a_compacted_topic_takes_no_record_without_a_key_from_any_broker() -> No
         leader = await cluster.leader("compacted", BOTH)
         for node in BOTH:
             keyless = await post(cluster, node, "compacted", ProxyRecord(None, b"v"))
-            assert keyless == [Placed(0, -1, ErrorCode.INVALID_RECORD)]
-        assert await post(cluster, 1, "compacted", ProxyRecord(b"k", b"1")) == [Placed(0, 0)]
+            assert keyless == [RecordResult(0, -1, ErrorCode.INVALID_RECORD)]
+        assert await post(cluster, 1, "compacted", ProxyRecord(b"k", b"1")) == [RecordResult(0, 0)]
         placed = await post(cluster, 2, "compacted", *[ProxyRecord(b"k", b"2")] * MANY)
-        assert placed == [Placed(0, offset) for offset in range(1, MANY + 1)]
+        assert placed == [RecordResult(0, offset) for offset in range(1, MANY + 1)]
         (first, *_) = cluster.replicas("compacted")[leader].read(0, 1)
         assert batch.parse_header(first).append_time_ms > 0
 
@@ -62,7 +62,7 @@ def test_a_forwarded_record_is_written_with_the_right_of_the_client_who_sent_it(
         record = ProxyRecord(None, b"v")
         (refused,) = await post(cluster, other, "t", record, client=stranger)
         assert refused.error is ErrorCode.TOPIC_AUTHORIZATION_FAILED
-        assert await post(cluster, other, "t", record, client=admin) == [Placed(0, 0)]
+        assert await post(cluster, other, "t", record, client=admin) == [RecordResult(0, 0)]
 
     standard = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     enforced = (f"authorizer.class.name={standard}", "super.users=User:admin")

@@ -15,13 +15,13 @@ from quorate_broker import config
 from quorate_broker.clock import SystemClock
 from quorate_broker.cluster import records
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.partition_assignment import Moved
+from quorate_broker.cluster.partition_assignment import TargetChanged
 from quorate_broker.cluster.records import Member
 from quorate_broker.node import scan_interval
 from quorate_broker.node.maintenance.drop_report import DropReport
 from quorate_broker.node.membership.membership_reconciler import MembershipReconciler
 from quorate_broker.node.replicas import partition_health
-from quorate_broker.node.replicas.leaders import Lead, Leaders
+from quorate_broker.node.replicas.leaders import LeaderClaim, Leaders
 from quorate_broker.node.replicas.replica_manager import group_name, group_names
 from quorate_broker.node.security.authorization import Authorization
 from quorate_broker.node.security.security_status import SecurityState
@@ -99,7 +99,7 @@ def test_a_replaced_disk_is_not_in_sync_even_if_its_leader_reported_so_before() 
     """Otherwise a rolling replacement of volumes would have taken two disks."""
     parts = parts_of(1)
     image = parts.controller.image
-    parts.leaders.update_from_leader(Lead(group_name(TOPIC, 0), 1, 1, (1, 2)))
+    parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 1, 1, (1, 2)))
 
     async def seen() -> Any:
         (state,) = view()._topic_states(parts, image.topics["t"])
@@ -129,8 +129,8 @@ def test_a_moving_partition_is_under_replicated_only_by_the_replicas_that_it_nee
     parts = parts_of(1)
     image = parts.controller.image
     image.members = (ONE, EMPTY if EMPTY in target else OTHER, THIRD)
-    parts.leaders.update_from_leader(Lead(group_name(TOPIC, 0), 1, 1, in_sync))
-    image._update_partitions(image.topics["t"], {0: Moved(target)})
+    parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 1, 1, in_sync))
+    image._update_partitions(image.topics["t"], {0: TargetChanged(target)})
 
     async def seen() -> Any:
         (state,) = view()._topic_states(parts, image.topics["t"])
@@ -147,11 +147,11 @@ def test_the_health_summary_agrees_with_the_state_of_each_partition() -> None:
     parts = parts_of(4)
     groups = list(group_names(TOPIC, 4))
     assert groups == [group_name(TOPIC, index) for index in range(4)]
-    parts.leaders.update_from_leader(Lead(groups[0], 1, 1, (1, 2)))
-    parts.leaders.update_from_leader(Lead(groups[1], 1, 2, (2,)))
-    parts.leaders.update_from_leader(Lead(groups[2], 1, 1, (1, 2)))
+    parts.leaders.update_from_leader(LeaderClaim(groups[0], 1, 1, (1, 2)))
+    parts.leaders.update_from_leader(LeaderClaim(groups[1], 1, 2, (2,)))
+    parts.leaders.update_from_leader(LeaderClaim(groups[2], 1, 1, (1, 2)))
     image = parts.controller.image
-    moving = image.topics["t"].partitions[2].apply(Moved((OTHER, ONE)))
+    moving = image.topics["t"].partitions[2].apply(TargetChanged((OTHER, ONE)))
     topic = image.topics["t"]
     partitions = (*topic.partitions[:2], moving, topic.partitions[3])
     changed = dataclasses.replace(topic, partitions=partitions)
@@ -192,8 +192,8 @@ def test_a_partition_with_fewer_in_sync_than_are_asked_for_takes_no_records(
     parts.settings = config.Settings(min_insync_replicas=cluster)
     image = parts.controller.image
     image.topics = {"t": dataclasses.replace(image.topics["t"], config=topic)}
-    parts.leaders.update_from_leader(Lead(group_name(TOPIC, 0), 1, 2, (2,)))
-    parts.leaders.update_from_leader(Lead(group_name(TOPIC, 1), 1, 2, (1, 2)))
+    parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 1, 2, (2,)))
+    parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 1), 1, 2, (1, 2)))
     assert partition_health.measure_health(parts).unwritable == unwritable
     parts.settings = config.Settings(min_insync_replicas=9)
     assert "kafka/t/1" not in partition_health.measure_health(parts).unwritable

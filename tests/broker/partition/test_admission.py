@@ -153,7 +153,7 @@ def test_a_batch_that_is_too_large_uncompressed_is_refused_before_it_is_in_memor
     bomb = built([Record(b"k", bytes(1 << 20))] * 200, attributes=Codec.ZSTD)
     assert len(bomb) < 100_000
     assert refused(bomb).code is ErrorCode.MESSAGE_TOO_LARGE
-    with pytest.raises(admission.ExpensiveError):
+    with pytest.raises(admission.DecompressionLimitError):
         admission.admit(bomb, RULES, NOW_MS, 1_000)
 
 
@@ -180,7 +180,7 @@ def test_a_compacted_topic_names_the_records_without_a_key(codec: Codec) -> None
 def test_a_response_lists_a_limited_number_of_invalid_records() -> None:
     error = refused(built([Record(None, b"v")] * 5_000), rules(needs_keys=True))
     assert isinstance(error, RejectedRecords)
-    assert len(error.records) == admission.MOST_ERRORS
+    assert len(error.records) == admission.MAX_ERRORS
 
 
 # ---------------------------------------------------------------------------------- written anew

@@ -96,7 +96,7 @@ def test_producers_do_not_disturb_each_other() -> None:
 
 
 def test_the_memory_of_them_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(first_batches, "MOST_PRODUCERS", 2)
+    monkeypatch.setattr(first_batches, "MAX_PRODUCERS", 2)
     seen = FirstBatches()
     for producer in (1, 2, 3):
         assert not seen.take(header(5, producer=producer))

@@ -477,7 +477,7 @@ def test_an_emptied_batch_is_returned_only_if_no_record_follows(
         partition.tick(0)
         await harness.flush()
         for kind in log:
-            raw = built() if kind == "r" else compacted.emptied(batch.parse_header(built()))
+            raw = built() if kind == "r" else compacted.without_records(batch.parse_header(built()))
             partition.append(memoryview(raw), batch.parse_header(raw), 1, 1_000)
         await harness.flush()
         assert batch.parse_header(partition.read(offset, max_bytes)[0]).base_offset == read

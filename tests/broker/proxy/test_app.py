@@ -13,7 +13,7 @@ import pytest
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy import app, payload
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.security.principal import (
     AllowAll,
     Client,
@@ -43,7 +43,7 @@ class FakePort:
 
     async def produce(
         self, topic: str, records: Sequence[ProxyRecord], client: Client
-    ) -> list[Placed]:
+    ) -> list[RecordResult]:
         if self.error is not None:
             raise self.error
         if topic != "logs":
@@ -51,7 +51,9 @@ class FakePort:
         first = len(self.records)
         self.records.extend(records)
         return [
-            Placed(0, -1, self.failing[i]) if i in self.failing else Placed(0, first + i)
+            RecordResult(0, -1, self.failing[i])
+            if i in self.failing
+            else RecordResult(0, first + i)
             for i in range(len(records))
         ]
 
@@ -168,8 +170,8 @@ def test_a_post_may_accept_a_media_type_of_records(accept: str) -> None:
 
 def test_an_invalid_record_is_refused_with_the_reason() -> None:
     placed = [
-        Placed(0, -1, ErrorCode.INVALID_RECORD, "needs a key"),
-        Placed(0, -1, ErrorCode.NOT_LEADER_OR_FOLLOWER),
+        RecordResult(0, -1, ErrorCode.INVALID_RECORD, "needs a key"),
+        RecordResult(0, -1, ErrorCode.NOT_LEADER_OR_FOLLOWER),
     ]
     first, second = payload.encode_results(placed)["offsets"]  # type: ignore[misc]
     assert first["message"] == "needs a key"

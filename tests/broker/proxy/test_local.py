@@ -12,7 +12,7 @@ from quorate_broker.api.context import Leadership
 from quorate_broker.cluster.image import PartitionInfo, Topic
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.local import LocalPort
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.security.principal import UNKNOWN, Client
 from quorate_broker.wire import batch
 from quorate_testkit.broker.fakes import virtual_time
@@ -71,7 +71,7 @@ class FakeContext:
         return base
 
 
-def produce(context: FakeContext, *records: ProxyRecord, topic: str = "logs") -> list[Placed]:
+def produce(context: FakeContext, *records: ProxyRecord, topic: str = "logs") -> list[RecordResult]:
     port = LocalPort(context, context.append)  # type: ignore[arg-type]
     return virtual_time.run(port.produce(topic, records, UNKNOWN))
 
@@ -84,7 +84,7 @@ def test_each_record_has_its_partition_and_offset() -> None:
         ProxyRecord(None, b"2", 0),
         ProxyRecord(b"c", None, 2),
     )
-    assert placed == [Placed(2, 300), Placed(0, 100), Placed(2, 301)]
+    assert placed == [RecordResult(2, 300), RecordResult(0, 100), RecordResult(2, 301)]
     by_partition = dict(context.batches)
     assert [(r.key, r.value) for r in by_partition[2]] == [(b"a", b"1"), (b"c", None)]
     assert [(r.key, r.value) for r in by_partition[0]] == [(None, b"2")]
@@ -111,16 +111,19 @@ def test_a_record_that_fits_into_no_batch_fails_and_what_came_before_it_does_not
     )
     too_large = ErrorCode.MESSAGE_TOO_LARGE
     assert placed == [
-        Placed(1, 200),
-        Placed(1, -1, too_large),
-        Placed(1, -1, too_large),
-        Placed(0, 100),
+        RecordResult(1, 200),
+        RecordResult(1, -1, too_large),
+        RecordResult(1, -1, too_large),
+        RecordResult(0, 100),
     ]
 
 
 def test_a_partition_that_does_not_exist_is_that_records_error_alone() -> None:
     placed = produce(FakeContext(), ProxyRecord(None, b"a", 7), ProxyRecord(None, b"b", 0))
-    assert placed == [Placed(7, -1, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION), Placed(0, 100)]
+    assert placed == [
+        RecordResult(7, -1, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+        RecordResult(0, 100),
+    ]
     assert placed[0].reason == "logs has 3 partitions, numbered from 0"
 
 
@@ -129,14 +132,14 @@ def test_a_partition_without_leader_is_retried() -> None:
     lost, gone = ErrorCode.REQUEST_TIMED_OUT, ErrorCode.LEADER_NOT_AVAILABLE
     answers = iter([lost, gone, ErrorCode.NOT_LEADER_OR_FOLLOWER])
     context.fail = lambda partition: next(answers, None)
-    assert produce(context, ProxyRecord(None, b"a", 0)) == [Placed(0, 100)]
+    assert produce(context, ProxyRecord(None, b"a", 0)) == [RecordResult(0, 100)]
 
 
 def test_without_a_leader_it_gives_up_at_the_timeout() -> None:
     context = FakeContext()
     context.fail = lambda partition: ErrorCode.LEADER_NOT_AVAILABLE
     placed = produce(context, ProxyRecord(None, b"a", 0))
-    assert placed == [Placed(0, -1, ErrorCode.REQUEST_TIMED_OUT)]
+    assert placed == [RecordResult(0, -1, ErrorCode.REQUEST_TIMED_OUT)]
 
 
 @pytest.mark.parametrize("code", [ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.NOT_ENOUGH_REPLICAS])
@@ -144,14 +147,14 @@ def test_errors_that_a_new_leader_may_solve_are_retried_for_a_second(code: Error
     context = FakeContext()
     answers = iter([code, None])
     context.fail = lambda partition: next(answers)
-    assert produce(context, ProxyRecord(None, b"a", 0)) == [Placed(0, 100)]
+    assert produce(context, ProxyRecord(None, b"a", 0)) == [RecordResult(0, 100)]
 
     def later(partition: int) -> ErrorCode:
         context.clock.now_ms += 300
         return code
 
     context.fail = later
-    assert produce(context, ProxyRecord(None, b"a", 0)) == [Placed(0, -1, code)]
+    assert produce(context, ProxyRecord(None, b"a", 0)) == [RecordResult(0, -1, code)]
     assert context.clock.now_ms == 1_200
 
 
@@ -159,7 +162,7 @@ def test_other_errors_are_returned_at_once_for_their_partition_only() -> None:
     context = FakeContext()
     context.fail = lambda partition: ErrorCode.INVALID_RECORD if partition == 0 else None
     placed = produce(context, ProxyRecord(None, b"a", 0), ProxyRecord(None, b"b", 1))
-    assert placed == [Placed(0, -1, ErrorCode.INVALID_RECORD), Placed(1, 200)]
+    assert placed == [RecordResult(0, -1, ErrorCode.INVALID_RECORD), RecordResult(1, 200)]
 
 
 @pytest.mark.parametrize(

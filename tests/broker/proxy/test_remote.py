@@ -20,7 +20,7 @@ from quorate_broker.proxy import kafka_connection
 from quorate_broker.proxy.client_tls import ClientTls
 from quorate_broker.proxy.connections import Brokers
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.proxy.remote import RemotePort, to_code
 from quorate_broker.proxy.remote_users import IDLE_MS, REFUSED_MS, RemoteUsers
 from quorate_broker.quotas.quotas import PRODUCER_BYTE_RATE, Entity
@@ -105,7 +105,7 @@ def test_records_are_written_with_the_rights_of_the_user_who_signed_in() -> None
             alice, bob = await made.port(), await made.port("bob", "bob")
             for expected in (0, 1):
                 placed = await alice.produce(NAME, [ProxyRecord(None, b"mine", 1)], UNKNOWN)
-                assert placed == [Placed(1, expected)]
+                assert placed == [RecordResult(1, expected)]
             with pytest.raises(KafkaError, match=f"no permission to write to topic {NAME}"):
                 await bob.produce(NAME, [ProxyRecord(None, b"his", 1)], UNKNOWN)
             assert values(made.node) == [b"mine"] * 2
@@ -140,7 +140,9 @@ def test_a_missing_topic_is_not_created() -> None:
                     await port.produce(topic, [ProxyRecord(None, b"x")], UNKNOWN)
                 assert refused.value.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             assert await port.topics() == [NAME]
-            assert await port.produce(NAME, [ProxyRecord(b"k", None, 0)], UNKNOWN) == [Placed(0, 0)]
+            assert await port.produce(NAME, [ProxyRecord(b"k", None, 0)], UNKNOWN) == [
+                RecordResult(0, 0)
+            ]
             port.close()
 
     asyncio.run(scenario())
@@ -199,7 +201,7 @@ def test_a_lost_leader_is_found_again() -> None:
             (first, _) = made.node.partitions.values()
             first.refuse = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             asyncio.get_running_loop().call_later(0.1, setattr, first, "refuse", None)
-            assert await port.produce(NAME, [record], UNKNOWN) == [Placed(0, 1)]
+            assert await port.produce(NAME, [record], UNKNOWN) == [RecordResult(0, 1)]
 
     asyncio.run(scenario())
 
@@ -280,9 +282,11 @@ def test_a_changed_ca_counts_for_new_connections(tmp_path: pathlib.Path) -> None
                 await made.port()
             trusted.write_bytes(first.certificate.read_bytes() + second.certificate.read_bytes())
             for _ in range(2):
-                made.brokers.tls.look()
+                made.brokers.tls.reload_if_changed()
             port = await made.port()
-            assert await port.produce(NAME, [ProxyRecord(None, b"x", 0)], UNKNOWN) == [Placed(0, 0)]
+            assert await port.produce(NAME, [ProxyRecord(None, b"x", 0)], UNKNOWN) == [
+                RecordResult(0, 0)
+            ]
 
     asyncio.run(scenario())
 
@@ -293,7 +297,7 @@ def test_a_user_far_above_its_quota_is_told_when_to_come_back() -> None:
             quota = {Entity("alice"): {PRODUCER_BYTE_RATE: 10.0}}
             made.node.quota_manager.configure(quota, Windows(1, 1000))
             port, record = await made.port(), ProxyRecord(None, b"x" * 1000, 0)
-            assert await port.produce(NAME, [record], UNKNOWN) == [Placed(0, 0)]
+            assert await port.produce(NAME, [record], UNKNOWN) == [RecordResult(0, 0)]
             with pytest.raises(Refusal, match="producer_byte_rate") as refused:
                 await port.produce(NAME, [record], UNKNOWN)
             assert refused.value.status == 429

@@ -145,7 +145,10 @@ def test_terms_of_recoveries_are_above_all_known_ones_and_of_one_node_each() -> 
     assert min(after.values()) > 7 + 90_000
     assert len({term // quorum_recovery.TERMS_PER_NODE for term in after.values()}) == 99
     again = quorum_recovery.next_term(after[3] + 5, 3)
-    assert again // quorum_recovery.TERMS_APART == after[3] // quorum_recovery.TERMS_APART + 1
+    assert (
+        again // quorum_recovery.TERMS_PER_RECOVERY
+        == after[3] // quorum_recovery.TERMS_PER_RECOVERY + 1
+    )
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from quorate_broker.admin import app as admin
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node import peer_requests
 from quorate_broker.proxy import app as proxy
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.security.acls import Acl
 from quorate_broker.security.principal import Client, Operation, Principal, ResourceType
 from quorate_broker.wire import batch
@@ -56,9 +56,9 @@ class Port:
 
     async def produce(
         self, topic: str, records: Sequence[ProxyRecord], client: Client
-    ) -> list[Placed]:
+    ) -> list[RecordResult]:
         self.clients.append(client)
-        return [Placed(0, 0) for _ in records]
+        return [RecordResult(0, 0) for _ in records]
 
 
 def routes(app: Any) -> list[tuple[str, str]]:

@@ -243,8 +243,8 @@ def test_private_keys_show_up_nowhere(
         assert https is not None
         for each in damaged:
             key.write_text(each)
-            https._context.look()
-            https._context.look()
+            https._context.reload_if_changed()
+            https._context.reload_if_changed()
         view.security_status = SecurityStatus("allow", "none", (TlsPort("a", "", https.loaded),))
         page = ask(view, "GET", "/v1/security/status").text
     assert caplog.text.count("the previous certificates stay in use") == len(damaged)

@@ -57,13 +57,13 @@ async def listening(kind, files):
     errors = RateLimitedLog(SystemClock().monotonic_ms)
     if kind == "RPC":
         server = PeerTls("require", files, 1, errors, is_native=True)
-        look = functools.partial(server.look, (), ())
+        look = functools.partial(server.reload_if_changed, (), ())
     elif kind == "Kafka":
         server = make_tls(kind, files, errors, is_native=True)
-        look = server._context.look
+        look = server._context.reload_if_changed
     else:
         server = make_https(kind, files, SystemClock())
-        look = server._context.look
+        look = server._context.reload_if_changed
     loop = asyncio.get_running_loop()
     opened = await loop.create_server(lambda: server.accept(Greeter()), "127.0.0.1", 0)
     async with asyncio.timeout(120), opened:

@@ -241,7 +241,7 @@ def test_changed_certificates_are_used_and_no_connection_ends(
     monkeypatch: pytest.MonkeyPatch,
     logged: pytest.LogCaptureFixture,
 ) -> None:
-    monkeypatch.setattr(tls, "LOOK_INTERVAL_S", 0.01)
+    monkeypatch.setattr(tls, "CHECK_INTERVAL_S", 0.01)
     data = tmp_path / "..data"
     replace(data, authority.issue("first", hosts=("DNS:localhost", "DNS:first")))
     used = Identity(data / "tls.crt", data / "tls.key")

@@ -32,9 +32,9 @@ EXTERNAL = Listener.model_validate(
 )
 
 
-def wanted(brokers: int = 3) -> contents.Wanted:
+def wanted(brokers: int = 3) -> contents.CertificateInputs:
     hosts = find_listener_hosts(EXTERNAL, NAMES, brokers, ["192.0.2.7"])
-    return contents.Wanted(NAMES, brokers, {"public": hosts})
+    return contents.CertificateInputs(NAMES, brokers, {"public": hosts})
 
 
 AUTHORITIES = contents.create_authorities(KEY, NOW, certificates.seeded(1))

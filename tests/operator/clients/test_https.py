@@ -34,7 +34,9 @@ def make_files(seed: int) -> dict[str, dict[str, str]]:
     now = datetime.datetime.now(datetime.UTC)
     random = certificates.seeded(seed)
     authorities = contents.create_authorities(NAMES.key, now, random)
-    return contents.find_contents(contents.Wanted(NAMES, 1, {}), authorities, now, random)
+    return contents.find_contents(
+        contents.CertificateInputs(NAMES, 1, {}), authorities, now, random
+    )
 
 
 FILES = make_files(1)

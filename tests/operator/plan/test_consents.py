@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from quorate_operator.facts import LeaderTerm, Member, Standing
+from quorate_operator.facts import AppliedSettings, LeaderTerm, Member
 from quorate_operator.plan import consents
-from quorate_operator.plan.actions import EndConsent
+from quorate_operator.plan.actions import RemoveApprovals
 from quorate_operator.plan.condition_inputs import ExecutionResult
 from quorate_operator.plan.status import status
 from quorate_testkit.operator.reconcile_harness import BC, running_reconciler
@@ -57,7 +57,7 @@ def test_a_consent_to_replace_a_volume_ends_once_its_broker_is_ready(scene):
         in shown(context)
     )
     well = allowed(scene, {UNBIND: "uid-data-2"})
-    assert list(consents.plan_removal(well)) == [EndConsent({UNBIND: ""}, "41")]
+    assert list(consents.plan_removal(well)) == [RemoveApprovals({UNBIND: ""}, "41")]
 
 
 def test_a_consent_for_a_deleted_volume_is_removed_and_others_stay(scene):
@@ -87,7 +87,9 @@ def test_an_approval_stays_until_every_broker_runs_the_revision(scene, on_the_wa
 
 def test_an_approval_for_settings_stays_until_no_broker_needs_a_restart(scene):
     context = allowed(scene, {APPROVED: "new.5"})
-    waiting = tuple(Member(n, f"inc-{n}", "0.1.0", config=Standing(5, n == 3)) for n in (1, 2, 3))
+    waiting = tuple(
+        Member(n, f"inc-{n}", "0.1.0", config=AppliedSettings(5, n == 3)) for n in (1, 2, 3)
+    )
     views = scene.views(*[scene.view(2, 7, members=waiting, config_version=5)] * 3)
     assert views["orders-broker-0"].leader == LeaderTerm(2, 7)
     context = scene.context(

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from quorate_operator.facts import DefaultImage
 from quorate_operator.manifests import render
 from quorate_operator.model.cluster import LOG_SETTINGS, RESERVED_SETTINGS
-from quorate_operator.names import ASKED_ANNOTATION, RENDERED_BY_ANNOTATION
-from quorate_operator.plan.actions import Apply, LendReplicas
+from quorate_operator.names import RENDERED_BY_ANNOTATION, TEMPLATE_INPUTS_ANNOTATION
+from quorate_operator.plan.actions import Apply, HandOverReplicasField
 from quorate_operator.plan.condition_inputs import ExecutionResult
 from quorate_operator.plan.objects.manifest_inputs import build_subject
 from quorate_operator.plan.planner import plan
@@ -215,7 +215,7 @@ def test_any_field_that_others_change_is_reverted_in_that_child_only(scene, spec
     assert [action.manifest for action in actions if isinstance(action, Apply)] == [chosen]
     # `replicas` of the flanking nodes gets another field manager before the operator drops it, and
     # an object that does not look like the operator's any more is not adopted by force.
-    assert {type(action) for action in actions} <= {Apply, LendReplicas}
+    assert {type(action) for action in actions} <= {Apply, HandOverReplicasField}
 
 
 @RELAXED
@@ -249,7 +249,9 @@ def test_another_pod_template_always_has_another_digest_of_its_inputs(scene, spe
             for each in (before, after)
         )
         if old["spec"]["template"] != new["spec"]["template"]:
-            marks = [one["metadata"]["annotations"][ASKED_ANNOTATION] for one in (old, new)]
+            marks = [
+                one["metadata"]["annotations"][TEMPLATE_INPUTS_ANNOTATION] for one in (old, new)
+            ]
             assert marks[0] != marks[1]
 
 

@@ -10,8 +10,8 @@ from prometheus_client import Counter, Gauge, Histogram
 
 from quorate_operator import metrics
 from quorate_operator.plan.actions import Call
-from quorate_operator.plan.blocked import SENTENCES, Blocked, Reason
-from quorate_operator.plan.rollout.outdated import Why
+from quorate_operator.plan.blocked import MESSAGES, Blocked, Reason
+from quorate_operator.plan.rollout.outdated import RestartReason
 
 REFERENCE = Path(__file__).parents[3] / "docs" / "reference"
 CONDITIONS = (REFERENCE / "conditions.md").read_text(encoding="utf-8")
@@ -20,13 +20,13 @@ METRICS = (REFERENCE / "metrics.md").read_text(encoding="utf-8")
 
 @pytest.mark.parametrize("reason", Reason)
 def test_every_reason_for_waiting_has_a_message_and_documentation(reason):
-    assert reason in SENTENCES
+    assert reason in MESSAGES
     assert Blocked(reason, "x").sentence
     rows = [line for line in CONDITIONS.splitlines() if line.startswith("|")]
     assert any(reason.value in row for row in rows), f"{reason} is missing in conditions.md"
 
 
-@pytest.mark.parametrize("why", Why)
+@pytest.mark.parametrize("why", RestartReason)
 def test_every_reason_for_a_restart_is_documented(why):
     assert why.value in CONDITIONS
 

@@ -15,7 +15,7 @@ from quorate_operator.clients.kube import KubeError
 from quorate_operator.facts import ChangeError
 from quorate_operator.runtime import failures
 from quorate_operator.runtime.cluster import refused_pods
-from quorate_operator.runtime.health import ObjectRef, Pulse
+from quorate_operator.runtime.health import HealthMonitor, ObjectRef
 from quorate_operator.runtime.topics_and_users.declared import PassesWithDeclared
 from quorate_operator.runtime.topics_and_users.topics import TopicReconciler
 from quorate_testkit.operator.reconcile_harness import BC, ReconcileHarness, running_reconciler
@@ -31,12 +31,14 @@ async def with_topic(scene: Scene) -> AsyncIterator[ReconcileHarness]:
         spec = {"clusterRef": {"name": KEY.name}, "replicas": 3}
         metadata = {"name": "t", "namespace": "shop"}
         harness.fake.put("brokertopics", {"metadata": metadata, "spec": spec})
-        pulse = Pulse(harness.clock)
-        pulse.record_event(ObjectRef(*TOPIC, KEY.name), "1")
+        health_monitor = HealthMonitor(harness.clock)
+        health_monitor.record_event(ObjectRef(*TOPIC, KEY.name), "1")
         kinds = {
             model.TOPIC_PLURAL: TopicReconciler(harness.kube, harness.admin, (), harness.clock)
         }
-        harness.reconciler = PassesWithDeclared(harness.reconciler, kinds, pulse, harness.clock)
+        harness.reconciler = PassesWithDeclared(
+            harness.reconciler, kinds, health_monitor, harness.clock
+        )
         yield harness
 
 

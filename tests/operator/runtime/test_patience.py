@@ -60,7 +60,7 @@ def test_requests_are_retried_for_an_hour_with_increasing_delays(error):
         pauses = [late - early for early, late in itertools.pairwise(server.asked)]
         assert pauses == sorted(pauses)
         assert pauses[0] == pytest.approx(handlers.FIRST_PAUSE_S)
-        assert pauses[-1] == pytest.approx(handlers.LONGEST_PAUSE_S)
+        assert pauses[-1] == pytest.approx(handlers.MAX_PAUSE_S)
 
     loop.run(story())
 
@@ -68,14 +68,14 @@ def test_requests_are_retried_for_an_hour_with_increasing_delays(error):
 class Away:
     """A client whose API server is down for an hour."""
 
-    def __init__(self, pulse: health.Pulse) -> None:
-        self.pulse = pulse
+    def __init__(self, health_monitor: health.HealthMonitor) -> None:
+        self.health_monitor = health_monitor
         self.clock = loop.VirtualClock()
         self.began_s = self.clock.monotonic()
 
     async def has_group(self, _) -> bool:
-        self.pulse.beat()
-        assert self.pulse.trouble == "", "nothing that a restart would mend"
+        self.health_monitor.beat()
+        assert self.health_monitor.trouble == "", "nothing that a restart would mend"
         if self.clock.monotonic() - self.began_s < HOUR_S:
             raise KubeError(503, "away")
         return True
@@ -83,7 +83,7 @@ class Away:
 
 def test_an_operator_that_waits_for_the_api_server_at_its_start_counts_as_alive():
     async def story():
-        pulse = health.Pulse(loop.VirtualClock())
-        assert await assigns_users(Away(pulse), pulse, asyncio.Event())
+        health_monitor = health.HealthMonitor(loop.VirtualClock())
+        assert await assigns_users(Away(health_monitor), health_monitor, asyncio.Event())
 
     loop.run(story())

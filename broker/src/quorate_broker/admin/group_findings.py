@@ -18,9 +18,9 @@ from quorate_broker.groups.group_report import MemberReport
 STUCK_AFTER_MS = 30_000
 """A partition counts as stuck once its unread records have waited this long without progress."""
 QUICK_STOP_MS = 60_000
-SHOWN_PARTITIONS = 3
-SHOWN_DEPARTURES = 5
-LATELY_MS = 60 * 60_000
+MAX_LISTED_PARTITIONS = 3
+MAX_LISTED_DEPARTURES = 5
+RECENT_WINDOW_MS = 60 * 60_000
 EXPIRES_SOON_MS = 24 * 60 * 60_000
 MANY_FENCINGS = 5
 """If a static member was fenced this many times recently, its `group.instance.id` is reported as
@@ -41,7 +41,7 @@ class Finding:
 def explain(found: GroupExplanation) -> list[Finding]:
     """Returns the findings about a group; there is always at least one."""
     return [
-        _sum_up(found),
+        _summarize(found),
         *_members(found),
         *_explain_stuck(found),
         *_losses(found),
@@ -94,7 +94,7 @@ def _count(number: int, noun: str) -> str:
 # --- the whole group
 
 
-def _sum_up(found: GroupExplanation) -> Finding:
+def _summarize(found: GroupExplanation) -> Finding:
     report = found.report
     name = plain(report.group_id)
     total = sum(map(lag, found.partitions))
@@ -120,7 +120,7 @@ def _members(found: GroupExplanation) -> Iterator[Finding]:
     if delaying:
         waited = found.now_ms - report.state_since_ms if report.state_since_ms >= 0 else -1
         for_long = f" for {span(waited)}" if waited >= 0 else ""
-        names = ", ".join(map(_member, delaying[:SHOWN_PARTITIONS]))
+        names = ", ".join(map(_member, delaying[:MAX_LISTED_PARTITIONS]))
         limit = max(one.rebalance_timeout_ms for one in delaying)
         yield Finding(
             "rebalance-waits",
@@ -181,7 +181,7 @@ def _find_stuck(found: GroupExplanation) -> list[PartitionLag]:
 def _explain_stuck(found: GroupExplanation) -> Iterator[Finding]:
     stuck = _find_stuck(found)
     owners = {where: one for one in found.report.members for where in one.partitions}
-    for one in stuck[:SHOWN_PARTITIONS]:
+    for one in stuck[:MAX_LISTED_PARTITIONS]:
         where = f"{plain(one.topic)}-{one.partition}"
         head = (
             f"{where} has been stuck at offset {one.offset} for "
@@ -195,8 +195,8 @@ def _explain_stuck(found: GroupExplanation) -> Iterator[Finding]:
         if (explained := _explain_by_history(found, one, head)) is not None:
             yield explained
             break
-    if len(stuck) > SHOWN_PARTITIONS:
-        more = _count(len(stuck) - SHOWN_PARTITIONS, "more partition")
+    if len(stuck) > MAX_LISTED_PARTITIONS:
+        more = _count(len(stuck) - MAX_LISTED_PARTITIONS, "more partition")
         yield Finding("more-partitions", f"{more} have been stuck for a shorter time.")
 
 
@@ -316,8 +316,8 @@ def _explain_expiry(found: GroupExplanation) -> Iterator[Finding]:
 
 def _departures(found: GroupExplanation) -> Iterator[Finding]:
     gone = found.report.history.departures
-    lately = [one for one in gone if found.now_ms - one.at_ms < LATELY_MS]
-    shown: Sequence[Departure] = lately[-SHOWN_DEPARTURES:]
+    lately = [one for one in gone if found.now_ms - one.at_ms < RECENT_WINDOW_MS]
+    shown: Sequence[Departure] = lately[-MAX_LISTED_DEPARTURES:]
     if not shown and (not found.report.members or _find_stuck(found)):
         shown = gone[-1:]
     for one in reversed(shown):
@@ -394,7 +394,7 @@ def _explain_missing_information(found: GroupExplanation) -> Iterator[Finding]:
             f"Members that left more than {span(found.now_ms - history.since_ms)} ago are not "
             "known: older versions did not keep them.",
         )
-    elif 0 < history.since_ms < taken_over_ms and found.now_ms - taken_over_ms < LATELY_MS:
+    elif 0 < history.since_ms < taken_over_ms and found.now_ms - taken_over_ms < RECENT_WINDOW_MS:
         yield Finding(
             "history-incomplete",
             f"Broker {found.coordinator_id} has coordinated the group for "

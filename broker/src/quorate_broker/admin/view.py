@@ -63,7 +63,7 @@ class DroppedRange:
         return self.last_offset - self.first_offset + 1
 
 
-class Standing(msgspec.Struct, frozen=True, array_like=True):
+class AppliedSettings(msgspec.Struct, frozen=True, array_like=True):
     """The version of the cluster-wide settings that a broker has applied, and the settings that it
     could not apply.
 
@@ -105,7 +105,7 @@ class BrokerInfo:
     requests."""
     feature_level: int = 0
     """The highest feature level that the broker supports, or 0 before its first report."""
-    standing: Standing | None = None
+    standing: AppliedSettings | None = None
     """The status of the broker's settings, or None before its first report."""
     behind: int = 0
     """The number of the broker's replicas that are not in sync, rounded down to 0, 1, 10, 100 or

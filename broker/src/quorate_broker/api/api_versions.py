@@ -71,5 +71,5 @@ def _table(feature_level: int, asks_for_metrics: bool) -> list[api_versions.ApiV
         )
         for api in apis.APIS.values()
         if feature_levels.needed(api.key) <= feature_level
-        and (asks_for_metrics or api.key not in feature_levels.OF_TELEMETRY)
+        and (asks_for_metrics or api.key not in feature_levels.TELEMETRY_APIS)
     ]

@@ -8,7 +8,7 @@ from __future__ import annotations
 from quorate_broker.errors import ErrorCode, KafkaError
 
 _NO_LEADER = "the partition has no leader at the moment: try again"
-SENTENCES = {
+DEFAULT_MESSAGES = {
     ErrorCode.NOT_CONTROLLER: "the cluster has no metadata leader at the moment: try again",
     ErrorCode.NOT_LEADER_OR_FOLLOWER: _NO_LEADER,
     ErrorCode.LEADER_NOT_AVAILABLE: _NO_LEADER,
@@ -24,4 +24,4 @@ SENTENCES = {
 
 def message_of(error: KafkaError) -> str:
     """Return the error's message, a default message for its code, or the name of the code."""
-    return error.message or SENTENCES.get(error.code, error.code.name)
+    return error.message or DEFAULT_MESSAGES.get(error.code, error.code.name)

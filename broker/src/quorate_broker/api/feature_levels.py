@@ -42,7 +42,7 @@ _FEATURES = {
     ApiKey.SHARE_ACKNOWLEDGE: features.SHARE_VERSION,
 }
 """The APIs that users can disable, each with the Kafka feature that controls it."""
-OF_TELEMETRY = frozenset({ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, ApiKey.PUSH_TELEMETRY})
+TELEMETRY_APIS = frozenset({ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, ApiKey.PUSH_TELEMETRY})
 """The telemetry APIs, which are advertised only while a client metrics subscription exists.
 Otherwise every librdkafka client would needlessly log a line about them. Kafka similarly advertises
 them only if a telemetry plug-in is configured."""
@@ -57,6 +57,6 @@ def is_served(image: Image, key: ApiKey) -> bool:
     """Whether the cluster has reached the API's feature level, and the API is not disabled."""
     if image.feature_level < needed(key):
         return False
-    if key in OF_TELEMETRY:
+    if key in TELEMETRY_APIS:
         return bool(image.client_metrics)
     return key not in _FEATURES or features.finalized(image, _FEATURES[key]) > 0

@@ -93,7 +93,7 @@ def _resolve_limits(image: Image, entity: Entity, change: QuotaChange) -> dict[s
     limits = dict(image.client_quotas.get(entity, {}))
     for key in change.drop:
         limits.pop(key, None)
-    known = quotas.OF_CLIENTS if entity.ip is None else quotas.OF_ADDRESSES
+    known = quotas.CLIENT_QUOTA_KEYS if entity.ip is None else quotas.IP_QUOTA_KEYS
     for key, limit in change.put.items():
         if key not in known:
             raise KafkaError(

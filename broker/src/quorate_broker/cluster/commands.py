@@ -186,7 +186,7 @@ class RemoveBroker(msgspec.Struct, Command[Done], frozen=True, tag="remove-broke
     incarnation: str
 
 
-class GiveUpDisks(msgspec.Struct, Command[Done], frozen=True, tag="give-up-disks"):
+class RetireLostDisks(msgspec.Struct, Command[Done], frozen=True, tag="give-up-disks"):
     """Declare the disks of these members permanently lost, so that they are rejected if they
     return. The brokers remain members and can join with new disks. The command is idempotent."""
 
@@ -494,7 +494,7 @@ AnyCommand = (
     | DrainBroker
     | MaintainBroker
     | RemoveBroker
-    | GiveUpDisks
+    | RetireLostDisks
     | Rebalance
     | EndFilling
     | ReassignPartitions

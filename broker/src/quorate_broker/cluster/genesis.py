@@ -57,7 +57,7 @@ class Genesis(msgspec.Struct, frozen=True):
     voters: tuple[Member, ...]
 
 
-class Answer(msgspec.Struct, frozen=True):
+class SeedState(msgspec.Struct, frozen=True):
     """The state that one seed reports. `seeds` are the node ids of its seed list.
 
     `resumed` means that, since its last start, the seed has continued from a copied data directory
@@ -104,17 +104,17 @@ class Wait:
 
 
 @dataclass(frozen=True, slots=True)
-class AskToJoin:
+class RequestJoin:
     """Ask one of these members to have this broker admitted to their cluster."""
 
     genesis: Genesis
     members: tuple[int, ...]
 
 
-Step = Propose | Adopt | Form | AskToJoin | TakeOver | Wait
+Step = Propose | Adopt | Form | RequestJoin | TakeOver | Wait
 
 
-def next_step(me: Answer, others: Sequence[Answer], expected_cluster_id: str) -> Step:
+def next_step(me: SeedState, others: Sequence[SeedState], expected_cluster_id: str) -> Step:
     """Chooses the next step of cluster formation from the answers of the seeds.
 
     `others` are the other seeds that answered.
@@ -138,7 +138,7 @@ def next_step(me: Answer, others: Sequence[Answer], expected_cluster_id: str) ->
     return Form()
 
 
-def _from_copy(me: Answer, found: Genesis, others: Sequence[Answer]) -> Step:
+def _from_copy(me: SeedState, found: Genesis, others: Sequence[SeedState]) -> Step:
     same_cluster = [other for other in others if other.genesis == found]
     every = {me.node_id, *me.seeds}
     copies = {
@@ -150,7 +150,7 @@ def _from_copy(me: Answer, found: Genesis, others: Sequence[Answer]) -> Step:
         return TakeOver()
     formed = tuple(other.node_id for other in same_cluster if other.phase is Phase.FORMED)
     if formed:
-        return AskToJoin(found, formed)
+        return RequestJoin(found, formed)
     return Wait(
         "this data directory is a copy, and may be older than what this broker has acknowledged; "
         f"waiting for a response from one of brokers {sorted(originals)}"
@@ -158,7 +158,7 @@ def _from_copy(me: Answer, found: Genesis, others: Sequence[Answer]) -> Step:
 
 
 def _from_empty(
-    me: Answer, others: Sequence[Answer], missing: set[int], expected_cluster_id: str
+    me: SeedState, others: Sequence[SeedState], missing: set[int], expected_cluster_id: str
 ) -> Step:
     found = next((o.genesis for o in others if o.genesis is not None), None)
     if found is not None:
@@ -171,7 +171,7 @@ def _from_empty(
             return Adopt(found)
         formed = [o.node_id for o in others if o.phase is Phase.FORMED and o.genesis == found]
         if formed:
-            return AskToJoin(found, tuple(formed))
+            return RequestJoin(found, tuple(formed))
         return Wait(
             f"cluster {found.cluster_id} is being formed with another disk of broker "
             f"{me.node_id}; this empty disk (incarnation {me.incarnation}) can join after the "

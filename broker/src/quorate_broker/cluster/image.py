@@ -289,7 +289,8 @@ class Image:
                 )
             case records.PartitionsReassigned():
                 self._update_partitions(
-                    topic, {m.index: partition_assignment.Moved(m.target) for m in record.moves}
+                    topic,
+                    {m.index: partition_assignment.TargetChanged(m.target) for m in record.moves},
                 )
             case records.PartitionSettled():
                 self._update_partitions(
@@ -359,7 +360,7 @@ class Image:
     def _replace(self, old: Member, new: Member) -> None:
         for topic in tuple(self.topics.values()):
             changes = {
-                one.index: partition_assignment.Moved(target)
+                one.index: partition_assignment.TargetChanged(target)
                 for one in topic.partitions
                 if (target := one.with_replacement(old, new)) is not None
             }

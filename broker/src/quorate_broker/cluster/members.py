@@ -239,7 +239,7 @@ def _count_dependent_partitions(image: Image, member: Member) -> int:
     )
 
 
-def give_up(image: Image, command: commands.GiveUpDisks) -> Decision:
+def retire_lost_disks(image: Image, command: commands.RetireLostDisks) -> Decision:
     """Retire lost disks.
 
     A placeholder member takes each disk's place until a new disk replaces it. The change is written

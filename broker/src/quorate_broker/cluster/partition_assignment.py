@@ -19,7 +19,7 @@ from quorate_broker.cluster.records import Member
 
 
 @dataclass(frozen=True, slots=True)
-class Moved:
+class TargetChanged:
     """The partition has a new target assignment."""
 
     target: tuple[Member, ...]
@@ -32,7 +32,7 @@ class Settled:
     voters: tuple[Member, ...]
 
 
-Change = Moved | Settled
+Change = TargetChanged | Settled
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +105,7 @@ class PartitionInfo:
     def apply(self, change: Change) -> PartitionInfo:
         """Returns the assignment after the change."""
         match change:
-            case Moved():
+            case TargetChanged():
                 former = tuple(sorted({*self.former, *(self.target or ())}))
                 return dataclasses.replace(
                     self,

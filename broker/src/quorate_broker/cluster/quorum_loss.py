@@ -156,7 +156,7 @@ class Findings:
 
 
 @dataclass(frozen=True, slots=True)
-class Answers:
+class SurveyResponses:
     """The answers of the brokers to the request for their replica states."""
 
     replicas: Mapping[Peer, Mapping[str, ReplicaState]]
@@ -172,7 +172,7 @@ class Answers:
 
 def assess_cluster(
     image: Image,
-    answers: Answers,
+    answers: SurveyResponses,
     lost: Collection[int],
     metadata_group: str,
     name_of: Callable[[uuid.UUID, int], str],

@@ -90,7 +90,7 @@ def settle(image: Image, command: commands.SettlePartitions) -> Decision:
 
 
 @dataclass(frozen=True, slots=True)
-class Stuck:
+class UnmovablePartition:
     """A partition whose replica cannot be moved, because no other broker is eligible."""
 
     topic: str
@@ -107,7 +107,7 @@ def partitions_to_drain(image: Image) -> Iterator[tuple[Topic, PartitionInfo]]:
 
 def plan_drain(
     image: Image, limit: int, able: Callable[[int], bool] = always_up
-) -> tuple[list[Reassignment], list[Stuck]]:
+) -> tuple[list[Reassignment], list[UnmovablePartition]]:
     """Plan the next reassignments that move replicas off draining brokers.
 
     Returns those reassignments, and the partitions for which no other broker is eligible. At most
@@ -123,12 +123,12 @@ def plan_drain(
         for one in info.wanted
     )
     planned: list[Reassignment] = []
-    stuck: list[Stuck] = []
+    stuck: list[UnmovablePartition] = []
     racks = placement.map_racks(image.brokers.values())
     for topic, info in partitions_to_drain(image):
         target = _choose_replacement(image, info, load, racks, able)
         if target is None:
-            stuck.append(Stuck(topic.name, info.index))
+            stuck.append(UnmovablePartition(topic.name, info.index))
         elif len(planned) < room:
             load.update(set(target) - {one.node_id for one in info.wanted})
             planned.append(Reassignment(topic.name, info.index, target))

@@ -74,7 +74,7 @@ def known(held_at: int) -> int:
     return min(held_at or FEATURE_LEVEL, FEATURE_LEVEL)
 
 
-GIVEN_UP = "lost-"
+LOST_DISK_PREFIX = "lost-"
 
 
 class Member(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -90,11 +90,13 @@ class Member(msgspec.Struct, frozen=True, array_like=True, order=True):
         No real disk has a placeholder's incarnation, so all broker versions treat the member as a
         broker that is down.
         """
-        return self.incarnation.startswith(GIVEN_UP)
+        return self.incarnation.startswith(LOST_DISK_PREFIX)
 
     def given_up(self) -> Member:
         """The placeholder that stands for this member once its disk is declared lost."""
-        return self if self.is_given_up else Member(self.node_id, GIVEN_UP + self.incarnation)
+        return (
+            self if self.is_given_up else Member(self.node_id, LOST_DISK_PREFIX + self.incarnation)
+        )
 
 
 class Endpoint(msgspec.Struct, frozen=True, array_like=True):

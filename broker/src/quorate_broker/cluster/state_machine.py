@@ -57,7 +57,7 @@ _MOVING = (
 )
 _GATED_BY_FEATURE_LEVEL = (
     _MOVING
-    | commands.GiveUpDisks
+    | commands.RetireLostDisks
     | commands.ChangeSettings
     | commands.RaiseFeatureLevel
     | commands.UpdateFeatures
@@ -77,17 +77,17 @@ class ClusterStateMachine:
 
     def __init__(
         self,
-        of_topics: Defaults,
+        find_by_topics: Defaults,
         new_topic_id: Callable[[], uuid.UUID],
         is_up: Callable[[int], bool] = always_up,
         knows: int = records.FEATURE_LEVEL,
     ) -> None:
         self.image = Image(knows)
-        self._topics = Topics(self.image, of_topics, new_topic_id, is_up)
+        self._topics = Topics(self.image, find_by_topics, new_topic_id, is_up)
 
-    def configure(self, of_topics: Defaults) -> None:
+    def configure(self, find_by_topics: Defaults) -> None:
         """Sets the defaults for topics that are created from now on."""
-        self._topics.defaults = of_topics
+        self._topics.defaults = find_by_topics
 
     def default_replication_factor(self) -> int:
         return self._topics.default_replication_factor()
@@ -154,8 +154,8 @@ class ClusterStateMachine:
             case commands.ChangeClientMetrics():
                 self._require(records.CLIENT_METRICS)
                 return client_metrics.configure(self.image, command)
-            case commands.GiveUpDisks():
-                return members.give_up(self.image, command)
+            case commands.RetireLostDisks():
+                return members.retire_lost_disks(self.image, command)
             case commands.RestoreTopic():
                 self._require(records.STORAGE_CARE)
                 return deleted_topics.restore(self.image, command)

@@ -159,7 +159,7 @@ class DynamicConfig:
             row = SETTINGS.get(name)
             if name in accepted.BY_BROKERS:
                 continue
-            if row is None and kafka_settings.why_ignored(name):
+            if row is None and kafka_settings.explain_ignored(name):
                 ignored.add(name)
             elif row is None:
                 unknown[name] = None

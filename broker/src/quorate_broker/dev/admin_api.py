@@ -17,7 +17,7 @@ from quorate_broker.web.admin_client import AdminClient
 
 T = TypeVar("T")
 
-LOOK_EVERY_S = 0.02
+POLL_INTERVAL_S = 0.02
 TIMEOUT_S = 5.0
 CHANGE_TIMEOUT_S = 30.0
 
@@ -106,4 +106,4 @@ def eventually(look: Callable[[], T | None], what: str, timeout_s: float = 60.0)
             return seen
         late = f"not seen within {timeout_s:g} s: {what} (last: {seen!r})"
         assert time.perf_counter() < deadline, late
-        time.sleep(LOOK_EVERY_S)
+        time.sleep(POLL_INTERVAL_S)

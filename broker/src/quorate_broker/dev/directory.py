@@ -22,7 +22,7 @@ from quorate_broker import config
 from quorate_broker.dev import plan, processes
 
 STOP_SECONDS = 10.0
-LOOK_EVERY_SECONDS = 0.05
+POLL_INTERVAL_S = 0.05
 
 
 class InUseError(Exception):
@@ -113,10 +113,10 @@ def _end(pid: int) -> None:
     for number in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, number)
-        for _ in range(int(STOP_SECONDS / LOOK_EVERY_SECONDS)):
+        for _ in range(int(STOP_SECONDS / POLL_INTERVAL_S)):
             if not processes.command(pid):
                 return
-            time.sleep(LOOK_EVERY_SECONDS)
+            time.sleep(POLL_INTERVAL_S)
 
 
 def rotate_logs(nodes: Sequence[plan.Node]) -> None:

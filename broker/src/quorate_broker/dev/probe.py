@@ -22,11 +22,11 @@ async def get(node: Node, path: str) -> tuple[int, object]:
 async def not_ready(nodes: Sequence[Node]) -> list[str]:
     """Return a reason for each node that is not ready. The list is empty when all nodes are
     ready."""
-    reasons = await asyncio.gather(*(_why_not_ready(node, nodes) for node in nodes))
+    reasons = await asyncio.gather(*(_explain_not_ready(node, nodes) for node in nodes))
     return [reason for reason in reasons if reason]
 
 
-async def _why_not_ready(node: Node, nodes: Sequence[Node]) -> str:
+async def _explain_not_ready(node: Node, nodes: Sequence[Node]) -> str:
     """Return why the node is not ready, or "" if it is.
 
     A broker is ready if it serves clients, knows a metadata leader (Kafka's controller), and

@@ -443,13 +443,13 @@ class Coordinator:
             return
         self.timers.set(_RETENTION, result.now_ms + self.settings.offsets_retention_check_ms)
         if self._deleted:
-            for key in self._in_transactions.of_topics(self._deleted):
+            for key in self._in_transactions.find_by_topics(self._deleted):
                 result.records.append(records.offset_record(key, None))
         in_transactions = self._in_transactions.groups()
         for group in self._all_groups(result):
             group_id = group.group_id
             kept = self.offsets.of(group_id)
-            deleted = offsets.of_topics(kept, self._deleted)
+            deleted = offsets.find_by_topics(kept, self._deleted)
             lasting = {where: kept[where] for where in kept.keys() - deleted} if deleted else kept
             retention_ms = self.settings.offsets_retention_ms
             old = list(deleted)

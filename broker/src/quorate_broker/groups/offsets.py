@@ -147,7 +147,7 @@ def check_deletion(group: Group, partitions: tuple[Partition, ...]) -> tuple[Err
     )
 
 
-def of_topics(
+def find_by_topics(
     kept: dict[Partition, OffsetValue], topic_ids: frozenset[uuid.UUID]
 ) -> list[Partition]:
     """The partitions with an offset that was committed for one of these topics."""

@@ -36,7 +36,7 @@ class TransactionalOffsets:
         """The partitions of a group with offsets in open transactions."""
         return [key for key in self._offsets if key.group_id == group_id]
 
-    def of_topics(self, topic_ids: frozenset[uuid.UUID]) -> list[OffsetKey]:
+    def find_by_topics(self, topic_ids: frozenset[uuid.UUID]) -> list[OffsetKey]:
         """The keys of the offsets that open transactions have for these topics."""
         return [
             key

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from quorate_broker.inspection.facts import Group, Report, Segment
 from quorate_broker.inspection.replayed_disk import ReplayedDisk
-from quorate_broker.inspection.segments import Claim, Expected, read_segment
+from quorate_broker.inspection.segments import Claim, ExpectedBatch, read_segment
 from quorate_broker.inspection.topics import Topics
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log import datadir, journal, statefile
@@ -31,7 +31,7 @@ _SEGMENT = re.compile(r"(\d{20})\.log")
 _JOURNAL = "raft/state.log"
 T = TypeVar("T")
 
-_PASSING = (".tmp", ".copy", CLEANED)
+_TEMPORARY_SUFFIXES = (".tmp", ".copy", CLEANED)
 
 
 class NothingHereError(Exception):
@@ -88,7 +88,7 @@ def _lone_segment(disk: ReadOnlyDisk, path: str, options: Options) -> Report:
     found = _SEGMENT.fullmatch(name.removesuffix(CLEANED))
     if found is None:
         raise NothingHereError(f"{path} is not a segment: a segment's name is 20 digits and .log")
-    segment = read_segment(disk, path, Expected(int(found[1])), Claim(options.batches))
+    segment = read_segment(disk, path, ExpectedBatch(int(found[1])), Claim(options.batches))
     return _report(path, "segment", None, segment=segment)
 
 
@@ -190,7 +190,7 @@ class _Folder:
         hosted = _read_or_report(self._damage, lambda: statefile.load(self._disk, self._path))
         if known is None and not self._damage and any(map(_SEGMENT.fullmatch, names)):
             self._damage.append("there are segments but no checkpoint")
-        passing = [name for name in names if name.endswith(_PASSING)]
+        passing = [name for name in names if name.endswith(_TEMPORARY_SUFFIXES)]
         if passing:
             self._notes.append(
                 f"unfinished files, which the next start removes or completes: {passing}"
@@ -225,14 +225,14 @@ class _Folder:
         claims = {} if known is None else {facts.base_offset: facts for facts in known.segments}
         for base in sorted(set(claims) - bases):
             self._damage.append(f"{segment_name(base)} is missing, although it was synced")
-        wanted = sorted(self._of_this_log(known, bases))
+        wanted = sorted(self._live_base_offsets(known, bases))
         found: list[Segment] = []
         for base in wanted:
             facts = claims.get(base)
             claim = Claim(self._options.batches, is_last=base == wanted[-1])
             if facts is not None:
                 claim = replace(claim, synced_bytes=facts.size, index_entries=facts.index_entries)
-            expected = Expected(
+            expected = ExpectedBatch(
                 base,
                 None if facts is None else facts.base_index,
                 max(0, found[-1].last_term) if found and not found[-1].damage else 0,
@@ -252,7 +252,7 @@ class _Folder:
             found.append(segment)
         return found
 
-    def _of_this_log(self, known: Checkpoint | None, bases: set[int]) -> set[int]:
+    def _live_base_offsets(self, known: Checkpoint | None, bases: set[int]) -> set[int]:
         """Return the base offsets of the log's segments, except segments that are about to be
         deleted."""
         if known is None:
@@ -267,7 +267,7 @@ class _Folder:
         return bases - merged - old
 
     def _segment(
-        self, base: int, expected: Expected, claim: Claim, known: Checkpoint | None
+        self, base: int, expected: ExpectedBatch, claim: Claim, known: Checkpoint | None
     ) -> Segment | None:
         name = segment_name(base)
         swapping = known is not None and any(swap.base_offset == base for swap in known.swaps)

@@ -18,11 +18,11 @@ from quorate_broker.log.segments.terms import TermTable
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import HEADER_SIZE, BatchHeader
 
-_MOST_PRODUCERS = 1_000
+_MAX_PRODUCERS = 1_000
 
 
 @dataclass(slots=True)
-class Expected:
+class ExpectedBatch:
     """The expected offset, index and term of the next batch. Unknown values are None."""
 
     offset: int
@@ -40,7 +40,7 @@ class Expected:
 
 
 @dataclass(slots=True)
-class Scanned:
+class ScanResult:
     """The result of `scan`."""
 
     end: int = 0
@@ -61,7 +61,7 @@ class Scanned:
         self.first_term = found.term if self.batches == 1 else self.first_term
         self.last_term = found.term
         self.max_timestamp = max(self.max_timestamp, found.max_timestamp)
-        if found.producer_id >= 0 and len(self.producers) < _MOST_PRODUCERS:
+        if found.producer_id >= 0 and len(self.producers) < _MAX_PRODUCERS:
             self.producers[found.producer_id] = None
         if wants_list:
             self.listed.append(found)
@@ -77,10 +77,10 @@ class Claim:
     is_last: bool = True
 
 
-def scan(disk: Disk, handle: int, expected: Expected, *, wants_list: bool) -> Scanned:
+def scan(disk: Disk, handle: int, expected: ExpectedBatch, *, wants_list: bool) -> ScanResult:
     """Read from the beginning to the first invalid byte, or to the end."""
     size = disk.size(handle)
-    scanned = Scanned()
+    scanned = ScanResult()
     while scanned.end < size:
         head = disk.pread(handle, HEADER_SIZE, scanned.end)
         if not any(head):
@@ -100,7 +100,7 @@ def scan(disk: Disk, handle: int, expected: Expected, *, wants_list: bool) -> Sc
     return scanned
 
 
-def _problem(header: BatchHeader, data: bytes, expected: Expected) -> str | None:
+def _problem(header: BatchHeader, data: bytes, expected: ExpectedBatch) -> str | None:
     if header.size > len(data):
         return "the batch is cut short"
     if not batch.verify_crc(data, header):
@@ -146,14 +146,14 @@ def _kind(header: BatchHeader, data: bytes) -> str:
     return "transaction" if header.is_transactional else "records"
 
 
-def _advance(expected: Expected, header: BatchHeader) -> None:
+def _advance(expected: ExpectedBatch, header: BatchHeader) -> None:
     expected.offset = header.next_offset
     expected.term = header.leader_epoch
     if expected.index is not None:
         expected.index += max(1, header.last_offset_delta + 1)
 
 
-def read_segment(disk: Disk, file: str, expected: Expected, claim: Claim) -> Segment:
+def read_segment(disk: Disk, file: str, expected: ExpectedBatch, claim: Claim) -> Segment:
     """Inspect one file; afterwards `expected` is the position after its last valid entry."""
     base_offset = expected.offset
     damage: list[str] = []
@@ -161,7 +161,7 @@ def read_segment(disk: Disk, file: str, expected: Expected, claim: Claim) -> Seg
     with opened(disk, file) as handle:
         file_bytes = disk.size(handle)
         scanned = scan(disk, handle, expected, wants_list=claim.wants_list)
-        for text, is_bad in _rest(disk, handle, scanned, expected.offset, claim):
+        for text, is_bad in _check_tail(disk, handle, scanned, expected.offset, claim):
             (damage if is_bad else notes).append(text)
     return Segment(
         name=posixpath.basename(file),
@@ -183,8 +183,8 @@ def read_segment(disk: Disk, file: str, expected: Expected, claim: Claim) -> Seg
     )
 
 
-def _rest(
-    disk: Disk, handle: int, scanned: Scanned, next_offset: int, claim: Claim
+def _check_tail(
+    disk: Disk, handle: int, scanned: ScanResult, next_offset: int, claim: Claim
 ) -> Iterator[tuple[str, bool]]:
     """Yield findings about the bytes after the last valid entry, as (message, is damage) pairs."""
     if claim.synced_bytes is not None and scanned.end < claim.synced_bytes:

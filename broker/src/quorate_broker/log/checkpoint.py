@@ -78,7 +78,7 @@ _decoder = msgspec.msgpack.Decoder(Checkpoint)
 """The decoder is built at import, because msgspec can crash if several threads build it at once."""
 
 
-def of_layout(layout: Layout, extra_index: int, extra: bytes) -> Checkpoint:
+def from_layout(layout: Layout, extra_index: int, extra: bytes) -> Checkpoint:
     """Returns a checkpoint of the whole layout, which is valid once all entries are synced."""
     return Checkpoint(
         start_offset=layout.start_offset,

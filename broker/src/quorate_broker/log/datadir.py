@@ -14,7 +14,7 @@ node.json has survived.
 
 A copy of a directory, such as a restored backup, also gets a new incarnation, because it may lack
 recent votes and records. To detect a copy, node.json stores its own inode number and generation
-(its *birthmark*), which copying changes. The file is recreated at every start.
+(in the field `birthmark`), which copying changes. The file is recreated at every start.
 """
 
 from __future__ import annotations
@@ -46,7 +46,8 @@ Older brokers refuse to open this format. They cannot replay the journal, so the
 acknowledged records.
 """
 _DAMAGED_JOURNAL = "damaged append journal"
-"""A birthmark that matches no file. Storing it makes the broker treat the directory as a copy."""
+"""A file identity that matches no file. Storing it makes the broker treat the directory as a
+copy."""
 _LOCK = "LOCK"
 _NODE = "node.json"
 _GROUPS = "groups"
@@ -68,7 +69,7 @@ class NodeFile:
     phase: str = "empty"
     genesis: dict[str, Any] | None = None
     birthmark: str = field(default="", compare=False)
-    """The identity of the node.json file when it was written; see `Disk.birthmark`."""
+    """The identity of the node.json file when it was written; see `Disk.file_identity`."""
     resumed: bool = False
     """Whether the node has adopted a copied directory as its own. The next start clears this
     flag."""
@@ -142,7 +143,7 @@ class DataDir:
             return
         assert (node.node_id, node.incarnation) == (self.node.node_id, self.node.incarnation)
         if copied is not None:
-            self._put_aside(copied)
+            self._move_to_retired(copied)
         self.node = _write(self._disk, self.path, node)
         if copied is not None:  # without a journal, the node would appear to have lost its votes
             StateJournal.open(self._disk, self.journal_path).close()
@@ -213,12 +214,12 @@ class DataDir:
         explains `pair`. Blocking.
         """
         source = self.group_path(topic_id, partition)
-        target = self._aside(f"{posixpath.basename(source)}.{reason}")
+        target = self._unused_retired_path(f"{posixpath.basename(source)}.{reason}")
         self._disk.mkdirs(target)
         quarantine_log(self._disk, source, target, pair)
         return target
 
-    def _aside(self, name: str) -> str:
+    def _unused_retired_path(self, name: str) -> str:
         """Returns an unused path under retired/."""
         number = 1
         while self._disk.exists(target := f"{self.path}/{_RETIRED}/{name}.{number}"):
@@ -227,15 +228,15 @@ class DataDir:
 
     def set_aside(self) -> str:
         """Put everything under retired/: the next `open` finds an empty directory. Blocking."""
-        return self._put_aside(self.copied or self.node)
+        return self._move_to_retired(self.copied or self.node)
 
-    def _put_aside(self, owner: NodeFile) -> str:
+    def _move_to_retired(self, owner: NodeFile) -> str:
         """Move all data to a new folder under retired/, and return that folder.
 
         node.json is moved last, so that a crash leaves the directory with its old identity. The
         cluster then rejects the broker again, and the broker moves the remaining files.
         """
-        target = self._aside(f"node-{owner.node_id}.{owner.incarnation}")
+        target = self._unused_retired_path(f"node-{owner.node_id}.{owner.incarnation}")
         self._disk.mkdirs(target)
         for name in (_GROUPS, blocks.FOLDER, posixpath.dirname(JOURNAL), _NODE):
             if self._disk.exists(f"{self.path}/{name}"):
@@ -290,17 +291,17 @@ def _is_copy(disk: Disk, path: str, node: NodeFile) -> bool:
     """Whether the directory is a copy. That matters only after the node has joined a cluster,
     because until then the node has neither voted nor acknowledged entries.
     """
-    found = disk.birthmark(f"{path}/{_NODE}")
+    found = disk.file_identity(f"{path}/{_NODE}")
     return node.phase == _FORMED_PHASE and "" != found != node.birthmark != ""
 
 
 def _write(disk: Disk, path: str, node: NodeFile) -> NodeFile:
     """Writes node.json. The temporary file is created before `replace_file` writes it, because the
-    content includes the file's own birthmark.
+    content includes the file's own identity.
     """
     temporary = f"{path}/{_NODE}{TEMPORARY}"
     close_quietly(disk, disk.open(temporary, create=True))
-    node = replace(node, birthmark=disk.birthmark(temporary))
+    node = replace(node, birthmark=disk.file_identity(temporary))
     replace_file(disk, path, _NODE, _encode(node))
     return node
 

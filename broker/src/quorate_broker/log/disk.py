@@ -25,11 +25,14 @@ Buffer = bytes | bytearray | memoryview
 _IOV_MAX = 1024
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 """The error numbers that a full disk returns."""
-_NO_ROOM = FULL | {errno.EFBIG, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS}
+UNLIMITED_BYTES = 1 << 62
+"""A file system that reports at least this size (4 EiB) has no fixed capacity. Its reserve is a
+fixed number of bytes instead of a percentage."""
+_PREALLOCATION_ERRORS = FULL | {errno.EFBIG, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS}
 _MAX_SEPARATE_SYNCS = 4
 """Up to this many files are synced one by one. For more files, a single syncfs is faster, although
 it also syncs unrelated files."""
-_TELLS_ALL = tuple(map(int, os.uname().release.split(".")[:2])) >= (5, 8)
+_SYNCFS_REPORTS_ERRORS = tuple(map(int, os.uname().release.split(".")[:2])) >= (5, 8)
 """Whether syncfs reports failed writes, as fdatasync does."""
 _OVERWRITING = frozenset({0xEF53, 0x58465342})
 """The file systems that overwrite blocks in place: ext4 and xfs."""
@@ -144,7 +147,7 @@ class Disk(Protocol):
         """Whether a file or folder exists at `path`."""
         ...
 
-    def birthmark(self, path: str) -> str:
+    def file_identity(self, path: str) -> str:
         """Return an id that differs between a file and its copies, or "" if that is unsupported."""
         ...
 
@@ -263,7 +266,7 @@ class OsDisk:
         )
         if (
             several
-            and _TELLS_ALL
+            and _SYNCFS_REPORTS_ERRORS
             and error_handle is not None
             and _kind(error_handle) in _JOURNALLED
         ):
@@ -281,7 +284,7 @@ class OsDisk:
     def exists(self, path: str) -> bool:
         return os.path.lexists(path)
 
-    def birthmark(self, path: str) -> str:
+    def file_identity(self, path: str) -> str:
         handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             if _kind(handle) not in _STABLE_INODES:
@@ -408,7 +411,7 @@ def supports_append_journal(path: str) -> bool:
     """Whether syncfs is reliable for this folder, and overwriting a file needs no free space."""
     handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        return _TELLS_ALL and _kind(handle) in _OVERWRITING
+        return _SYNCFS_REPORTS_ERRORS and _kind(handle) in _OVERWRITING
     finally:
         os.close(handle)
 
@@ -440,7 +443,7 @@ def reserve(disk: Disk, handle: int, at: int, size: int) -> bool:
     try:
         disk.preallocate(handle, at, size)
     except OSError as error:
-        if error.errno not in _NO_ROOM:
+        if error.errno not in _PREALLOCATION_ERRORS:
             raise
         return False
     return True

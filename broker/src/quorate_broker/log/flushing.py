@@ -26,7 +26,7 @@ from quorate_broker.log.view import LogView
 
 
 @dataclass(slots=True)
-class Cut:
+class PendingTruncation:
     """A truncation that has taken effect in memory, but not yet in the files."""
 
     index: int
@@ -50,11 +50,15 @@ class FlushedLog(LogView):
         self._unsealed: list[Segment] = self._layout.segments[-1:]
         self._synced_index = self._layout.next_index - 1
         self._job: Job | None = None
-        self._cut: Cut | None = None  # the truncation that the next job must apply
-        self._cut_in_flight: Cut | None = None  # a truncation made during the running job
+        self._cut: PendingTruncation | None = None  # the truncation that the next job must apply
+        self._cut_in_flight: PendingTruncation | None = (
+            None  # a truncation made during the running job
+        )
         self._reset: Reset | None = None  # the reset that the next job must apply
-        self._left_behind: list[Segment] = []  # segments that a reset dropped, still to be closed
-        self._is_overtaken = False  # whether a reset has made the running job obsolete
+        self._dropped_by_reset: list[
+            Segment
+        ] = []  # segments that a reset dropped, still to be closed
+        self._is_job_obsolete = False  # whether a reset has made the running job obsolete
         # The swaps that the next job must apply.
         self._swaps: list[tuple[Segment, checkpoints.Swap]] = []
         self._swaps_in_flight: list[Segment] = []
@@ -159,11 +163,11 @@ class FlushedLog(LogView):
         if self._reset is None:
             return
         job.reset, self._reset = self._reset, None
-        for segment in self._left_behind:
+        for segment in self._dropped_by_reset:
             if segment.handle is not None:
                 job.reset.handles.append(segment.handle)
                 segment.handle = None
-        self._left_behind = []
+        self._dropped_by_reset = []
 
     def _add_cut(self, job: Job) -> None:
         cut = self._cut
@@ -212,7 +216,7 @@ class FlushedLog(LogView):
         for segment in self._layout.segments:
             if segment not in added:
                 self._add_index(job, segment)
-        known = self._known()
+        known = self._build_checkpoint()
         job.checkpoint = checkpoints.encode(known)
         job.fills = self._ends_recovery
         self._add_swaps(job, known)
@@ -221,8 +225,8 @@ class FlushedLog(LogView):
         self._wants_checkpoint = False
         self._bytes_since_checkpoint = 0
 
-    def _known(self) -> checkpoints.Checkpoint:
-        known = checkpoints.of_layout(self._layout, self._extra_index, self._extra)
+    def _build_checkpoint(self) -> checkpoints.Checkpoint:
+        known = checkpoints.from_layout(self._layout, self._extra_index, self._extra)
         return structs.replace(known, recovering=False, pair=b"") if self._ends_recovery else known
 
     def _add_swaps(self, job: Job, known: checkpoints.Checkpoint) -> None:
@@ -248,8 +252,8 @@ class FlushedLog(LogView):
         self._job = None
         cut, self._cut_in_flight = self._cut_in_flight, None
         self._take_handles(job)
-        if self._is_overtaken:
-            self._is_overtaken = False
+        if self._is_job_obsolete:
+            self._is_job_obsolete = False
             return
         if job.fills:
             self._layout.recovering = self._ends_recovery = False
@@ -290,7 +294,7 @@ class FlushedLog(LogView):
         for write in job.writes:
             write.segment.handle, write.segment.allocated = write.handle, write.allocated
 
-    def _publish(self, write: SegmentWrite, cut: Cut | None) -> None:
+    def _publish(self, write: SegmentWrite, cut: PendingTruncation | None) -> None:
         segment = write.segment
         segment.written = write.end
         if cut is not None and segment is cut.segment:
@@ -301,7 +305,7 @@ class FlushedLog(LogView):
 
     # ---------------------------------------------------------------------------- scheduling work
 
-    def _schedule_cut(self, cut: Cut) -> None:
+    def _schedule_cut(self, cut: PendingTruncation) -> None:
         """Schedule a file truncation, unless the removed entries only ever existed in memory."""
         segment = cut.segment
         if self._job is not None and (
@@ -321,14 +325,14 @@ class FlushedLog(LogView):
         if self._cut is not None:
             cut.dropped = self._cut.dropped + cut.dropped
         if self._on_disk_index > cut.index:
-            cut.lowered = self._lowered(segment)
+            cut.lowered = self._encode_after_truncation(segment)
         self._cut = cut
 
-    def _lowered(self, segment: Segment) -> tuple[IndexWrite, bytes]:
+    def _encode_after_truncation(self, segment: Segment) -> tuple[IndexWrite, bytes]:
         """Returns the index and the checkpoint of the log directly after a truncation."""
         assert segment.index is not None, "the active segment's index is in memory"
         index = IndexWrite(segment, 0, segment.index.encode(0, len(segment.index)))
-        known = self._known()
+        known = self._build_checkpoint()
         swaps = [swap for new, swap in self._swaps if new in self._layout.segments]
         return index, checkpoints.encode(structs.replace(known, swaps=swaps))
 
@@ -345,10 +349,10 @@ class FlushedLog(LogView):
 
     def _reset_state(self) -> None:
         """Discards all pending work, and marks the running job as obsolete."""
-        self._left_behind += self._layout.segments
+        self._dropped_by_reset += self._layout.segments
         if self._cut is not None:
-            self._left_behind += self._cut.dropped
-        self._is_overtaken = self._job is not None
+            self._dropped_by_reset += self._cut.dropped
+        self._is_job_obsolete = self._job is not None
         self._cut = self._cut_in_flight = None
         self._swaps, self._swaps_in_flight = [], []
         self._strays, self._strays_in_flight = [], []
@@ -359,7 +363,7 @@ class FlushedLog(LogView):
 
     def _close_files(self) -> None:
         """Closes the files, including those that a failed job opened or left open."""
-        gone = self._left_behind + (self._cut.dropped if self._cut is not None else [])
+        gone = self._dropped_by_reset + (self._cut.dropped if self._cut is not None else [])
         left: list[int] = []
         if self._job is not None:
             self._take_handles(self._job)

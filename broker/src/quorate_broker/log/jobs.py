@@ -32,13 +32,18 @@ from quorate_broker.log import statefile
 from quorate_broker.log.batched_sync import replace_file
 from quorate_broker.log.checkpoint import Swap
 from quorate_broker.log.disk import Buffer, Disk, close_quietly, reserve
-from quorate_broker.log.segments.files import carry_out, remove_segment, sweep, write_index_entries
+from quorate_broker.log.segments.files import (
+    apply_swaps,
+    remove_segment,
+    sweep,
+    write_index_entries,
+)
 from quorate_broker.log.segments.index import ENTRY_SIZE
 from quorate_broker.log.segments.layout import Segment
 
 # A new segment preallocates only about as much space as it already uses, so that small partitions
 # need little disk space.
-_LEAST_PREALLOCATION = 64 << 10
+_MIN_PREALLOCATION = 64 << 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,7 +184,7 @@ class Job:
             self._write_index(index)
         if self.swapping is not None:
             replace_file(self.disk, self.path, checkpoints.NAME, self.swapping)
-            carry_out(self.disk, self.path, self.swaps)
+            apply_swaps(self.disk, self.path, self.swaps)
         if self.checkpoint is not None:
             replace_file(self.disk, self.path, checkpoints.NAME, self.checkpoint)
         self._remove()
@@ -245,7 +250,7 @@ class Job:
         assert write.handle is not None, "the segment must be open"
         if write.end <= write.allocated:
             return
-        chunk = min(write.reserve.chunk_bytes, max(_LEAST_PREALLOCATION, write.end))
+        chunk = min(write.reserve.chunk_bytes, max(_MIN_PREALLOCATION, write.end))
         target = min(write.end + chunk, write.reserve.limit)
         size = target - write.allocated
         reserved = target > write.end and reserve(self.disk, write.handle, write.allocated, size)

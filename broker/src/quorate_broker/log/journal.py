@@ -114,7 +114,7 @@ class StateJournal:
         self._sequence = 0
         self._pending: _Changes = {}
         self._job: JournalJob | None = None
-        content = self._whole()
+        content = self._encode_all()
         folder, name = posixpath.split(path)
         replace_file(disk, folder, name, content)
         self._handle = disk.open(path)
@@ -164,7 +164,7 @@ class StateJournal:
         content = _block(self._sequence, pending)
         rewrite = self._size + len(content) > _REWRITE_BYTES and self._size > 2 * self._least_size()
         if rewrite:
-            content = self._whole()
+            content = self._encode_all()
         self._job = JournalJob(
             disk=self._disk,
             path=self._path,
@@ -195,7 +195,7 @@ class StateJournal:
                 self.job_done(job)
         self._disk.close(self._handle)
 
-    def _whole(self) -> bytes:
+    def _encode_all(self) -> bytes:
         changes: _Changes = dict(self.states)
         return _block(self._sequence, changes)
 

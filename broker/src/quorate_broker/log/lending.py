@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.log.flushing import FlushedLog
-from quorate_broker.log.segments.index import NO_TIME, DamagedIndexError, IndexTail, Place
+from quorate_broker.log.segments.index import NO_TIME, BatchLocation, DamagedIndexError, IndexTail
 
 if TYPE_CHECKING:
     from quorate_native import Summary
@@ -71,7 +71,7 @@ class LendingLog(FlushedLog):
         if self._unsealed != [active] or active.handle is None or index is None:
             return None
         if job is not None and (
-            self._cut_in_flight or self._is_overtaken or not job.only_appends_to(active)
+            self._cut_in_flight or self._is_job_obsolete or not job.only_appends_to(active)
         ):
             return None
         return LogEnd(
@@ -101,9 +101,9 @@ class LendingLog(FlushedLog):
         except DamagedIndexError:  # the next read rebuilds the index
             return None
         if offset >= self.next_offset:
-            place = Place(self.next_offset, self.last_index, segment.size)
+            place = BatchLocation(self.next_offset, self.last_index, segment.size)
         elif (entry := self._cache.entry_of_offset(offset)) and entry.segment is segment:
-            place = Place(entry.base_offset, entry.first_index, entry.position)
+            place = BatchLocation(entry.base_offset, entry.first_index, entry.position)
         is_lent = self.is_lent and segment is self._layout.active
         end = None if is_lent else min(segment.size, segment.written)
         term = self.term_at(place.index) or 0

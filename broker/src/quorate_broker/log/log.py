@@ -26,13 +26,13 @@ from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log.batched_sync import Steps, run_steps
 from quorate_broker.log.disk import Buffer, Disk, close_quietly
 from quorate_broker.log.entry_cache import Entry
-from quorate_broker.log.flushing import Cut
+from quorate_broker.log.flushing import PendingTruncation
 from quorate_broker.log.jobs import Job as Job
 from quorate_broker.log.jobs import Reset
 from quorate_broker.log.lending import LendingLog
 from quorate_broker.log.recovery import recovery
 from quorate_broker.log.recovery.recovery import RecoveryReport as RecoveryReport
-from quorate_broker.log.segments.cleaner_files import Cleaned, CleanedSegment
+from quorate_broker.log.segments.cleaner_files import CleanedSegment, CleanerResult
 from quorate_broker.log.segments.layout import Prefix, Segment, note
 from quorate_broker.log.segments.reader import follow
 from quorate_broker.log.settings import LogSettings as LogSettings
@@ -165,7 +165,7 @@ class Log(LendingLog):
         if self._extra_index > index:
             self._extra_index, self._extra = self.first_index - 1, b""
         self._synced_index = min(self._synced_index, index)
-        self._schedule_cut(Cut(index, segment, position, dropped))
+        self._schedule_cut(PendingTruncation(index, segment, position, dropped))
 
     def _position_of(self, segment: Segment, index: int) -> int:
         """Returns the file position of the entry that begins at `index`."""
@@ -180,7 +180,7 @@ class Log(LendingLog):
 
     def _reindex(self, segment: Segment, position: int, last_index: int) -> None:
         """Truncate the sparse index at `position`, and re-add the batches since its last entry."""
-        place = self._files.sound_index(segment).cut(position)
+        place = self._files.writable_index(segment).cut(position)
         if place is None:
             return
         for first_index, header, data in self.walk(place.index, self.settings.index_interval_bytes):
@@ -272,11 +272,11 @@ class Log(LendingLog):
         self._layout.restart_after(prefix)
         self._synced_index = self._on_disk_index = -1
         self._extra_index, self._extra = prefix.index, extra
-        known = checkpoints.of_layout(self._layout, prefix.index, extra)
+        known = checkpoints.from_layout(self._layout, prefix.index, extra)
         self._reset = Reset(checkpoints.encode(structs.replace(known, sweeping=True)))
         self._wants_checkpoint = True
 
-    def swap(self, cleaned: Cleaned) -> bool:
+    def swap(self, cleaned: CleanerResult) -> bool:
         """Replace old segments with their compacted versions. A job renames the files later.
 
         Returns False if an old segment has left the log meanwhile, or the new files cannot be
@@ -289,7 +289,7 @@ class Log(LendingLog):
                 self._strays += [new.segment_file, new.index_file]
             return False
         for new, handle in zip(cleaned.segments, handles, strict=True):
-            segment = _of_cleaned(new, handle)
+            segment = _make_compacted_segment(new, handle)
             self._layout.swap(segment, new.replaces)
             for old in new.replaces:
                 self._files.remove(old)
@@ -300,7 +300,7 @@ class Log(LendingLog):
         self._wants_checkpoint = True
         return True
 
-    def _open_cleaned(self, cleaned: Cleaned) -> list[int] | None:
+    def _open_cleaned(self, cleaned: CleanerResult) -> list[int] | None:
         replaced = [old for new in cleaned.segments for old in new.replaces]
         if self.failed is not None or any(old not in self._layout.segments for old in replaced):
             return None
@@ -344,7 +344,7 @@ class Log(LendingLog):
         active.allocated = active.size
 
 
-def _of_cleaned(cleaned: CleanedSegment, handle: int) -> Segment:
+def _make_compacted_segment(cleaned: CleanedSegment, handle: int) -> Segment:
     size = cleaned.size
     return Segment(
         base_offset=cleaned.base_offset,

@@ -21,7 +21,7 @@ from quorate_broker.log.segments.index import NO_TIME, DamagedIndexError, Sparse
 from quorate_broker.log.segments.layout import Layout, Prefix, Segment
 from quorate_broker.log.segments.openfiles import OpenFiles
 from quorate_broker.log.segments.prefetch import Prefetch
-from quorate_broker.log.segments.reader import Found
+from quorate_broker.log.segments.reader import SegmentEntry
 from quorate_broker.log.segments.terms import TermTable
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader
@@ -239,7 +239,7 @@ class LogView:
         Raises BelowLogStartError if the entries were deleted, and CorruptLogError if they are
         corrupt.
         """
-        self._must_be_sound()
+        self._raise_if_corrupt()
         if first_index < self.first_index:
             raise BelowLogStartError(f"index {first_index} is before {self.first_index}")
         assert first_index <= self.last_index + 1, "the index is after the end of the log"
@@ -270,7 +270,7 @@ class LogView:
         Internal entries are skipped. The result has at least one batch, if any exists. Raises
         BelowLogStartError and CorruptLogError.
         """
-        self._must_be_sound()
+        self._raise_if_corrupt()
         if offset < self.start_offset:
             raise BelowLogStartError(f"offset {offset} is before {self.start_offset}")
         end_offset = min(end_offset, self.next_offset)
@@ -316,7 +316,7 @@ class LogView:
         begin = None
         if segment.index is not None:
             with suppress(DamagedIndexError):  # the reader will rebuild the index
-                begin = segment.index.begin_of(first_index)
+                begin = segment.index.position_before(first_index)
         return self._files.prefetch(segment, first_index, begin, max_bytes)
 
     def finish_prefetch(self, done: Prefetch) -> None:
@@ -331,7 +331,7 @@ class LogView:
 
     def _old_entries(
         self, segment: Segment, index: int, max_bytes: int, taken: Sized = ()
-    ) -> Iterator[Found]:
+    ) -> Iterator[SegmentEntry]:
         """Reads and verifies a segment's entries, starting with the entry that holds `index`.
 
         The disk is read in chunks of about `max_bytes`. `taken` is the caller's list of results,
@@ -351,14 +351,16 @@ class LogView:
             self.corrupt = f"{self._path}: {error}"
             raise
 
-    def _from_disk(self, segment: Segment, index: int, size: int, taken: Sized) -> Iterator[Found]:
+    def _from_disk(
+        self, segment: Segment, index: int, size: int, taken: Sized
+    ) -> Iterator[SegmentEntry]:
         found = None
         for found in self._files.reader(segment).entries(index, size, taken):
             yield found
         if found is None:  # otherwise `walk` would loop forever
             raise CorruptLogError(f"{segment.name}: its index leads past index {index}")
 
-    def _must_be_sound(self) -> None:
+    def _raise_if_corrupt(self) -> None:
         if self.corrupt is not None:
             raise CorruptLogError(self.corrupt)
 
@@ -401,7 +403,7 @@ class LogView:
 
     def query_index(self, segment: Segment, question: Callable[[SparseIndex], T]) -> T:
         """Queries a segment's index, and rebuilds the index if the query meets a damaged entry."""
-        self._must_be_sound()
+        self._raise_if_corrupt()
         try:
             return question(self._files.index(segment))
         except DamagedIndexError:

@@ -20,7 +20,7 @@ from collections.abc import Callable
 
 QUIET_PART, IDLE_PART, BUSY_PART = 1 / 2, 5 / 8, 7 / 8
 SEGMENTS_PART = 1 / 16
-COUNT_MS = 2_000
+COUNT_INTERVAL_MS = 2_000
 """The interval at which the open files are counted. Between counts, the files that the data path
 opens are added to the last count."""
 
@@ -65,7 +65,7 @@ class FileBudget:
     def _read_open(self) -> int:
         now_ms = self._monotonic_ms()
         if now_ms >= self._due_ms:
-            self._due_ms = now_ms + COUNT_MS
+            self._due_ms = now_ms + COUNT_INTERVAL_MS
             try:
                 self._open = self._count()
             except OSError:  # no file descriptor was left to open the directory

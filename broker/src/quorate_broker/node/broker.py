@@ -31,7 +31,7 @@ from quorate_broker.node.data_path.data_path import DataPath, Storage
 from quorate_broker.node.data_path.group_commit import GroupCommit
 from quorate_broker.node.dns_readiness import DnsReadiness
 from quorate_broker.node.environment import NativeEnvironment
-from quorate_broker.node.gossip import Gossiping
+from quorate_broker.node.gossip import GossipService
 from quorate_broker.node.local_replicas import LocalReplicas
 from quorate_broker.node.maintenance.deleted_topics import DeletedTopicFiles
 from quorate_broker.node.maintenance.log_maintenance import LogMaintenance
@@ -119,7 +119,7 @@ class Broker:
         )
         self.transfers = Transfers(manager, peers, clock, leaders)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
-        self._gossip = Gossiping(
+        self._gossip = GossipService(
             manager, peers, leaders, self.flanking_nodes, refresh, (rpc.host, rpc.port)
         )
         self.config_publisher = ConfigPublisher(

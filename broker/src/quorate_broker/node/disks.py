@@ -20,13 +20,13 @@ from quorate_broker.raft.messages import HardState, Peer
 
 T = TypeVar("T")
 
-AGAIN_S = 0.5
+RETRY_DELAY_S = 0.5
 
 Done = Callable[[OSError | None], None]
 """A callback that runs on the event loop after a job. It receives the job's error, or None."""
 
 
-class RunsBlocking(Protocol):
+class BlockingJob(Protocol):
     @property
     def run(self) -> Callable[[], None]: ...
 
@@ -117,18 +117,18 @@ class Disks:
         for group in sorted(self._journal.states.keys() - living):
             self._journal.remove(group)
 
-    def run(self, job: RunsBlocking, done: Done) -> None:
+    def run(self, job: BlockingJob, done: Done) -> None:
         """Run a job outside the event loop. Then call `done` on the event loop with the job's
         error, or with None."""
         appends = self.appends
         if not (appends is not None and isinstance(job, Job) and appends.try_start(job, done)):
             self.run_in_thread(job, done)
 
-    def run_in_thread(self, job: RunsBlocking, done: Done) -> None:
+    def run_in_thread(self, job: BlockingJob, done: Done) -> None:
         """Runs a job in one of the `workers`, never in a thread of the native extension."""
         self._enqueue(WorkQueue.LOGS, job, done)
 
-    def _enqueue(self, way: WorkQueue, job: RunsBlocking, done: Done) -> None:
+    def _enqueue(self, way: WorkQueue, job: BlockingJob, done: Done) -> None:
         def work() -> None:
             try:
                 job.run()
@@ -188,7 +188,7 @@ class Disks:
     def _journal_written(self, job: JournalJob, error: OSError | None) -> None:
         assert self._journal is not None
         if error is not None and job.error is None:  # the disk is full, so retry later
-            self._loop.call_later(AGAIN_S, self._enqueue_journal, job)
+            self._loop.call_later(RETRY_DELAY_S, self._enqueue_journal, job)
             return
         if error is not None:
             self.journal_lost = True

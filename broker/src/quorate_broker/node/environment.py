@@ -28,7 +28,7 @@ from quorate_broker.raft.messages import Peer
 if TYPE_CHECKING:
     from quorate_native import DataPath
 
-LEAST_RESERVE_BYTES = 1 << 20
+MIN_RESERVE_BYTES = 1 << 20
 MAX_JOURNAL_FILE_BYTES = 32 << 20
 Resolves = Callable[[str], Awaitable[bool]]
 
@@ -68,7 +68,7 @@ class Environment:
     ballast_bytes: int = 0
     """The size of the ballast, a file that reserves space for essential writes on a full disk. See
     `log.disk_layers.ballast`."""
-    least_reserve_bytes: int = LEAST_RESERVE_BYTES
+    least_reserve_bytes: int = MIN_RESERVE_BYTES
     """The lower limit of the disk space that the broker keeps free (`maintenance.disk_space`). A
     simulator lowers this limit to match its tiny logs."""
     native: NativeEnvironment | None = None

@@ -24,16 +24,16 @@ import msgspec
 
 from quorate_broker.net.peers.peers import Peers
 from quorate_broker.node.membership.flanking_nodes import FlankingNodes
-from quorate_broker.node.replicas.leaders import Gossip, Lead, Leaders
+from quorate_broker.node.replicas.leaders import Gossip, LeaderClaim, Leaders
 from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica_state import NO_LEADER
 
-EVERY_MS = 500
-ALL_EVERY = 10
+INTERVAL_MS = 500
+FULL_GOSSIP_ROUNDS = 10
 
 
-class Gossiping:
+class GossipService:
     """Exchanges partition leadership information with the other brokers.
 
     `changed` is called after an update of the leader table. `address` is the address at which other
@@ -56,7 +56,7 @@ class Gossiping:
         self._changed = changed
         self._address = address
         self._loop = asyncio.get_running_loop()
-        self._changes: dict[str, Lead] = {}
+        self._changes: dict[str, LeaderClaim] = {}
         self._turn = 0
         self._due_ms = 0
 
@@ -64,9 +64,9 @@ class Gossiping:
         """Send a heartbeat or the full state, if one is due."""
         if now_ms < self._due_ms:
             return
-        self._due_ms = now_ms + EVERY_MS
+        self._due_ms = now_ms + INTERVAL_MS
         self._turn += 1
-        if self._turn % ALL_EVERY == 0:
+        if self._turn % FULL_GOSSIP_ROUNDS == 0:
             self.send_all()
         else:
             self._send(())
@@ -135,7 +135,7 @@ class Gossiping:
         self._flanking_nodes.update_from_leader(gossip.flanking, gossip.term)
         return gossip.address
 
-    def _wake_unclaimed(self, sender: int, leads: Iterable[Lead]) -> None:
+    def _wake_unclaimed(self, sender: int, leads: Iterable[LeaderClaim]) -> None:
         claimed = {lead.group: lead.term for lead in leads}
         for partition in self._replica_manager.quiesced():
             state = partition.state
@@ -152,13 +152,13 @@ class Gossiping:
         news, self._changes = self._changes, {}
         self._send(news.values())
 
-    def _build_lead(self, partition: Partition) -> Lead:
+    def _build_lead(self, partition: Partition) -> LeaderClaim:
         state, me = partition.state, self._peers.me.node_id
         in_sync = tuple(sorted(state.in_sync))
-        return Lead(partition.group, state.term, me, in_sync, state.held_by_all)
+        return LeaderClaim(partition.group, state.term, me, in_sync, state.held_by_all)
 
     def _send(
-        self, leads: Iterable[Lead], lost: tuple[str, ...] = (), *, full: bool = False
+        self, leads: Iterable[LeaderClaim], lost: tuple[str, ...] = (), *, full: bool = False
     ) -> None:
         me = self._peers.me.node_id
         gossip = Gossip(

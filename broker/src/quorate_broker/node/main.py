@@ -60,15 +60,14 @@ EXPECTED_ERRORS = (DataDirError, JournalError, OSError)
 """Errors that the environment causes. They are not bugs, so they are logged without a traceback."""
 EARLY_MESSAGES = 16
 HAND_OVER_MS = 3_000
-REGISTER_EVERY_S = 0.5
-OPENING_S = 5.0
+REGISTER_INTERVAL_S = 0.5
+REPLICA_OPEN_TIMEOUT_S = 5.0
 """How long startup waits for the local replicas to open before it opens the listeners.
 
 Opening the listeners too early has two drawbacks. Leaderships may be moved to this broker before it
 is ready. Also, clients that find no partition leader retry only once a second, and their requests
 slow down the opening of the replicas.
 """
-LOOK_AGAIN_S = 0.02
 FULL_DISK_TRIES = 8
 
 
@@ -289,13 +288,13 @@ class Node:
                 following = registration.watch_pod_info(parts, self._view.version)
                 stack.callback(tasks.create_task(following, name="pod info").cancel)
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(OPENING_S):
+                async with asyncio.timeout(REPLICA_OPEN_TIMEOUT_S):
                     await member.replica_reconciler.wait_until_open()
             # Wait until the bootstrap users exist, because clients do not retry after an
             # authentication failure.
             if settings.bootstrap_users_location:
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(OPENING_S):
+                    async with asyncio.timeout(REPLICA_OPEN_TIMEOUT_S):
                         await member.users.wait_for_first()
             await self._authorization.follow(parts.controller)
             if self._environment.listens:

@@ -27,7 +27,7 @@ from quorate_broker.wire.schema import Buffer
 
 PRODUCE = "produce"
 PRODUCE_TIMEOUT_MS = 10_000
-ANSWERED_AT_ONCE = {
+SYNCHRONOUS_HANDLERS = {
     replica_removal.METHOD: replica_removal.serve,
     reassignment_progress.METHOD: reassignment_progress.serve,
     metadata_quorum.METHOD: metadata_quorum.serve,
@@ -48,11 +48,11 @@ SERVED = frozenset(
         controller.METHOD,
         metadata_propagation.METHOD,
         joining.METHOD,
-        *ANSWERED_AT_ONCE,
+        *SYNCHRONOUS_HANDLERS,
         flanking_nodes.REGISTER,
         flanking_nodes.REMOVE,
         leadership_transfer.METHOD,
-        leadership_transfer.BY_HAND,
+        leadership_transfer.MANUAL_TRANSFER,
         PRODUCE,
         unread_records.METHOD,
         group_explanation.METHOD,
@@ -128,11 +128,11 @@ class PeerRequests:
                     return await self._parts.controller.serve(body, self._parts.peers)
                 case joining.METHOD:
                     return await joining.serve(self._parts, body)
-                case _ if method in ANSWERED_AT_ONCE:
-                    return ANSWERED_AT_ONCE[method](self._parts, body)
+                case _ if method in SYNCHRONOUS_HANDLERS:
+                    return SYNCHRONOUS_HANDLERS[method](self._parts, body)
                 case flanking_nodes.REGISTER | flanking_nodes.REMOVE:
                     return await self._flanking_nodes.serve(method, body)
-                case leadership_transfer.METHOD | leadership_transfer.BY_HAND:
+                case leadership_transfer.METHOD | leadership_transfer.MANUAL_TRANSFER:
                     return await self._transfers.serve(method, body)
             return await self._serve_with_context(method, body, bulk)
         except (msgspec.MsgspecError, ValueError) as error:  # an invalid UUID raises ValueError

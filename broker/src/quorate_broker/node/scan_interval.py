@@ -7,7 +7,7 @@ scans grows with the number of partitions. Read next: `view`, `membership.member
 
 from __future__ import annotations
 
-AT_LEAST_S = 0.02
+MIN_INTERVAL_S = 0.02
 SHARE = 50
 
 
@@ -16,4 +16,4 @@ def scan_interval_s(partitions: int, each_us: int) -> float:
 
     `each_us` is the approximate time to scan one partition, in microseconds.
     """
-    return max(AT_LEAST_S, partitions * each_us * SHARE / 1e6)
+    return max(MIN_INTERVAL_S, partitions * each_us * SHARE / 1e6)

@@ -60,7 +60,7 @@ from quorate_broker.partition.partition import Traffic
 from quorate_broker.partition.replica_state import NO_LEADER
 
 SCAN_US_PER_PARTITION = 5
-SHOWN_S = 5.0
+APPLY_TIMEOUT_S = 5.0
 """The longest wait for a committed change to appear in this broker's metadata."""
 
 R = TypeVar("R")
@@ -280,7 +280,7 @@ class NodeView:
         """Wait until this broker's metadata and overview show a committed change."""
         controller = self._require_parts().controller
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(SHOWN_S):
+            async with asyncio.timeout(APPLY_TIMEOUT_S):
                 while not is_applied(controller.image):
                     await self.changed(self._overview.version)
         self.refresh()

@@ -29,9 +29,9 @@ from quorate_broker.wire.compression import Codec
 from quorate_broker.wire.limits import LIMITS
 
 NO_TIMESTAMP = -1
-MOST_ERRORS = 1_000
+MAX_ERRORS = 1_000
 """The maximum number of record errors in a response. Clients treat the whole batch as rejected."""
-MOST_RENUMBERED = 100_000
+MAX_RENUMBERED = 100_000
 """The maximum number of records in a batch whose offset deltas are renumbered."""
 CHEAP_RECORDS, CHEAP_BYTES = 2_000, 64 * 1024
 """The largest record count and size of a batch that is checked or decompressed on the event
@@ -45,10 +45,10 @@ class RejectedRecords(KafkaError):
         super().__init__(code, message)
         self.records = records
         """The position in the batch and the error message of each invalid record, for up to
-        `MOST_ERRORS` records."""
+        `MAX_ERRORS` records."""
 
 
-class ExpensiveError(Exception):
+class DecompressionLimitError(Exception):
     """A compressed batch would decompress to more than `most_bytes`."""
 
 
@@ -93,7 +93,7 @@ def admit_cheap(buf: bytearray, rules: AppendRules, now_ms: int) -> Admitted | N
         return None
     try:
         return admit(buf, rules, now_ms, CHEAP_BYTES if is_rewritten else 8 * CHEAP_BYTES)
-    except ExpensiveError:
+    except DecompressionLimitError:
         return None
 
 
@@ -166,7 +166,7 @@ def _walk(
         return walker.walk(_chunks(buf, header, most_bytes), header.count, 0, pause, natively)
     except compression.TooLongError as error:
         if most_bytes < LIMITS.decompressed_bytes:
-            raise ExpensiveError from error
+            raise DecompressionLimitError from error
         raise KafkaError(ErrorCode.MESSAGE_TOO_LARGE, f"a compressed batch {error}") from error
     except compression.CompressionError as error:
         raise KafkaError(ErrorCode.INVALID_RECORD, f"a batch cannot be read: {error}") from error
@@ -181,7 +181,7 @@ def _check_records(
     buf: bytearray, header: BatchHeader, rules: AppendRules, seen: walker.Walk, now_ms: int
 ) -> None:
     """Checks keys and timestamps. The batch is read again only if it may have invalid records."""
-    earliest_ms, latest_ms = _times_taken(rules, now_ms)
+    earliest_ms, latest_ms = _accepted_timestamps(rules, now_ms)
     base_ms = header.base_timestamp
     if (
         earliest_ms <= base_ms + seen.least_delta
@@ -205,13 +205,13 @@ def _check_records(
         else:
             continue
         found.append((index, reason))
-        if len(found) == MOST_ERRORS:
+        if len(found) == MAX_ERRORS:
             break
     if found:
         raise RejectedRecords(code, f"{found[0][1]} The whole batch is refused.", found)
 
 
-def _times_taken(rules: AppendRules, now_ms: int) -> tuple[int, int]:
+def _accepted_timestamps(rules: AppendRules, now_ms: int) -> tuple[int, int]:
     """Returns the range of accepted timestamps, which is unlimited with LogAppendTime."""
     if rules.log_append_time:
         return -(2**80), 2**80
@@ -235,14 +235,14 @@ def _rewritten(
         check_size(HEADER_SIZE + len(payload), rules)
     changed = msgspec.structs.replace(
         header,
-        length=batch.LEAST_LENGTH + len(payload),
+        length=batch.MIN_LENGTH + len(payload),
         attributes=header.attributes & ~batch.CODEC_MASK | codec,
     )
     return batch.assemble(changed, payload)
 
 
 def _renumbered(plain: bytes, count: int) -> Iterator[bytes]:
-    if count > MOST_RENUMBERED:
+    if count > MAX_RENUMBERED:
         raise KafkaError(
             ErrorCode.INVALID_RECORD, "the offsets of the records in a batch are not consecutive"
         )

@@ -24,7 +24,7 @@ MAX_WAIT_MS = 300_000
 interval, depending on a hash of its name. Logs that were written at the same time thus write their
 checkpoints at different times.
 """
-LEAST_PAUSE_MS = 250
+MIN_PAUSE_MS = 250
 MANY_LOGS = 100
 
 
@@ -65,7 +65,7 @@ class CheckpointSchedule:
 
     def is_due_by_size(self, now_ms: int) -> bool:
         is_long = self._log.bytes_since_checkpoint >= self._settings.checkpoint_bytes
-        return is_long and now_ms >= self._last_ms + LEAST_PAUSE_MS
+        return is_long and now_ms >= self._last_ms + MIN_PAUSE_MS
 
     def restart(self, now_ms: int) -> None:
         """Restarts the interval, because a checkpoint was due."""

@@ -25,12 +25,13 @@ from typing import NamedTuple
 from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.wire.batch import BatchHeader
 
-MOST_PRODUCERS = 20_000
-_MOST_BATCHES = 5
+MAX_PRODUCERS = 20_000
+_MAX_BATCHES = 5
 """The maximum number of batches that a producer has in flight."""
-_ENOUGH = 8
-"""A batch that arrives `_ENOUGH` times, with no earlier batch in between, is accepted regardless of
-other rejections. Otherwise one client with oversized batches could block other producers forever.
+_MAX_ATTEMPTS = 8
+"""A batch that arrives `_MAX_ATTEMPTS` times, with no earlier batch in between, is accepted
+regardless of other rejections. Otherwise one client with oversized batches could block other
+producers forever.
 """
 _SEQUENCES = 1 << 31
 
@@ -48,9 +49,7 @@ class FirstBatches:
     """The batches of unknown producers that this leader has rejected."""
 
     def __init__(self) -> None:
-        self._refused: BoundedMap[int, tuple[int, tuple[_Refused, ...]]] = BoundedMap(
-            MOST_PRODUCERS
-        )
+        self._refused: BoundedMap[int, tuple[int, tuple[_Refused, ...]]] = BoundedMap(MAX_PRODUCERS)
         """For each producer id, its epoch and its rejected batches, earliest first."""
         self._era = 0
         """A counter that increases whenever a batch is rejected before its producer id is read."""
@@ -58,7 +57,7 @@ class FirstBatches:
     def take(self, header: BatchHeader) -> bool:
         """Whether the producer may begin with this batch. If not, the rejection is recorded."""
         before = self._find(header)
-        if before is not None and (before.era == self._era or before.times >= _ENOUGH):
+        if before is not None and (before.era == self._era or before.times >= _MAX_ATTEMPTS):
             del self._refused[header.producer_id]
             return True
         self.refuse(header)
@@ -73,7 +72,7 @@ class FirstBatches:
         first = header.base_sequence
         earlier = [one for one in batches if _is_before(one.first_sequence, first)]
         now = _Refused(first, 1 if before is None else before.times + 1, self._era)
-        batches = (*earlier, now)[:_MOST_BATCHES]
+        batches = (*earlier, now)[:_MAX_BATCHES]
         self._refused[header.producer_id] = header.producer_epoch, batches
 
     def require_again(self) -> None:

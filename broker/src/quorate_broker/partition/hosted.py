@@ -49,7 +49,7 @@ RELOAD_S = 0.05
 R = TypeVar("R")
 
 
-class Applies(Protocol):
+class RecordApplier(Protocol):
     """An object that applies committed records."""
 
     def replay(self, header: batches.BatchHeader, record: batches.Record, offset: int) -> None: ...
@@ -57,7 +57,7 @@ class Applies(Protocol):
 
 
 @runtime_checkable
-class Restores(Protocol):
+class SnapshotRestorer(Protocol):
     """An object that can restore a snapshot from another replica or from before a restart."""
 
     def restore(self, content: bytes) -> None:
@@ -65,7 +65,7 @@ class Restores(Protocol):
         ...
 
 
-class _Gone(Exception):
+class _RecordDeleted(Exception):
     """The next record was deleted from the log, and no snapshot covers it."""
 
 
@@ -99,7 +99,7 @@ class _Reader:
     """Applies the records of a log to `target`, in chunks. It starts with the log's snapshot, or at
     the log start offset if there is no snapshot."""
 
-    def __init__(self, partition: Partition, target: Applies) -> None:
+    def __init__(self, partition: Partition, target: RecordApplier) -> None:
         self._partition = partition
         self._target = target
         self.next_offset = 0
@@ -111,7 +111,7 @@ class _Reader:
         A target that cannot restore snapshots is built from the remaining records, as Kafka's group
         coordinators are built from a compacted log.
         """
-        if not isinstance(self._target, Restores):
+        if not isinstance(self._target, SnapshotRestorer):
             self.next_offset = max(self.next_offset, self._partition.state.start_offset)
             return
         state = self._partition.replica.log.state
@@ -121,7 +121,9 @@ class _Reader:
                 self._target.restore(content)
                 self.next_offset = offset
         if self.next_offset < self._partition.state.start_offset:
-            raise _Gone(f"offset {self.next_offset} was deleted, and no snapshot covers it")
+            raise _RecordDeleted(
+                f"offset {self.next_offset} was deleted, and no snapshot covers it"
+            )
 
     def read_on(self, end_offset: int) -> bool:
         """Applies the next chunk of records. Returns True when `end_offset` is reached.
@@ -153,14 +155,14 @@ class _Reader:
             self._target.ended(marker.producer_id, marker.committed)
 
 
-def replay_all(partition: Partition, target: Applies) -> None:
+def replay_all(partition: Partition, target: RecordApplier) -> None:
     """Applies all records of the log, including uncommitted ones. Raises KafkaError
     KAFKA_STORAGE_ERROR."""
     try:
         reader = _Reader(partition, target)
         while not reader.read_on(partition.state.next_offset):
             pass
-    except (_Gone, ValueError) as error:
+    except (_RecordDeleted, ValueError) as error:
         raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
 
 
@@ -168,7 +170,9 @@ class Follower:
     """Applies all records up to the high watermark to `target`, and calls `applied` after each
     advance."""
 
-    def __init__(self, partition: Partition, target: Applies, applied: Callable[[], None]) -> None:
+    def __init__(
+        self, partition: Partition, target: RecordApplier, applied: Callable[[], None]
+    ) -> None:
         """Raises ValueError when the log's state cannot be read."""
         self._partition = partition
         self._target = target
@@ -191,7 +195,7 @@ class Follower:
                 pass
         except KafkaError:
             pass  # the replica is offline, and its error was already reported
-        except (_Gone, ValueError) as error:
+        except (_RecordDeleted, ValueError) as error:
             self._partition.fail(CorruptReplica(str(error)))
         if self.next_offset != self._reported_offset:
             self._reported_offset = self.next_offset
@@ -267,7 +271,7 @@ class Host:
         try:
             is_repeated = self._partition.replica.check_marker(marker, version) is not None
             if is_repeated:  # also true if the transaction wrote nothing to this partition
-                self._partition.void_verification(marker, version)
+                self._partition.discard_verification(marker, version)
         except KafkaError as error:
             is_repeated, reply = True, error
         if is_repeated or self._write(lambda: self._append_marker(marker, version)):
@@ -325,7 +329,7 @@ class Host:
         self._partition.add_waiter(self._changed)
         try:
             self._loading = (machine, _Reader(self._partition, machine))
-        except (_Gone, ValueError) as error:
+        except (_RecordDeleted, ValueError) as error:
             self._broken(CorruptReplica(str(error)))
         else:
             self._loop.call_soon(self._load)
@@ -344,7 +348,7 @@ class Host:
             self._carry_out(machine.start_leading(self._clock.monotonic_ms()))
         except KafkaError:
             self._drop()
-        except _Gone as error:
+        except _RecordDeleted as error:
             self._broken(CorruptReplica(str(error)))
         except Exception as error:  # noqa: BLE001 - see `_broken`
             self._broken(error)
@@ -452,7 +456,7 @@ class Host:
         machine = self._machine
         assert machine is not None
         self._propose(transaction_marker.build(marker, self._clock.wall_ms()))
-        self._partition.void_verification(marker, version)
+        self._partition.discard_verification(marker, version)
         with self._replaying():
             machine.ended(marker.producer_id, marker.committed)
 

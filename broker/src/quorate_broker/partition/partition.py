@@ -77,9 +77,9 @@ class Partition:
         """The callbacks that run when the high watermark or the leader changes. The value says
         whether the native extension must report each commit immediately for this callback."""
         self._verifications = Verifications()
-        self._believed_term = replica.state.term
+        self._known_term = replica.state.term
         self._in_sync: frozenset[int] = frozenset()
-        self._under_way = 0
+        self._io_in_progress = 0
         self._awaits_lent_write = False
         self._idle = asyncio.Event()
         self._idle.set()
@@ -174,7 +174,7 @@ class Partition:
             self.state.check_producer_epoch(producer)
             self._verifications.check(producer, self.replica.state.term)
 
-    def void_verification(self, marker: TransactionMarker, version: int) -> None:
+    def discard_verification(self, marker: TransactionMarker, version: int) -> None:
         """Discards the verification of an ended transaction, so that late batches are rejected."""
         self._verifications.end(marker, version)
 
@@ -197,7 +197,7 @@ class Partition:
             if index is None:
                 raw = transaction_marker.build(marker, self._ports.clock.wall_ms())
                 index = replica.propose(raw, batches.parse_header(raw)).last_index
-            self.void_verification(marker, version)
+            self.discard_verification(marker, version)
         except KafkaError as error:
             future.set_exception(error)
             self.kick()  # the call may have recalled a loan
@@ -312,7 +312,7 @@ class Partition:
         for waiter in due:
             self._rounds.add(number, waiter)
         if not self.is_leader:
-            self._lose()
+            self._fail_waiters()
         self.kick()
 
     def add_waiter(self, callback: Callable[[], None], is_urgent: bool = True) -> None:
@@ -422,13 +422,13 @@ class Partition:
             self._committed.add(index, Waiter(future, moved, now_ms + MOVE_START_MS))
         return future
 
-    def begin_again(self, replica: Replica) -> None:
+    def replace_replica(self, replica: Replica) -> None:
         """Replaces a failed replica with a new one, whose log was reopened."""
         assert self.replica.error is not None, "one that takes part is not replaced"
         replica.pause_writes(self.state.is_paused)
         replica.set_write_caching(self.replica.write_caching)
         self.replica = replica
-        self._believed_term = replica.state.term
+        self._known_term = replica.state.term
         self._in_sync = frozenset()
         self._notify_watchers()
         self.kick()
@@ -444,11 +444,11 @@ class Partition:
         self.feed(self.replica.end_loan, FOREVER_MS)
         self._drive()
         self._closed = True
-        self._lose()
+        self._fail_waiters()
         self._notify_watchers()
 
     @property
-    def is_out(self) -> bool:
+    def is_stopped(self) -> bool:
         """Whether the partition is closed or offline, so that its files must not be used."""
         return self._closed or self.replica.error is not None
 
@@ -466,12 +466,12 @@ class Partition:
     @contextlib.contextmanager
     def busy(self) -> Iterator[None]:
         """Keeps the log's files open while the `with` block uses them. The block should end soon
-        after `is_out` becomes true."""
-        self._begun()
+        after `is_stopped` becomes true."""
+        self._io_started()
         try:
             yield
         finally:
-            self._ended()
+            self._io_finished()
 
     # -- driving
 
@@ -489,7 +489,7 @@ class Partition:
             self._let_followers_read()
             effects = self.replica.drain(self._ports.clock.monotonic_ms())
             self.collect_loan_outputs()
-            self._carry_out(effects)
+            self._apply_effects(effects)
             self._update_loan()
         except Exception as error:  # noqa: BLE001 - take only this replica offline
             self.fail(error)
@@ -509,12 +509,12 @@ class Partition:
             traffic.produced_records += outputs.produced_records
         if self._awaits_lent_write != (self.replica.state.writing_loan is not None):
             self._awaits_lent_write = not self._awaits_lent_write
-            (self._begun if self._awaits_lent_write else self._ended)()
+            (self._io_started if self._awaits_lent_write else self._io_finished)()
 
     def _update_loan(self) -> None:
         if self.replica.state.wants_loan:
             self._ports.wants_loan(self)
-        if self._synced.waiting:  # the extension may have synced them; must follow `_lose`
+        if self._synced.waiting:  # the extension may have synced them; must follow `_fail_waiters`
             self._synced.reached(self.replica.log.synced_index)
         if any(self._watchers.values()) or self._committed.waiting or self._synced.waiting:
             self.replica.watch_commit()
@@ -524,7 +524,7 @@ class Partition:
         if self.replica.log.starts:
             self._notify_watchers()
 
-    def _carry_out(self, effects: Effects) -> None:
+    def _apply_effects(self, effects: Effects) -> None:
         for to, message in effects.messages:
             self._ports.send(to, self.group, message)
         if effects.hard_state is not None:
@@ -541,15 +541,17 @@ class Partition:
         if effects.committed is not None:
             self._committed.reached(effects.committed)
         if effects.leader is not None:
-            if not self.replica.state.serving or effects.leader.term != self._believed_term:
-                self._lose()
-            self._believed_term = effects.leader.term
+            if not self.replica.state.serving or effects.leader.term != self._known_term:
+                self._fail_waiters()
+            self._known_term = effects.leader.term
             self._in_sync = self.replica.state.in_sync
             self._ports.leadership_changed(self)
         elif self.replica.state.serving and self.replica.state.in_sync != self._in_sync:
             self._in_sync = self.replica.state.in_sync
             self._ports.in_sync_changed(self)
-        if self._received.waiting:  # after `_lose`, so all remaining waiters are of this term
+        if (
+            self._received.waiting
+        ):  # after `_fail_waiters`, so all remaining waiters are of this term
             self._received.reached(self.replica.state.visible_index)
         has_more = effects.committed is not None or effects.received is not None
         if has_more or effects.leader is not None or effects.began_anew:
@@ -561,25 +563,25 @@ class Partition:
 
     def _put_hard_state(self, state: HardState) -> None:
         def done() -> None:
-            self._ended()
+            self._io_finished()
             try:
                 self.replica.hard_state_synced(state)
             except Exception as error:  # noqa: BLE001 - take only this replica offline
                 self.fail(error)
             self.kick()
 
-        self._begun()
+        self._io_started()
         self._ports.put_hard_state(self.group, state, done)
 
     def _run_job(self, job: Job) -> None:
         def done(error: OSError | None) -> None:
-            self._ended()
+            self._io_finished()
             if error is None:
                 self._job_done(job)
             else:
                 self.fail(error)
 
-        self._begun()
+        self._io_started()
         self._ports.run_job(job, done)
 
     def _job_done(self, job: Job) -> None:
@@ -600,13 +602,13 @@ class Partition:
 
         self._ports.run_job(cold, done)
 
-    def _begun(self) -> None:
-        self._under_way += 1
+    def _io_started(self) -> None:
+        self._io_in_progress += 1
         self._idle.clear()
 
-    def _ended(self) -> None:
-        self._under_way -= 1
-        if not self._under_way:
+    def _io_finished(self) -> None:
+        self._io_in_progress -= 1
+        if not self._io_in_progress:
             self._idle.set()
 
     # -- failures
@@ -634,12 +636,12 @@ class Partition:
         if error is self._reported_failure or not isinstance(error, Exception):
             return
         self._reported_failure = error
-        self._lose(_as_kafka(error))
+        self._fail_waiters(_as_kafka(error))
         self._loop.call_soon(self._notify_watchers)  # later, as a watcher may be the caller
         self._ports.partition_failed(self, error)
         self.kick()
 
-    def _lose(self, why: KafkaError | None = None) -> None:
+    def _fail_waiters(self, why: KafkaError | None = None) -> None:
         """Fail all requests that wait on this leader. Their records may or may not be committed."""
         self.collect_loan_outputs()
         code = ErrorCode.NOT_LEADER_OR_FOLLOWER if why is None else why.code

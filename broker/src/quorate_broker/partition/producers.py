@@ -36,7 +36,7 @@ WINDOW = 5
 MAX_PRODUCERS = 20_000
 KEPT_PRODUCERS = 1_000
 """The number of most recently active producers that are kept regardless of their age."""
-_EVICTED_AT_ONCE = 1_000
+_EVICTION_BATCH_SIZE = 1_000
 _AGES = 24
 _SEQUENCES = 1 << 31
 
@@ -238,7 +238,7 @@ class ProducerTable:
 
         `index` must be committed and synced, so that no truncation can affect these producers.
         """
-        surplus = max(0, min(len(self) - keep, _EVICTED_AT_ONCE))
+        surplus = max(0, min(len(self) - keep, _EVICTION_BATCH_SIZE))
         for producer_id in list(islice(chain(self._packed, self._unpacked), surplus)):
             producer = self.find(producer_id)
             if producer is None or _last_index(producer) > index:

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from quorate_broker.log.log import Log
 from quorate_broker.log.segments.prefetch import Prefetch
 
-_MOST_READ = 16
+_MAX_READ = 16
 """The maximum number of finished prefetches that are remembered. A prefetch stays unused if its
 follower has left or needs other entries."""
 
@@ -51,6 +51,6 @@ class ReadAhead:
         """Completes a prefetch, even after a disk error. The next read then gets the same error."""
         self._log.finish_prefetch(cold)
         self._under_way.discard(cold.from_index)
-        if len(self._done) >= _MOST_READ:
+        if len(self._done) >= _MAX_READ:
             self._done.clear()
         self._done.add(cold.from_index)

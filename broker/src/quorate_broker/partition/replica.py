@@ -245,7 +245,7 @@ class Replica:
         if placed := self._lender.append(buf, header, is_checked=False):
             return _result_of(header, placed.base_offset, placed.last_index)
         if is_of_producer(header):
-            earlier = self._earlier(header)
+            earlier = self._find_duplicate(header)
             if earlier is not None:
                 places = (earlier.base_offset, earlier.last_offset, earlier.last_index)
                 return ProposeResult(*places, duplicate=True)
@@ -469,14 +469,14 @@ class Replica:
         That request must fail instead of being acknowledged. A drain that reports a lost leadership
         therefore leaves the commit index to the next drain.
         """
-        before, self._believed = self._believed, self._belief()
+        before, self._believed = self._believed, self._leadership()
         if self._believed[2] and before != self._believed:
             self.record_refusal()  # this replica may have rejected batches as a follower
             self._first_batches.clear()
         self._withhold_commit = before[2] and before != self._believed
         return None if before == self._believed else LeaderChange(*self._believed)
 
-    def _belief(self) -> tuple[int, Peer | None, bool]:
+    def _leadership(self) -> tuple[int, Peer | None, bool]:
         return self._raft.term, self._raft.leader, self._raft.serving
 
     # ------------------------------------------------------------------------------------ state
@@ -547,7 +547,7 @@ class Replica:
         if is_of_producer(header) and self._derived.sequences.find(header.producer_id) is None:
             self._first_batches.refuse(header)
 
-    def _earlier(self, header: BatchHeader) -> Written | None:
+    def _find_duplicate(self, header: BatchHeader) -> Written | None:
         """Returns the earlier batch that this batch duplicates, or None. Raises KafkaError if this
         batch follows a rejected batch."""
         try:

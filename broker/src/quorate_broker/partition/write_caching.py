@@ -13,18 +13,18 @@ from dataclasses import dataclass
 from quorate_broker.log.log import Log
 from quorate_broker.raft.state import FOREVER_MS
 
-MOST_MS = 100
+MAX_SYNC_DELAY_MS = 100
 """The maximum delay of a sync. It is short, because leadership transfers and membership changes
 wait for syncs."""
-MOST_BYTES = 1 << 20
+MAX_BYTES = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
 class WriteCaching:
     """A sync begins when the first entry has waited `flush_ms`, or `flush_bytes` are pending."""
 
-    flush_ms: int = MOST_MS
-    flush_bytes: int = MOST_BYTES
+    flush_ms: int = MAX_SYNC_DELAY_MS
+    flush_bytes: int = MAX_BYTES
 
 
 class FlushDelay:

@@ -35,7 +35,7 @@ from quorate_broker.web import bodies, paths
 
 log = logging.getLogger(__name__)
 
-EVERYBODY = AllowAll()
+ALLOW_ALL = AllowAll()
 ClientOf = Callable[[Scope], Client]
 """Finds the client that sent a request."""
 MAX_BODY_BYTES = 4 * 1024 * 1024
@@ -47,7 +47,7 @@ BODY_BUDGET_FACTOR = 8
 def build(
     port: ProxyPort,
     max_body_bytes: int = MAX_BODY_BYTES,
-    authorizer: Authorizer = EVERYBODY,
+    authorizer: Authorizer = ALLOW_ALL,
     middleware: Sequence[Middleware] = (),
     client_of: ClientOf = lambda scope: UNKNOWN,
 ) -> Starlette:

@@ -14,7 +14,7 @@ import ssl
 
 from quorate_broker import config
 from quorate_broker.tcp.certificates import client_context
-from quorate_broker.tcp.reloading import Reloading
+from quorate_broker.tcp.reloading import FileReloader
 
 
 class ClientTls:
@@ -24,11 +24,11 @@ class ClientTls:
         files = settings.client_tls
         self._admin = self._kafka = None
         if any(url.lower().startswith("https:") for url in settings.admin_urls):
-            self._admin = Reloading("Client of the Admin API", files, client_context)
+            self._admin = FileReloader("Client of the Admin API", files, client_context)
         if settings.client_security_protocol.endswith("SSL"):
             if not settings.client_uses_sasl:
                 files = dataclasses.replace(files, keystore="", key="")
-            self._kafka = Reloading("Client of the Kafka API", files, client_context)
+            self._kafka = FileReloader("Client of the Kafka API", files, client_context)
 
     @property
     def admin(self) -> ssl.SSLContext | None:
@@ -41,7 +41,7 @@ class ClientTls:
         certificate files change."""
         return self._kafka.current if self._kafka else None
 
-    def look(self) -> None:
+    def reload_if_changed(self) -> None:
         """Read the files again if they have changed."""
         for each in filter(None, (self._admin, self._kafka)):
-            each.look()
+            each.reload_if_changed()

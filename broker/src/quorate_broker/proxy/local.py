@@ -14,7 +14,7 @@ from quorate_broker.api.cluster.context import BrokersContext
 from quorate_broker.cluster.append_rules import append_rules
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.partitioner import StickyPartitioner
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.proxy.writing import TopicWriter
 from quorate_broker.security.principal import Client
 
@@ -44,7 +44,7 @@ class LocalPort:
 
     async def produce(
         self, topic: str, records: Sequence[ProxyRecord], client: Client
-    ) -> list[Placed]:
+    ) -> list[RecordResult]:
         found = self._context.image.topics.get(topic)
         if found is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"no topic {topic}")

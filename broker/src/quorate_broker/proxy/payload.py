@@ -15,9 +15,9 @@ from typing import Annotated
 
 import msgspec
 
-from quorate_broker.api.error_messages import SENTENCES, message_of
+from quorate_broker.api.error_messages import DEFAULT_MESSAGES, message_of
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.web import json_text
 
 CONTROL = "application/vnd.kafka.v2+json"
@@ -82,7 +82,7 @@ def response_type(accept: str | None) -> str:
     type."""
     if accept is None or not accept.strip():
         return CONTROL
-    wanted = {_essence(part) for part in accept.split(",")}
+    wanted = {_bare_media_type(part) for part in accept.split(",")}
     for ours in ACCEPTABLE:
         if ours in wanted:
             return ours
@@ -94,7 +94,7 @@ def response_type(accept: str | None) -> str:
 def record_format(content_type: str | None) -> Format:
     """Return the record format for a Content-Type. Raises Refusal with status 415."""
     try:
-        return Format(_essence(content_type or ""))
+        return Format(_bare_media_type(content_type or ""))
     except ValueError:
         given = f"is {content_type}" if content_type else "is missing"
         raise Refusal(
@@ -102,7 +102,7 @@ def record_format(content_type: str | None) -> Format:
         ) from None
 
 
-def _essence(media_type: str) -> str:
+def _bare_media_type(media_type: str) -> str:
     """Returns the media type in lower case, without parameters such as charset and q."""
     return media_type.partition(";")[0].strip().lower()
 
@@ -173,12 +173,12 @@ def _base64_bytes(raw: msgspec.Raw) -> bytes | None:
         raise ValueError("keys and values must be base64 text or null") from None
 
 
-def encode_results(placed: list[Placed]) -> dict[str, object]:
+def encode_results(placed: list[RecordResult]) -> dict[str, object]:
     """The response to a POST. Each record has its offset or its own error."""
     return {"offsets": [_offset(one) for one in placed]}
 
 
-def find_refusal(placed: list[Placed]) -> Refusal | None:
+def find_refusal(placed: list[RecordResult]) -> Refusal | None:
     """Return an HTTP error if no record was stored, since many clients read only the status.
 
     A retriable error takes precedence, since a retry may store some of the records.
@@ -189,7 +189,7 @@ def find_refusal(placed: list[Placed]) -> Refusal | None:
     return refusal_of(KafkaError(failed.error, failed.reason))
 
 
-def _offset(one: Placed) -> dict[str, object]:
+def _offset(one: RecordResult) -> dict[str, object]:
     if one.error is ErrorCode.NONE:
         return {"partition": one.partition, "offset": one.offset}
     failed = {
@@ -198,7 +198,7 @@ def _offset(one: Placed) -> dict[str, object]:
         "error_code": int(one.error),
         "error": one.error.name,
     }
-    message = one.reason or SENTENCES.get(one.error)
+    message = one.reason or DEFAULT_MESSAGES.get(one.error)
     return failed | {"message": message} if message else failed
 
 

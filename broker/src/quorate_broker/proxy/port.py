@@ -24,7 +24,7 @@ class ProxyRecord:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Placed:
+class RecordResult:
     """The partition and offset of a record, or an error with offset -1."""
 
     partition: int
@@ -50,7 +50,7 @@ class ProxyPort(Protocol):
 
     async def produce(
         self, topic: str, records: Sequence[ProxyRecord], client: Client
-    ) -> list[Placed]:
+    ) -> list[RecordResult]:
         """Append the records for `client` with acks=all; return one result per record, in order.
 
         Raises KafkaError if nothing was appended, for example UNKNOWN_TOPIC_OR_PARTITION.

@@ -21,7 +21,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.connections import Brokers, Connections
 from quorate_broker.proxy.partitioner import StickyPartitioner
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.proxy.sign_in import Credential
 from quorate_broker.proxy.throttling import MAX_WAIT_MS
 from quorate_broker.proxy.writing import TopicWriter
@@ -98,7 +98,7 @@ class RemotePort:
 
     async def produce(
         self, topic: str, records: Sequence[ProxyRecord], client: Client
-    ) -> list[Placed]:
+    ) -> list[RecordResult]:
         await self._wait_for_quota()
         found = await self._find(topic)
         if not found.is_writable:
@@ -182,7 +182,7 @@ class RemotePort:
                     return found
                 asked = await self._read_metadata([metadata.MetadataRequestTopic(name=name)])
         except TimeoutError:
-            raise _no_answer() from None
+            raise _timeout_error() from None
         found = _read_topic(name, asked, now_ms)
         if found.is_writable:  # a denial is not cached, so a new permission applies immediately
             self._topics[name] = found
@@ -210,7 +210,7 @@ class RemotePort:
                         raise
                 return await (await self._connections.any(self._known)).ask(request)
         except TimeoutError:
-            raise _no_answer() from None
+            raise _timeout_error() from None
 
 
 def _not_writable(topic: str) -> KafkaError:
@@ -219,7 +219,7 @@ def _not_writable(topic: str) -> KafkaError:
     return KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, message)
 
 
-def _no_answer() -> KafkaError:
+def _timeout_error() -> KafkaError:
     message = f"no broker answered within {METADATA_SECONDS:.0f} s"
     return KafkaError(ErrorCode.BROKER_NOT_AVAILABLE, message)
 

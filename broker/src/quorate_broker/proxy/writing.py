@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from quorate_broker.clock import Clock
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.proxy.port import Placed, ProxyRecord
+from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.wire import batch
 
 Append = Callable[[int, bytearray], Awaitable[int]]
@@ -34,9 +34,9 @@ RETRIED = frozenset(
 )
 """Errors that are retried until the timeout."""
 RETRIED_BRIEFLY = frozenset({ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.NOT_ENOUGH_REPLICAS})
-"""Errors that are retried only for `BRIEFLY_MS`. Another broker may become the leader or a replica
-may catch up, but if that takes longer, the client should get the error."""
-BRIEFLY_MS = 1_000
+"""Errors that are retried only for `BRIEF_RETRY_MS`. Another broker may become the leader or a
+replica may catch up, but if that takes longer, the client should get the error."""
+BRIEF_RETRY_MS = 1_000
 RECORD_OVERHEAD_BYTES = 32
 """Upper limit of the encoding overhead of a record without headers."""
 
@@ -55,9 +55,11 @@ class TopicWriter:
     clock: Clock
     append: Append
 
-    async def write(self, records: Sequence[ProxyRecord], places: Sequence[int]) -> list[Placed]:
+    async def write(
+        self, records: Sequence[ProxyRecord], places: Sequence[int]
+    ) -> list[RecordResult]:
         """Append each record to its partition in `places`; return the results in record order."""
-        placed: list[Placed | None] = [None] * len(records)
+        placed: list[RecordResult | None] = [None] * len(records)
         async with asyncio.TaskGroup() as group:
             for partition in sorted(set(places)):
                 mine = [i for i, place in enumerate(places) if place == partition]
@@ -70,7 +72,7 @@ class TopicWriter:
         partition: int,
         mine: list[int],
         records: Sequence[ProxyRecord],
-        placed: list[Placed | None],
+        placed: list[RecordResult | None],
     ) -> None:
         """Append the records with the indexes in `mine` to one partition, and store each record's
         result in `placed`."""
@@ -87,7 +89,7 @@ class TopicWriter:
                     error, reason = failed.code, failed.message
             for position, i in enumerate(chunk):
                 offset = base + position if error is ErrorCode.NONE else -1
-                placed[i] = Placed(partition, offset, error, reason)
+                placed[i] = RecordResult(partition, offset, error, reason)
 
     async def _write(self, partition: int, records: Sequence[ProxyRecord]) -> int:
         built = batch.build(
@@ -103,7 +105,7 @@ class TopicWriter:
                 f"a batch of {len(built)} bytes exceeds the limit of {self.max_batch_bytes}: send "
                 "smaller records, or raise max.message.bytes (flanking nodes: message.max.bytes)",
             )
-        brief_until_ms, reason = self.clock.monotonic_ms() + BRIEFLY_MS, ""
+        brief_until_ms, reason = self.clock.monotonic_ms() + BRIEF_RETRY_MS, ""
         try:
             async with asyncio.timeout(self.timeout_ms / 1000):
                 while True:

@@ -16,7 +16,7 @@ from typing import NamedTuple, Protocol
 from quorate_broker.quotas.quotas import REQUEST_PERCENTAGE, Quota
 
 _MICROSECONDS_PER_PERCENT = 10_000
-_MOST = 1 << 60
+_MAX_ALLOWANCE = 1 << 60
 
 
 class ClientQuota(NamedTuple):
@@ -64,4 +64,4 @@ class LentQuota:
         """Set the allowance to the unused quota. `total` is the usage within the windows, including
         everything that `collect` has returned."""
         left = (self.applied.burst - total) * self._units
-        self.allowance.set_limit(self._collected + math.floor(max(-1, min(left, _MOST))))
+        self.allowance.set_limit(self._collected + math.floor(max(-1, min(left, _MAX_ALLOWANCE))))

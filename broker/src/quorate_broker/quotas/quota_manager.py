@@ -101,7 +101,7 @@ class QuotaManager:
         self._limits: dict[str, Limits] = {}
         self._usages: BoundedMap[_UsageKey, Usage] = BoundedMap(max_usages)
         """The usage of each quota, with the least recently used entry first."""
-        self._throttled_ms = dict.fromkeys(quotas.OF_CLIENTS, 0)
+        self._throttled_ms = dict.fromkeys(quotas.CLIENT_QUOTA_KEYS, 0)
         self._resolved: BoundedMap[tuple[str, str, str], Quota | None] = BoundedMap(_MAX_RESOLVED)
         """A cache of quota lookups."""
         self._lent: dict[_UsageKey, LentQuota] = {}
@@ -115,7 +115,7 @@ class QuotaManager:
             self._windows = windows
             self._usages.clear()
         self._all_quotas = all_quotas
-        every = {key: quotas.limits_of(all_quotas, key) for key in quotas.OF_CLIENTS}
+        every = {key: quotas.limits_of(all_quotas, key) for key in quotas.CLIENT_QUOTA_KEYS}
         self._limits = {key: limits for key, limits in every.items() if limits}
         self._resolved.clear()
         self.is_active = bool(self._limits)

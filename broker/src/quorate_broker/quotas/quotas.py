@@ -25,7 +25,7 @@ REQUEST_PERCENTAGE = "request_percentage"
 CONTROLLER_MUTATION_RATE = "controller_mutation_rate"
 CONNECTION_CREATION_RATE = "connection_creation_rate"
 
-OF_CLIENTS = (
+CLIENT_QUOTA_KEYS = (
     PRODUCER_BYTE_RATE,
     CONSUMER_BYTE_RATE,
     REQUEST_PERCENTAGE,
@@ -34,7 +34,7 @@ OF_CLIENTS = (
 """The quotas of users and client ids. The byte rates are in bytes per second, the request
 percentage is in percent of the event loop's time, and the mutation rate is in partitions created or
 deleted per second."""
-OF_ADDRESSES = (CONNECTION_CREATION_RATE,)
+IP_QUOTA_KEYS = (CONNECTION_CREATION_RATE,)
 """The quota of IP addresses, in connections per second."""
 
 DEFAULT = ""

@@ -29,15 +29,17 @@ from quorate_broker.raft.messages import HardState, Peer
 from quorate_broker.raft.state import Role, State
 from quorate_broker.wire.batch import InternalKind
 
-TERMS_APART = 100_000
+TERMS_PER_RECOVERY = 100_000
 TERMS_PER_NODE = 1_000
-_NODES = TERMS_APART // TERMS_PER_NODE
+_NODES = TERMS_PER_RECOVERY // TERMS_PER_NODE
 LAST_TERM = 2**31 - 1
 
 
 def next_term(known_term: int, node_id: int) -> int:
     """Returns the term in which `node_id` continues a group whose last term is `known_term`."""
-    return (known_term // TERMS_APART + 1) * TERMS_APART + node_id % _NODES * TERMS_PER_NODE
+    return (
+        known_term // TERMS_PER_RECOVERY + 1
+    ) * TERMS_PER_RECOVERY + node_id % _NODES * TERMS_PER_NODE
 
 
 def may_elect(voter_sets: membership.VoterSets, voting: Collection[Peer]) -> bool:

@@ -15,7 +15,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from quorate_broker.bounded_map import BoundedMap
-from quorate_broker.security.acls import ANYBODY, WILDCARD, Acl, AclFilter, PatternType, Permission
+from quorate_broker.security.acls import (
+    WILDCARD,
+    WILDCARD_PRINCIPAL,
+    Acl,
+    AclFilter,
+    PatternType,
+    Permission,
+)
 from quorate_broker.security.principal import Client, Operation, ResourceType
 
 MAX_CACHED = 10_000
@@ -125,7 +132,7 @@ class AclIndex:
     def _find(
         self, subjects: tuple[Subject, ...], resource: ResourceType, name: str
     ) -> Operations | None:
-        known = [self._subjects[one] for one in self._covering(resource, name)]
+        known = [self._subjects[one] for one in self._matching_patterns(resource, name)]
         if not known:
             return None
         found = Operations()
@@ -136,7 +143,7 @@ class AclIndex:
                     found.denied |= each[subject].denied
         return found
 
-    def _covering(self, resource: ResourceType, name: str) -> Iterator[Pattern]:
+    def _matching_patterns(self, resource: ResourceType, name: str) -> Iterator[Pattern]:
         """Yield the resource patterns that match this resource and have ACLs."""
         possible = [
             (resource, PatternType.LITERAL, name),
@@ -187,7 +194,7 @@ def subjects_of(client: Client) -> tuple[Subject, ...]:
     """Return the (principal, host) pairs under which an ACL can apply to a client."""
     return tuple(
         (principal, host)
-        for principal in (str(client.principal), ANYBODY)
+        for principal in (str(client.principal), WILDCARD_PRINCIPAL)
         for host in (WILDCARD, *spellings(client.host))
     )
 

@@ -24,7 +24,7 @@ from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceT
 
 WILDCARD = "*"
 """As a resource name, matches all resources. As a host, matches all hosts."""
-ANYBODY = "User:*"
+WILDCARD_PRINCIPAL = "User:*"
 """The wildcard principal, which matches all principals."""
 
 MAX_ACLS = 20_000

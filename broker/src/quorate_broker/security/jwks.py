@@ -13,8 +13,8 @@ from typing import Any
 from quorate_broker.security.oauth import UnverifiedToken
 from quorate_broker.security.sasl import AuthenticationFailed, Identity
 
-_OF_RSA = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
-ALGORITHMS = frozenset({*_OF_RSA, "ES256", "ES384", "ES512", "EdDSA"})
+_RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
+ALGORITHMS = frozenset({*_RSA_ALGORITHMS, "ES256", "ES384", "ES512", "EdDSA"})
 MAX_TRIED_KEYS = 8
 """The maximum number of keys to try for one token. Each try is a signature check, so this limits
 the work that a forged token can cause."""
@@ -89,4 +89,4 @@ def _read_key(entry: Any) -> PublicKey | None:
     # Many issuers omit the algorithm. An RSA key then fits several algorithms, and any other key
     # fits only one.
     is_open = "alg" not in entry and entry.get("kty") == "RSA"
-    return PublicKey(key.key_id, _OF_RSA if is_open else (key.algorithm_name,), key.key)
+    return PublicKey(key.key_id, _RSA_ALGORITHMS if is_open else (key.algorithm_name,), key.key)

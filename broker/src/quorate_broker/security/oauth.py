@@ -26,7 +26,7 @@ MAX_TOKEN = 32 * 1024
 MAX_NAME = 256
 MAX_TIME_S = 253_402_300_799
 """The largest accepted time claim: the end of the year 9999, in seconds since 1970."""
-_SHOWN = 100
+_MAX_LOGGED_CHARACTERS = 100
 """The maximum number of characters of a claim that are logged."""
 _SEPARATOR = "\x01"
 _HEADER = re.compile(r"n,(?:a=(?P<authzid>(?:[^=,\0]|=2C|=3D)+))?,")
@@ -133,4 +133,4 @@ def _refused(reason: str) -> AuthenticationFailed:
 
 
 def _show(claim: object) -> str:
-    return "missing" if claim is None else repr(claim)[:_SHOWN]
+    return "missing" if claim is None else repr(claim)[:_MAX_LOGGED_CHARACTERS]

@@ -22,7 +22,7 @@ from quorate_broker.tcp.certificates import CertificateError, Read, read_certifi
 
 log = logging.getLogger(__name__)
 
-LOOK_INTERVAL_S = 2.0
+CHECK_INTERVAL_S = 2.0
 
 T = TypeVar("T")
 
@@ -62,8 +62,9 @@ class _Reader:
         return LoadedFile(path, digest, min(expiries), is_truststore)
 
 
-class Reloading(Generic[T]):
-    """Holds the result of `build` for the current files. Call `look` every `LOOK_INTERVAL_S`.
+class FileReloader(Generic[T]):
+    """Holds the result of `build` for the current files. Call `reload_if_changed` every
+    `CHECK_INTERVAL_S`.
 
     Raises CertificateError if the first build fails.
     """
@@ -78,7 +79,7 @@ class Reloading(Generic[T]):
         self.error = ""
         """The reason why the current files are not in use, or ""."""
 
-    def look(self) -> None:
+    def reload_if_changed(self) -> None:
         """Read the files again if they have changed."""
         before, self._seen = self._seen, self._stamp()
         if self._seen == self._applied or self._seen != before:

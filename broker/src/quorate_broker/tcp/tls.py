@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Any
 from quorate_broker.config.tls_files import TlsFiles
 from quorate_broker.tcp.certificates import Read, server_context
 from quorate_broker.tcp.record_layers import NativeRecords, OpenSslRecords, allow_native_records
-from quorate_broker.tcp.reloading import LOOK_INTERVAL_S, LoadedFile, Reloading
+from quorate_broker.tcp.reloading import CHECK_INTERVAL_S, FileReloader, LoadedFile
 from quorate_broker.tcp.writing import Buffer
 
 if TYPE_CHECKING:
@@ -173,7 +173,7 @@ class TlsServer:
             return allow_native_records(context) if is_native else context
 
         self.is_optional = files.is_optional
-        self._context = Reloading(name, files, build)
+        self._context = FileReloader(name, files, build)
         self._endpoint = Endpoint(report_failure, identify)
         self._timer: asyncio.TimerHandle | None = None
 
@@ -189,7 +189,7 @@ class TlsServer:
 
     def open(self) -> None:
         """Watch the certificate files for changes until `close` is called."""
-        self._timer = asyncio.get_running_loop().call_later(LOOK_INTERVAL_S, self._look)
+        self._timer = asyncio.get_running_loop().call_later(CHECK_INTERVAL_S, self._check_files)
 
     def close(self) -> None:
         if self._timer is not None:
@@ -200,8 +200,8 @@ class TlsServer:
         """Return the protocol for a new TCP connection. `protocol` receives the plaintext."""
         return TlsConnection(protocol, self._context.current, self._endpoint)
 
-    def _look(self) -> None:
-        self._context.look()
+    def _check_files(self) -> None:
+        self._context.reload_if_changed()
         self.open()
 
 

@@ -115,7 +115,7 @@ class ListTransactions(TransactionCommand[tuple[Transaction, ...]]):
     least_duration_ms: int = -1
 
 
-OfOne = (
+SingleTransactionCommand = (
     InitProducerId
     | AddPartitions
     | VerifyPartitions

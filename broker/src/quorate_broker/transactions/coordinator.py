@@ -22,7 +22,7 @@ from operator import attrgetter
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.raft.state_machine import Outcome
 from quorate_broker.transactions import commands, records, rules
-from quorate_broker.transactions.states import AT_REST, ENDING, State
+from quorate_broker.transactions.states import ENDING, IDLE_STATES, State
 from quorate_broker.transactions.transaction import NO_EPOCH, Transaction
 from quorate_broker.transactions.transaction_settings import TransactionSettings
 from quorate_broker.wire import batch
@@ -105,7 +105,7 @@ class Coordinator:
     def start_leading(self, now_ms: int) -> Outcome:
         """This broker has become coordinator: resume all unfinished transactions."""
         result = _Result(now_ms, self._wall_ms())
-        begun = [known for known in self._transactions.values() if known.state not in AT_REST]
+        begun = [known for known in self._transactions.values() if known.state not in IDLE_STATES]
         for known in sorted(begun, key=attrgetter("started_wall_ms")):
             self._open[known.transactional_id] = known.started_wall_ms
             if known.state is State.ONGOING:
@@ -247,7 +247,7 @@ class Coordinator:
             self._last_epochs.pop(transactional_id, None)
         else:
             self._last_epochs[transactional_id] = now.last_epoch
-        if now.state in AT_REST:
+        if now.state in IDLE_STATES:
             self._open.pop(transactional_id, None)
         else:
             self._open.setdefault(transactional_id, now.started_wall_ms)
@@ -293,7 +293,7 @@ class Coordinator:
         self._expiration_check_ms = result.now_ms + self._settings.expiration_check_ms
         latest_ms = result.wall_ms - self._settings.expiration_ms
         for known in self._transactions.values():
-            if known.state in AT_REST and known.changed_wall_ms <= latest_ms:
+            if known.state in IDLE_STATES and known.changed_wall_ms <= latest_ms:
                 result.records.append(records.to_record(known.transactional_id, None))
                 self._last_epochs.pop(known.transactional_id, None)
                 if len(result.records) >= _MAX_DELETED_PER_CHECK:

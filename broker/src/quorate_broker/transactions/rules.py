@@ -21,7 +21,7 @@ from collections.abc import Callable
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.raft.state_machine import ProducerIdAndEpoch
 from quorate_broker.transactions.commands import EndTransaction
-from quorate_broker.transactions.states import AT_REST, ENDING, State
+from quorate_broker.transactions.states import ENDING, IDLE_STATES, State
 from quorate_broker.transactions.transaction import (
     MAX_EPOCH,
     NO_EPOCH,
@@ -87,7 +87,7 @@ def _may_reinitialize(known: Transaction, current: ProducerIdAndEpoch) -> bool:
     """Whether the caller is the current producer, or is retrying after a lost reply."""
     if current == known.producer:
         return True
-    if known.state not in AT_REST or current.epoch != known.last_epoch:
+    if known.state not in IDLE_STATES or current.epoch != known.last_epoch:
         return False
     is_same = current.producer_id == known.producer.producer_id
     is_before = current.producer_id == known.previous_producer_id
@@ -105,7 +105,7 @@ def add_partitions(
     wall_ms: int,
 ) -> Transaction:
     """Adds partitions to a transaction; returns the same object if it already has them."""
-    known = _of_producer(known, producer)
+    known = _require_transaction(known, producer)
     if known.state is State.ONGOING and partitions <= known.partitions:
         return known
     is_new = known.state is not State.ONGOING
@@ -122,11 +122,11 @@ def find_missing(
     known: Transaction | None, producer: ProducerIdAndEpoch, partitions: frozenset[Partition]
 ) -> frozenset[Partition]:
     """Returns the partitions that are not in the producer's open transaction."""
-    known = _of_producer(known, producer)
+    known = _require_transaction(known, producer)
     return partitions - known.partitions
 
 
-def _of_producer(known: Transaction | None, producer: ProducerIdAndEpoch) -> Transaction:
+def _require_transaction(known: Transaction | None, producer: ProducerIdAndEpoch) -> Transaction:
     """Returns the producer's transaction.
 
     The state is checked before the epoch. While markers are being written, the producer may already

@@ -40,7 +40,7 @@ class State(enum.IntEnum):
 
 ENDING = frozenset({State.PREPARE_COMMIT, State.PREPARE_ABORT})
 """The states in which markers are being written."""
-AT_REST = frozenset({State.EMPTY, State.COMPLETE_COMMIT, State.COMPLETE_ABORT})
+IDLE_STATES = frozenset({State.EMPTY, State.COMPLETE_COMMIT, State.COMPLETE_ABORT})
 """The states in which no transaction is open."""
 
 TRANSITIONS: dict[State, frozenset[State]] = {

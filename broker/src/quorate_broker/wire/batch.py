@@ -55,7 +55,7 @@ _CRC_AT = 17
 _CRC_FROM = 21  # the first byte that the CRC covers
 _MAX_TIMESTAMP_AT = 35
 _COUNT_AT = 57
-LEAST_LENGTH = HEADER_SIZE - _LENGTH_END
+MIN_LENGTH = HEADER_SIZE - _LENGTH_END
 _MAX_SEQUENCE = 2**31 - 1
 
 _INT32 = struct.Struct(">i")
@@ -185,7 +185,7 @@ def parse_header(buf: Buffer, at: int = 0) -> BatchHeader:
         raise BatchError(
             ErrorCode.INVALID_RECORD, f"record format {header.magic}; only version 2 is kept"
         )
-    if not LEAST_LENGTH <= header.length <= LIMITS.batch_bytes:
+    if not MIN_LENGTH <= header.length <= LIMITS.batch_bytes:
         raise BatchError(ErrorCode.CORRUPT_MESSAGE, f"a batch of {header.length} bytes")
     if header.base_offset < 0 or header.count < 0:
         raise BatchError(ErrorCode.CORRUPT_MESSAGE, "a batch with a negative offset or count")
@@ -259,13 +259,13 @@ def validate_produced(buf: Buffer) -> BatchHeader:
         raise BatchError(ErrorCode.INVALID_RECORD, "more than one record batch")
     if not verify_crc(buf, header):
         raise BatchError(ErrorCode.CORRUPT_MESSAGE, "the checksum of the batch does not match")
-    reason = _why_not_producible(header)
+    reason = _explain_not_producible(header)
     if reason is not None:
         raise BatchError(ErrorCode.INVALID_RECORD, reason)
     return header
 
 
-def _why_not_producible(header: BatchHeader) -> str | None:
+def _explain_not_producible(header: BatchHeader) -> str | None:
     if header.is_control:
         return "clients do not write control batches"
     if header.base_offset != 0:
@@ -358,7 +358,7 @@ def build(  # noqa: PLR0913 - the fields of a header, by name
     return assemble(
         BatchHeader(
             base_offset=base_offset,
-            length=LEAST_LENGTH + len(payload),
+            length=MIN_LENGTH + len(payload),
             leader_epoch=leader_epoch,
             magic=MAGIC,
             crc=0,
@@ -425,7 +425,7 @@ def build_internal(  # noqa: PLR0913 - the fields of an entry, by name
     return assemble(
         BatchHeader(
             base_offset=base_offset,
-            length=LEAST_LENGTH + len(payload),
+            length=MIN_LENGTH + len(payload),
             leader_epoch=leader_epoch,
             magic=MAGIC,
             crc=0,

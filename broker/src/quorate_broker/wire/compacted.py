@@ -35,7 +35,7 @@ def rewritten(
     The codec, the producer and the sequence numbers are unchanged. A delete horizon replaces the
     base timestamp, but the timestamps of the records are unchanged.
     """
-    assert kept, "a batch without records is `emptied`"
+    assert kept, "a batch without records is `without_records`"
     attributes, base_timestamp = header.attributes, header.base_timestamp
     if delete_horizon_ms is not None:
         shift = base_timestamp - delete_horizon_ms
@@ -52,7 +52,7 @@ def rewritten(
     return batch.assemble(
         msgspec.structs.replace(
             header,
-            length=batch.LEAST_LENGTH + len(payload),
+            length=batch.MIN_LENGTH + len(payload),
             attributes=attributes,
             base_timestamp=base_timestamp,
             max_timestamp=newest,
@@ -62,7 +62,7 @@ def rewritten(
     )
 
 
-def emptied(header: BatchHeader) -> bytearray:
+def without_records(header: BatchHeader) -> bytearray:
     """Rebuild a batch without records. It keeps its offsets, term, producer and sequence numbers.
 
     The batch has no timestamp, so that a search by timestamp never returns it.
@@ -71,7 +71,7 @@ def emptied(header: BatchHeader) -> bytearray:
     return batch.assemble(
         msgspec.structs.replace(
             header,
-            length=batch.LEAST_LENGTH,
+            length=batch.MIN_LENGTH,
             attributes=header.attributes & batch.TRANSACTIONAL,
             base_timestamp=NO_TIMESTAMP,
             max_timestamp=NO_TIMESTAMP,
@@ -87,7 +87,7 @@ def gap(base_offset: int, last_offset: int, leader_epoch: int) -> bytearray:
     return batch.assemble(
         BatchHeader(
             base_offset=base_offset,
-            length=batch.LEAST_LENGTH,
+            length=batch.MIN_LENGTH,
             leader_epoch=leader_epoch,
             magic=batch.MAGIC,
             crc=0,

@@ -8,7 +8,7 @@ from typing import Any
 
 from quorate_broker.wire.limits import LIMITS
 
-_CACHED_COUNTS = 64  # `Runs` caches only short arrays, such as lists of replicas
+_CACHED_COUNTS = 64  # `ArrayCodecs` caches only short arrays, such as lists of replicas
 
 
 class WireError(Exception):
@@ -75,7 +75,7 @@ def refuse(what: str, count: int, at: int, end: int) -> WireError:
     return WireError(f"{what}: {count} where {end - at} bytes remain")
 
 
-class Runs(dict[int, Callable[..., Any]]):
+class ArrayCodecs(dict[int, Callable[..., Any]]):
     """A cache of `struct` functions that pack or unpack an array of numbers, by array length."""
 
     def __init__(self, letter: str, method: str) -> None:

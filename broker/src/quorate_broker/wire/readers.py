@@ -37,17 +37,17 @@ def compile_reader(cls: type, version: int, flexible: bool) -> Reader:
     return _Source(version, flexible).compile(cls)
 
 
-def least_size(cls: type, version: int, flexible: bool) -> int:
+def min_size(cls: type, version: int, flexible: bool) -> int:
     """Return the minimum encoded size of a struct. It limits how many such structs can fit into the
     remaining bytes."""
     size = 1 if flexible else 0
     for part in schema.fields_of(cls):
         if version in part.versions and part.tag is None:
-            size += _least_field_size(part, version, flexible)
+            size += _min_field_size(part, version, flexible)
     return max(size, 1)
 
 
-def _least_field_size(part: schema.Field, version: int, flexible: bool) -> int:
+def _min_field_size(part: schema.Field, version: int, flexible: bool) -> int:
     if part.is_array or part.type in ("bytes", "records"):
         return 1 if flexible else 4
     if part.type == "string":
@@ -55,7 +55,7 @@ def _least_field_size(part: schema.Field, version: int, flexible: bool) -> int:
     if isinstance(part.type, str):
         return struct.calcsize(">" + schema.FIXED[part.type])
     nullable = version in part.nullable
-    return 1 if nullable else least_size(part.type, version, flexible)
+    return 1 if nullable else min_size(part.type, version, flexible)
 
 
 class _Source:
@@ -260,7 +260,7 @@ class _Source:
             self._line(f"room -= {count}")
         allowed = f"{count} > {LIMITS.array_elements}" if numbers else "room < 0"
         self._line(
-            f"if {count} < 0 or {count} * {self._least_element_size(part)} > end - at"
+            f"if {count} < 0 or {count} * {self._min_element_size(part)} > end - at"
             f" or {allowed}: raise refuse('array', {count}, at, end)"
         )
         if numbers:
@@ -271,14 +271,14 @@ class _Source:
             self._depth -= 1
         return value
 
-    def _least_element_size(self, part: schema.Field) -> int:
+    def _min_element_size(self, part: schema.Field) -> int:
         if isinstance(part.type, type):
-            return least_size(part.type, self._version, self._flexible)
+            return min_size(part.type, self._version, self._flexible)
         element = schema.Field("", part.type, False, part.versions, part.nullable, None, None)
-        return _least_field_size(element, self._version, self._flexible)
+        return _min_field_size(element, self._version, self._flexible)
 
     def _numbers(self, letter: str, count: str, value: str) -> None:
-        runs = self._bind("runs", primitives.Runs(letter, "unpack_from"))
+        runs = self._bind("runs", primitives.ArrayCodecs(letter, "unpack_from"))
         self._line(f"{value} = {runs}[{count}](buf, at)")
         self._line(f"at += {count} * {struct.calcsize('>' + letter)}")
 

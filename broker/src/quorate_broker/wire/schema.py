@@ -64,7 +64,7 @@ _ZEROS: dict[str, object] = {
     "records": None,
 }
 _UNSET = object()
-_OF_A_CLASS = ("__annotations__", "__dict__", "__weakref__")
+_CLASS_ATTRIBUTES = ("__annotations__", "__dict__", "__weakref__")
 _NO_LAST = 1 << 15
 
 
@@ -148,7 +148,9 @@ def array(
 def struct(cls: type[T]) -> type[T]:
     """Declare a struct that is used inside messages."""
     parts: dict[str, Field] = {name: cls.__dict__[name] for name in cls.__annotations__}
-    other = {name: value for name, value in vars(cls).items() if name not in (*parts, *_OF_A_CLASS)}
+    other = {
+        name: value for name, value in vars(cls).items() if name not in (*parts, *_CLASS_ATTRIBUTES)
+    }
     made = msgspec.defstruct(
         cls.__name__,
         [(name, Any, part.default) for name, part in parts.items()],

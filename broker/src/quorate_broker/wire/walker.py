@@ -138,7 +138,7 @@ def _skip_usual(seen: Walk, until: int) -> None:  # noqa: C901 - a call would do
     buf, at, first = seen.buf, seen.at, 2 * seen.index  # numbers stay zigzag-encoded (doubled)
     offset, time, greatest, keyless = first, -1, 0, False  # `time`: the previous record's delta
     try:
-        for offset in range(first, 2 * min(until, _MOST_USUAL), 2):
+        for offset in range(first, 2 * min(until, _MAX_USUAL), 2):
             size = buf[at]
             if size < 128:
                 pos = at + 2  # after the attributes
@@ -204,7 +204,7 @@ def _skip_usual(seen: Walk, until: int) -> None:  # noqa: C901 - a call would do
         seen.skipped(at, offset >> 1, 0, greatest >> 1, keyless)
 
 
-_MOST_USUAL = 1 << 20
+_MAX_USUAL = 1 << 20
 """The record index at which `_skip_usual` stops, because offset deltas then take four bytes."""
 
 

@@ -234,7 +234,7 @@ class _Source:
             self._line(f"{count} = len({held})")
         self._length(count, "i")
         if part.type in schema.FIXED and part.type != "uuid":
-            runs = self._bind("runs", primitives.Runs(schema.FIXED[str(part.type)], "pack"))
+            runs = self._bind("runs", primitives.ArrayCodecs(schema.FIXED[str(part.type)], "pack"))
             self._line(f"if {held}: {self._out} += {runs}[{count}](*{held})")
             return
         element = self._new("x")

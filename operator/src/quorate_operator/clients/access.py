@@ -24,7 +24,7 @@ import yaml
 from kubernetes.aio import client, config
 from kubernetes.aio.config.config_exception import ConfigException
 
-from quorate_operator.settings import Reach
+from quorate_operator.settings import KubeTarget
 
 TOKEN_LIFE: Final = datetime.timedelta(minutes=5)
 """The interval at which kopf rereads the token. Kubernetes rotates the token long before it
@@ -51,7 +51,7 @@ class Target:
     """Whether this process runs as a pod in the cluster."""
 
 
-async def find(reach: Reach, environ: Mapping[str, str]) -> Target:
+async def find(reach: KubeTarget, environ: Mapping[str, str]) -> Target:
     """Finds the cluster to manage.
 
     Raises NoAccess if there is none, or if it comes from the default kubeconfig without --yes.
@@ -70,7 +70,7 @@ async def find(reach: Reach, environ: Mapping[str, str]) -> Target:
 
 async def configuration(environ: Mapping[str, str]) -> client.Configuration:
     """Like `find`, but uses the kubeconfig file in the variable KUBECONFIG."""
-    return (await find(Reach(kubeconfig=environ.get("KUBECONFIG", "")), environ)).configuration
+    return (await find(KubeTarget(kubeconfig=environ.get("KUBECONFIG", "")), environ)).configuration
 
 
 def _load_in_cluster() -> Target:

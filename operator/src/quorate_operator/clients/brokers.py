@@ -34,18 +34,18 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 
 from quorate_operator.clients.certificates import SslContexts
 from quorate_operator.clients.timeouts import fair_timeout
-from quorate_operator.facts import DroppedRange, Json, LeaderTerm, Member, Standing, View
+from quorate_operator.facts import AppliedSettings, DroppedRange, Json, LeaderTerm, Member, View
 from quorate_operator.metrics import BROKER_ANSWERS
 from quorate_operator.model import ADMIN_PORT
 
 HOLD_MS: Final = 2000
-MOST_HOLD_MS: Final = 60_000
+MAX_HOLD_MS: Final = 60_000
 """The maximum time for which a broker holds a request."""
 SLACK_S: Final = 1.5
 PAUSE_S: Final = 0.5
 """The delay between a failed request and the next one."""
-ANSWER_LIMIT: Final = 1 << 20
-NONE_YET: Final = -1
+MAX_RESPONSE_BYTES: Final = 1 << 20
+NO_VERSION: Final = -1
 """A version number that is lower than every real version. A broker responds immediately to a poll
 with this version."""
 _NO_LIMIT: Final = aiohttp.ClientTimeout()
@@ -56,7 +56,7 @@ class Timing:
     """The hold times and timeouts of the long polls."""
 
     hold_ms: int = HOLD_MS
-    most_hold_ms: int = MOST_HOLD_MS
+    most_hold_ms: int = MAX_HOLD_MS
     slack_s: float = SLACK_S
     pause_s: float = PAUSE_S
 
@@ -176,7 +176,7 @@ class Brokers:
 
     async def _follow(self, host: str, receive: Callable[[View | None], None]) -> None:
         last: View | None = None
-        version = NONE_YET
+        version = NO_VERSION
         first = True
         hold_ms = self.timing.hold_ms
         while True:
@@ -187,9 +187,9 @@ class Brokers:
                 continue
             if view is None and last is not None:
                 # Retry once: the connection may have been closed during the request.
-                view = await self._watch(host, NONE_YET, hold_ms)
+                view = await self._watch(host, NO_VERSION, hold_ms)
             BROKER_ANSWERS.labels("answered" if view else "silent").inc()
-            version = view.version if view else NONE_YET
+            version = view.version if view else NO_VERSION
             is_news = first or not _is_same_state(view, last)
             if is_news:
                 receive(view)
@@ -220,7 +220,7 @@ class Brokers:
         """Returns the next view, or None if no valid response arrives in time. The broker returns
         the first view immediately."""
         assert self._session is not None
-        hold_ms = 0 if after == NONE_YET else hold_ms
+        hold_ms = 0 if after == NO_VERSION else hold_ms
         query = {"after": str(after), "timeout_ms": str(hold_ms)}
         url, context = self._url(host, "/v1/watch"), self.contexts.find(host) or True
         try:
@@ -230,7 +230,7 @@ class Brokers:
             ):
                 if response.status != 200:
                     return None
-                return parse(json.loads(await read_limited(response.content, ANSWER_LIMIT)))
+                return parse(json.loads(await read_limited(response.content, MAX_RESPONSE_BYTES)))
         except (OSError, TimeoutError, ValueError, aiohttp.ClientError):
             return None
 
@@ -304,8 +304,8 @@ def _parse_dropped_range(row: Any) -> DroppedRange:
     return DroppedRange(str(row["topic"]), int(row["partition"]), *offsets)
 
 
-def _parse_config_status(row: Any) -> Standing | None:
+def _parse_config_status(row: Any) -> AppliedSettings | None:
     if not row:
         return None
     lists = (tuple(map(str, row[name])) for name in ("invalid", "unknown", "own"))
-    return Standing(int(row["version"]), bool(row["restart"]), *lists)
+    return AppliedSettings(int(row["version"]), bool(row["restart"]), *lists)

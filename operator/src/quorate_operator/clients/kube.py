@@ -46,7 +46,7 @@ WATCH_S: Final = 240
 """The server-side timeout of a watch, in seconds. The client-side timeout is five minutes."""
 CONFLICT: Final = 409
 """The HTTP status of a write to an object that has changed since it was read."""
-NOT_THERE: Final = "1"
+CREATE_ONLY_VERSION: Final = "1"
 """A resource version that makes a server-side apply create-only. If the name is in use, the API
 server compares this version with the existing object's version. No object has this version, so the
 apply fails."""
@@ -237,7 +237,7 @@ class Kube:
     async def metadata(self, kind: str, namespace: str | None, selector: str) -> list[Json]:
         """Lists the metadata of all matching objects, without `managedFields`."""
         pages = self._pages(kind, namespace, selector, METADATA)
-        return [_slim(item["metadata"]) async for page in pages for item in page]
+        return [_without_managed_fields(item["metadata"]) async for page in pages for item in page]
 
     async def each(
         self, kind: str, namespace: str | None, take: Callable[[Json], T | None]
@@ -292,7 +292,7 @@ class Kube:
                     event = _parse(line)
                     if event.get("type") not in ("ADDED", "MODIFIED", "DELETED"):
                         return
-                    receive(event["type"], _slim(event["object"]["metadata"]))
+                    receive(event["type"], _without_managed_fields(event["object"]["metadata"]))
         except (OSError, TimeoutError, aiohttp.ClientError, HttpProcessingError) as error:
             raise KubeError(0, f"no answer from the Kubernetes API: {error!r}") from error
 
@@ -371,7 +371,7 @@ async def _name_apply(
     return await handler(request)
 
 
-def _slim(metadata: Json) -> Json:
+def _without_managed_fields(metadata: Json) -> Json:
     return {name: value for name, value in metadata.items() if name != "managedFields"}
 
 

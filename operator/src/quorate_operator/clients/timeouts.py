@@ -14,7 +14,7 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import Final
 
-TURNS: Final = 40
+MIN_LOOP_ITERATIONS: Final = 40
 """The minimum number of loop iterations in a timeout. An HTTP request needs about half as many
 iterations.
 """
@@ -22,18 +22,19 @@ iterations.
 
 @contextlib.asynccontextmanager
 async def fair_timeout(seconds: float, *, after_s: float = 0.0) -> AsyncIterator[None]:
-    """Like `asyncio.timeout(after_s + seconds)`, but lasts at least `TURNS` loop iterations."""
+    """Like `asyncio.timeout(after_s + seconds)`, but lasts at least `MIN_LOOP_ITERATIONS` loop
+    iterations."""
     loop = asyncio.get_running_loop()
     timer: asyncio.TimerHandle
 
     def pass_on(turns: int) -> None:
         nonlocal timer
         if turns:
-            timer = loop.call_later(seconds / TURNS, pass_on, turns - 1)
+            timer = loop.call_later(seconds / MIN_LOOP_ITERATIONS, pass_on, turns - 1)
         else:
             limit.reschedule(loop.time())
 
-    timer = loop.call_later(after_s, pass_on, TURNS)
+    timer = loop.call_later(after_s, pass_on, MIN_LOOP_ITERATIONS)
     async with asyncio.timeout(None) as limit:
         try:
             yield

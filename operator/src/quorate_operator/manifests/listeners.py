@@ -41,7 +41,7 @@ SERVICE_TYPES: Final = {
 GATEWAY_PORT: Final = "443"
 """The default TLS port of gateways."""
 _DIFFERS: Final = re.compile(r"\{(nodeId|ordinal|pod)\}")
-_BROKERS_WORDS: Final = {"nodeId": "{node_id}", "ordinal": "{ordinal}", "pod": "{pod}"}
+_BROKER_PLACEHOLDERS: Final = {"nodeId": "{node_id}", "ordinal": "{ordinal}", "pod": "{pod}"}
 
 
 def is_external(listener: Listener) -> bool:
@@ -103,7 +103,7 @@ def advertised(listener: Listener, names: Names) -> str:
     if not host or not port:
         return ASSIGNED_ADDRESS
     text = _fill_cluster_name(join_address(host, port), names)
-    return _DIFFERS.sub(lambda found: _BROKERS_WORDS[found[1]], text)
+    return _DIFFERS.sub(lambda found: _BROKER_PLACEHOLDERS[found[1]], text)
 
 
 def join_address(host: str, port: str) -> str:

@@ -9,12 +9,11 @@ import datetime
 import json
 from typing import Any
 
-from quorate_operator.facts import Json, KeptSpec, Pod, Template, VolumeClaim
+from quorate_operator.facts import Json, Pod, StoredSpec, Template, VolumeClaim
 from quorate_operator.manifests import managed_fields
 from quorate_operator.names import (
     ADMIN_PROTOCOL_ANNOTATION,
     ADVERTISED_ANNOTATION,
-    ASKED_ANNOTATION,
     CLUSTER_ID_ANNOTATION,
     CLUSTER_LABEL,
     CONFIG_HASH_ANNOTATION,
@@ -27,6 +26,7 @@ from quorate_operator.names import (
     RESTART_ANNOTATION,
     ROLE_LABEL,
     SPARED_ANNOTATION,
+    TEMPLATE_INPUTS_ANNOTATION,
     Role,
 )
 
@@ -48,7 +48,7 @@ def pod(raw: Json) -> Pod | None:
     containers = {one.get("name"): one for one in raw.get("spec", {}).get("containers") or []}
     container = containers.get(role, {})
     conditions = {one["type"]: one["status"] for one in status.get("conditions", [])}
-    trouble, troubled = _trouble(raw)
+    trouble, troubled = _find_container_problem(raw)
     return Pod(
         name=metadata["name"],
         uid=metadata["uid"],
@@ -154,7 +154,7 @@ def _serves(status: Json, name: str) -> bool:
     return any(one.get("name") == name and one.get("ready") for one in containers)
 
 
-def _trouble(raw: Json) -> tuple[str, str]:
+def _find_container_problem(raw: Json) -> tuple[str, str]:
     """Returns why a container does not run (ImagePullBackOff, CrashLoopBackOff, Unschedulable...),
     and the name and image of that container."""
     status = raw.get("status", {})
@@ -180,7 +180,7 @@ def _trouble(raw: Json) -> tuple[str, str]:
     return "", ""
 
 
-def kept_spec(raw: Json, owner: str) -> KeptSpec | None:
+def kept_spec(raw: Json, owner: str) -> StoredSpec | None:
     """Parses a stored spec; returns None if this cluster does not own the ControllerRevision. An
     earlier cluster with the same name may own it, for example."""
     metadata = raw["metadata"]
@@ -188,7 +188,7 @@ def kept_spec(raw: Json, owner: str) -> KeptSpec | None:
     spec = (raw.get("data") or {}).get("spec")
     if owner not in owners or not isinstance(spec, dict):
         return None
-    return KeptSpec(
+    return StoredSpec(
         name=metadata["name"],
         uid=metadata["uid"],
         resource_version=metadata.get("resourceVersion", ""),
@@ -203,7 +203,7 @@ def template(raw: Json) -> Template:
     annotations = raw["metadata"].get("annotations") or {}
     return Template(
         revision=raw["metadata"]["name"],
-        asked=annotations.get(ASKED_ANNOTATION, ""),
+        asked=annotations.get(TEMPLATE_INPUTS_ANNOTATION, ""),
         image=annotations.get(IMAGE_ANNOTATION, ""),
         content={name: value for name, value in content.items() if name != "$patch"},
     )

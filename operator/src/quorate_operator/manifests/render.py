@@ -84,7 +84,7 @@ KEPT_RENDERINGS: Final = 16
 PORTS: Final = {"admin": model.ADMIN_PORT, "proxy": model.PROXY_PORT, "rpc": model.RPC_PORT}
 ROLES: Final[tuple[Role, ...]] = ("broker", "flanking")
 POD_NAME_LABEL: Final = "statefulset.kubernetes.io/pod-name"
-KEPT: Final = {
+NO_PRUNE_ANNOTATIONS: Final = {
     "argocd.argoproj.io/sync-options": "Prune=false",
     "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
@@ -142,7 +142,7 @@ def claims(subject: Subject, held: Iterable[VolumeClaim]) -> tuple[Json, ...]:
                     "namespace": subject.names.key.namespace,
                     "uid": one.uid,
                     "labels": {**wanted.labels, **selector(subject.names.key, "broker")},
-                    "annotations": {**wanted.annotations, **KEPT},
+                    "annotations": {**wanted.annotations, **NO_PRUNE_ANNOTATIONS},
                 },
             }
             # Kubernetes accepts this field only on bound claims.

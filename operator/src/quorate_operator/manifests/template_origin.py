@@ -14,7 +14,12 @@ from typing import Any, Final
 from quorate_operator import VERSION
 from quorate_operator.facts import Subject
 from quorate_operator.manifests import config_file, security
-from quorate_operator.names import ASKED_ANNOTATION, IMAGE_ANNOTATION, RENDERED_BY_ANNOTATION, Role
+from quorate_operator.names import (
+    IMAGE_ANNOTATION,
+    RENDERED_BY_ANNOTATION,
+    TEMPLATE_INPUTS_ANNOTATION,
+    Role,
+)
 
 _NON_POD_FIELDS: Final[dict[str, Any]] = {
     "replicas": True,
@@ -70,7 +75,7 @@ def build_annotations(subject: Subject, role: Role) -> dict[str, str]:
     whole = {"spec": relevant, "image": subject.image, "restart": subject.restart}
     text = json.dumps(whole, sort_keys=True)
     return {
-        ASKED_ANNOTATION: hashlib.sha256(text.encode()).hexdigest()[:16],
+        TEMPLATE_INPUTS_ANNOTATION: hashlib.sha256(text.encode()).hexdigest()[:16],
         RENDERED_BY_ANNOTATION: VERSION,
         IMAGE_ANNOTATION: subject.image,
     }

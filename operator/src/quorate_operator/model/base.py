@@ -117,7 +117,7 @@ class Resources(Model):
     )
 
 
-TAKEN_KEYS: Final = rules(
+RESERVED_KEY_RULES: Final = rules(
     rule(
         "self.all(k, !(k.startsWith('quorate.dev/') || k.startsWith('app.kubernetes.io/')))",
         "keys that begin with quorate.dev/ or app.kubernetes.io/ are reserved for the operator:"
@@ -137,7 +137,7 @@ class Metadata(Model):
             "Labels to add to those set by the operator. Keys that begin with quorate.dev/ or"
             " app.kubernetes.io/ are reserved."
         ),
-        json_schema_extra=TAKEN_KEYS,
+        json_schema_extra=RESERVED_KEY_RULES,
     )
     annotations: dict[str, MetadataValue] = Field(
         default={},
@@ -146,7 +146,7 @@ class Metadata(Model):
             "Annotations to add to those set by the operator. Keys that begin with quorate.dev/ or"
             " app.kubernetes.io/ are reserved."
         ),
-        json_schema_extra=TAKEN_KEYS,
+        json_schema_extra=RESERVED_KEY_RULES,
     )
 
     def under(self, other: Metadata) -> Metadata:

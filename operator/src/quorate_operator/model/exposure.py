@@ -12,7 +12,7 @@ from typing import Annotated, Any, Final
 
 from pydantic import Field
 
-from quorate_operator.model.base import TAKEN_KEYS, MetadataValue, Model, Name, rule, rules
+from quorate_operator.model.base import RESERVED_KEY_RULES, MetadataValue, Model, Name, rule, rules
 
 ROUTED: Final = ("tlsroute", "route")
 """The listener types that use a gateway. All brokers share one port of the gateway, and the gateway
@@ -25,7 +25,9 @@ allow them."""
 
 
 def _annotations(description: str) -> Any:
-    return Field(default={}, max_length=32, description=description, json_schema_extra=TAKEN_KEYS)
+    return Field(
+        default={}, max_length=32, description=description, json_schema_extra=RESERVED_KEY_RULES
+    )
 
 
 def _node_port(service: str) -> Any:

@@ -9,7 +9,7 @@ from pydantic import ConfigDict, Field
 from quorate_operator.model import ADMIN_PORT, METRICS_PORT, PROXY_PORT, RPC_PORT, exposure
 from quorate_operator.model.base import (
     ATOMIC,
-    TAKEN_KEYS,
+    RESERVED_KEY_RULES,
     Free,
     MetadataValue,
     Model,
@@ -239,7 +239,7 @@ class Listener(Model):
             " placeholders {nodeId}, {ordinal}, {pod}, {cluster} and {namespace}. Annotations with"
             " a per-broker placeholder, such as {nodeId}, are not added to the bootstrap Service."
         ),
-        json_schema_extra=TAKEN_KEYS,
+        json_schema_extra=RESERVED_KEY_RULES,
     )
     brokers: list[BrokerExposure] = Field(
         default=[],

@@ -36,7 +36,7 @@ class Remove:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class LendReplicas:
+class HandOverReplicasField:
     """Move `replicas` to a second field manager before an autoscaler takes over that field.
 
     If the only manager of a field stops applying the field, Kubernetes resets the field to its
@@ -88,7 +88,7 @@ class GrowVolume:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class AskForLess:
+class ReduceVolumeRequest:
     """Reduce the request of a claim whose volume never reached the requested size."""
 
     name: str
@@ -112,7 +112,7 @@ class MarkVolume:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class NoteNodeGone:
+class MarkNodeMissing:
     """Record on a claim when its Kubernetes node went missing. An empty `since` removes the
     annotation."""
 
@@ -302,7 +302,7 @@ class DropClaim:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class EndConsent:
+class RemoveApprovals:
     """Remove used approval annotations from the `BrokerCluster`, unless it has changed since it was
     observed.
     """
@@ -356,15 +356,15 @@ Step = (
 Action = (
     Apply
     | Remove
-    | LendReplicas
+    | HandOverReplicasField
     | AnnotatePod
     | MarkLeader
     | MarkVolume
-    | NoteNodeGone
+    | MarkNodeMissing
     | OwnVolume
     | GrowVolume
-    | AskForLess
-    | EndConsent
+    | ReduceVolumeRequest
+    | RemoveApprovals
     | Configure
     | RaiseLevel
     | Step

@@ -77,7 +77,7 @@ NEEDS_MANUAL_ACTION: Final = frozenset(
 """The reasons that do not resolve without manual action. Their events are warnings."""
 
 
-SENTENCES: Final = {
+MESSAGES: Final = {
     Reason.BROKER_DOWN: "{} is not ready: no other broker is restarted until it is",
     Reason.NO_LEADER: "the cluster has no leader",
     Reason.LEADERLESS: "partition {} has no leader",
@@ -142,7 +142,7 @@ class Blocked:
 
     @property
     def sentence(self) -> str:
-        text = SENTENCES[self.reason].format(self.subject)
+        text = MESSAGES[self.reason].format(self.subject)
         return f"{text} ({self.detail})" if self.detail else text
 
 

@@ -20,13 +20,13 @@ from collections.abc import Iterator
 
 from quorate_operator.names import APPROVED_ANNOTATION, UNBIND_ANNOTATION
 from quorate_operator.plan import cluster_state
-from quorate_operator.plan.actions import EndConsent
+from quorate_operator.plan.actions import RemoveApprovals
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.rollout import config, outdated
 from quorate_operator.plan.volumes import volumes
 
 
-def plan_removal(context: ReconcileContext) -> Iterator[EndConsent]:
+def plan_removal(context: ReconcileContext) -> Iterator[RemoveApprovals]:
     """Removes all used approvals in one write.
 
     The write is conditional on the resource version, so it cannot remove an approval that a user
@@ -41,7 +41,9 @@ def plan_removal(context: ReconcileContext) -> Iterator[EndConsent]:
         if value != context.annotation(name)
     }
     if left:
-        yield EndConsent(left, str(context.observed.cluster["metadata"].get("resourceVersion", "")))
+        yield RemoveApprovals(
+            left, str(context.observed.cluster["metadata"].get("resourceVersion", ""))
+        )
 
 
 def _find_needed_claims(context: ReconcileContext) -> str:

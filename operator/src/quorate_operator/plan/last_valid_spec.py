@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from quorate_operator import model
-from quorate_operator.facts import Json, KeptSpec, Observed
+from quorate_operator.facts import Json, Observed, StoredSpec
 from quorate_operator.names import CLUSTER_LABEL, KEPT_LABEL, labels
 from quorate_operator.plan.actions import Apply, Remove
 from quorate_operator.plan.context import ReconcileContext
@@ -27,7 +27,7 @@ SELECTOR: Final = f"{KEPT_LABEL}=spec,{CLUSTER_LABEL}="
 """The label selector of stored specs. Callers append the cluster's name."""
 
 
-def find_newest(observed: Observed) -> KeptSpec | None:
+def find_newest(observed: Observed) -> StoredSpec | None:
     return max(observed.specs, key=lambda one: one.generation, default=None)
 
 

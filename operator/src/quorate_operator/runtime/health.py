@@ -20,13 +20,13 @@ from quorate_operator.clock import Clock
 from quorate_operator.metrics import LOOP_LAG_SECONDS
 from quorate_operator.names import Key
 
-LATE_S: Final = 300.0
+MAX_RESYNC_AGE_S: Final = 300.0
 MAX_WATCH_LAG_S: Final = 150.0
 """How long a watch may miss a change that the resync has found, before the liveness probe fails.
 The time is long enough for the watch to reconnect.
 """
 STUCK_S: Final = 30.0
-BEAT_S: Final = 1.0
+HEARTBEAT_INTERVAL_S: Final = 1.0
 LINES: Final = 20
 """The maximum number of detail lines in a readiness response."""
 
@@ -51,7 +51,7 @@ class ObjectRef(NamedTuple):
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Missing:
+class MissedChange:
     """A change that a list request has found, but that the watch has not delivered."""
 
     delivered: str
@@ -61,7 +61,7 @@ class Missing:
     """Whether a later list showed the same discrepancy."""
 
 
-class Pulse:
+class HealthMonitor:
     """Tracks the last activity of the operator's components, for the probes."""
 
     def __init__(self, clock: Clock) -> None:
@@ -74,15 +74,15 @@ class Pulse:
         """The versions of the objects in the last list response, by resource type."""
         self._absent: dict[str, set[ObjectRef]] = {}
         """The known objects that were missing from the last list response, by resource type."""
-        self._missing: dict[str, dict[ObjectRef, Missing]] = {}
+        self._missing: dict[str, dict[ObjectRef, MissedChange]] = {}
         self.standby = False
         self.describe: Callable[[], list[str]] = list
         """Returns details for /readyz, such as which other operator is active."""
 
     def beat(self) -> None:
-        """Records that the event loop is running. Called every `BEAT_S`."""
+        """Records that the event loop is running. Called every `HEARTBEAT_INTERVAL_S`."""
         now = self._clock.monotonic()
-        LOOP_LAG_SECONDS.set(max(0.0, now - self._beat - BEAT_S))
+        LOOP_LAG_SECONDS.set(max(0.0, now - self._beat - HEARTBEAT_INTERVAL_S))
         self._beat = now
 
     def versions(self, plural: str, key: Key) -> frozenset[tuple[ObjectRef, str]]:
@@ -135,7 +135,7 @@ class Pulse:
                 continue
             same = known is not None and known.delivered == last
             since = known.since if known is not None and same else now
-            missing[thing] = Missing(last, since, again=same)
+            missing[thing] = MissedChange(last, since, again=same)
         self._missing[plural] = missing
         gone = self._find_deleted(plural, versions, unseen)
         before_it = self._listed.get(plural, {})
@@ -169,7 +169,7 @@ class Pulse:
             return "the event loop is blocked"
         if self.standby:
             return ""
-        if now - self._tried > LATE_S:
+        if now - self._tried > MAX_RESYNC_AGE_S:
             return "the resync has not been tried for too long"
         for missing in self._missing.values():
             for thing, one in missing.items():
@@ -183,17 +183,19 @@ class Pulse:
     @property
     def ready(self) -> bool:
         last = self._succeeded
-        return self.standby or (last is not None and self._clock.monotonic() - last < LATE_S)
+        return self.standby or (
+            last is not None and self._clock.monotonic() - last < MAX_RESYNC_AGE_S
+        )
 
 
-def build(pulse: Pulse) -> web.Application:
+def build(health_monitor: HealthMonitor) -> web.Application:
     async def livez(_: web.Request) -> web.Response:
-        return _answer(pulse.trouble)
+        return _answer(health_monitor.trouble)
 
     async def readyz(_: web.Request) -> web.Response:
-        if not pulse.ready:
+        if not health_monitor.ready:
             return _answer("the Kubernetes API has not answered recently")
-        return web.Response(text="\n".join(["ok", *pulse.describe()[:LINES], ""]))
+        return web.Response(text="\n".join(["ok", *health_monitor.describe()[:LINES], ""]))
 
     async def metrics(_: web.Request) -> web.Response:
         return web.Response(
@@ -213,8 +215,8 @@ def _answer(trouble: str) -> web.Response:
 
 
 @contextlib.asynccontextmanager
-async def serve(pulse: Pulse, port: int) -> AsyncIterator[None]:
-    runner = web.AppRunner(build(pulse), access_log=None)
+async def serve(health_monitor: HealthMonitor, port: int) -> AsyncIterator[None]:
+    runner = web.AppRunner(build(health_monitor), access_log=None)
     await runner.setup()
     try:
         try:

@@ -75,7 +75,7 @@ class Passes(Protocol):
     async def reconcile(self, key: Key, views: Mapping[str, View]) -> Result: ...
 
 
-class Book(Protocol):
+class AddressBook(Protocol):
     """The addresses of brokers by host name."""
 
     def add(self, host: str, address: str, *, uses_https: bool = False) -> None: ...
@@ -87,7 +87,7 @@ class Sources(Protocol):
     """The client that polls the brokers for their state: `brokers.Brokers`, or a test double."""
 
     @property
-    def addresses(self) -> Book: ...
+    def addresses(self) -> AddressBook: ...
 
     async def follow(self, host: str, receive: Callable[[View | None], None]) -> None: ...
 

@@ -120,7 +120,7 @@ OPERATIONS = (
 """Operations that change a disk; `create` is `open(create=True)`."""
 LOOKS = (
     *(
-        "birthmark",
+        "file_identity",
         "close",
         "drop_pages",
         "exists",

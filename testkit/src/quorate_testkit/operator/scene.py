@@ -10,7 +10,7 @@ import dataclasses
 import datetime
 from typing import Any
 
-from quorate_operator.facts import KeptSpec, LeaderTerm, Member, Observed, Pod, View, VolumeClaim
+from quorate_operator.facts import LeaderTerm, Member, Observed, Pod, StoredSpec, View, VolumeClaim
 from quorate_operator.names import Key
 from quorate_operator.plan.context import ReconcileContext
 
@@ -110,7 +110,7 @@ class Scene:
             "views": {},
             "now": self.now,
         } | observed
-        kept = KeptSpec("orders-spec", "uid-spec", "v-spec", 1, facts["cluster"]["spec"])
+        kept = StoredSpec("orders-spec", "uid-spec", "v-spec", 1, facts["cluster"]["spec"])
         return ReconcileContext.parse(Observed(**({"specs": (kept,)} | facts)))
 
     def views(self, *each: View) -> dict[str, View]:

@@ -15,7 +15,7 @@ from quorate_operator.manifests import binding_secret, secrets
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.status import ListenerStatus
 from quorate_operator.names import Names
-from quorate_operator.runtime.cluster.reconcile import Managed
+from quorate_operator.runtime.cluster.reconcile import ManagedCluster
 from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredResult
 from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
 from quorate_operator.runtime.topics_and_users.users import UserReconciler
@@ -129,7 +129,7 @@ class Harness:
     def found(self, user: str) -> User:
         return self.store.users()[user]
 
-    def managed(self, leader: str = LEADER) -> Managed:
+    def managed(self, leader: str = LEADER) -> ManagedCluster:
         spec = BrokerClusterSpec.model_validate(self.spec)
         listeners = tuple(
             ListenerStatus(name=one.name, type=one.type, bootstrap_servers=f"{one.name}:1")
@@ -137,7 +137,7 @@ class Harness:
         )
         record = self.fake.objects.get(("configmaps", KEY.namespace, Names(KEY).managed_users))
         version = record["metadata"]["resourceVersion"] if record else ""
-        return Managed(
+        return ManagedCluster(
             spec,
             leader,
             {},

@@ -404,7 +404,7 @@ def test_another_leader_goes_on_with_what_was_acknowledged(node: Node) -> None:
 def test_an_acknowledgement_that_was_not_written_is_an_error_and_the_record_comes_again(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(shared_partition, "PATIENCE_MS", 0)
+    monkeypatch.setattr(shared_partition, "COORDINATOR_TIMEOUT_MS", 0)
 
     async def scenario() -> None:
         one, _ = await begin(node, b"0")

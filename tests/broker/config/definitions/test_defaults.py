@@ -16,7 +16,9 @@ def partitions(said: config.ClusterConfig, *overrides: str) -> object:
     dynamic_config = config.DynamicConfig(config.load(None, {}, (*NODE, *overrides)))
     dynamic_config.restore(said)
     shown = next(
-        one for one in config_entries.of_broker(dynamic_config) if one.name == "num.partitions"
+        one
+        for one in config_entries.list_for_broker(dynamic_config)
+        if one.name == "num.partitions"
     )
     assert shown.value == str(dynamic_config.current.num_partitions)
     return dynamic_config.current.num_partitions

@@ -11,14 +11,14 @@ from quorate_broker.groups.share.deliveries import (
     MAX_OVERSHOOT,
     Acknowledgement,
     Acquired,
+    AcquireRequest,
     Deliveries,
-    Demand,
     Rules,
     Span,
     Type,
 )
 
-RULES = Rules(lock_ms=100, most_deliveries=3, most_locks=50)
+RULES = Rules(lock_ms=100, max_deliveries=3, max_locks=50)
 ACCEPT, RELEASE, REJECT, RENEW = (
     (one,) for one in (Type.ACCEPT, Type.RELEASE, Type.REJECT, Type.RENEW)
 )
@@ -27,7 +27,7 @@ ACCEPT, RELEASE, REJECT, RENEW = (
 def acquire(one: Deliveries, member: str, until: int, most: int, now_ms: int) -> list[Acquired]:
     """From a log that has one batch for each record, up to offset `until`."""
     read = [Span(offset, offset) for offset in range(until + 1)]
-    return one.acquire(Demand(member, most, is_strict=True), read, RULES, now_ms)
+    return one.acquire(AcquireRequest(member, most, is_strict=True), read, RULES, now_ms)
 
 
 def test_each_record_is_with_one_member() -> None:
@@ -73,7 +73,7 @@ def test_a_record_that_ends_every_member_is_archived_without_its_neighbours() ->
     one, rules, poison = Deliveries(0), Rules(), 5
     counts, accepted = [], []
     while one.start < 8:
-        (given,) = one.acquire(Demand("a", 500), [Span(0, 7)], rules, 0)
+        (given,) = one.acquire(AcquireRequest("a", 500), [Span(0, 7)], rules, 0)
         if given.first <= poison <= given.last:
             counts.append(given.times)
             assert one.release("a", rules)
@@ -95,7 +95,7 @@ def test_acknowledgements_take_effect_together_or_not_at_all() -> None:
 
 
 def test_a_large_batch_is_delivered_whole_up_to_a_limit() -> None:
-    demand = Demand("a", 10)
+    demand = AcquireRequest("a", 10)
     assert Deliveries(0).acquire(demand, [Span(0, 999)], RULES, 0) == [Acquired(0, 999, 1)]
     huge = Deliveries(0).acquire(demand, [Span(0, 10**6)], RULES, 0)
     assert huge == [Acquired(0, 9 + MAX_OVERSHOOT, 1)]
@@ -139,7 +139,7 @@ class Records:
     def _give_back(self, offset: int) -> None:
         _, times, _ = self.known[offset]
         self.known[offset] = ("", times, 0)
-        if times >= RULES.most_deliveries:
+        if times >= RULES.max_deliveries:
             self._end(offset)
 
     def _end(self, offset: int) -> None:

@@ -73,7 +73,7 @@ class Bench:
 
     def clean(
         self, policy: CleanerPolicy = ALWAYS, wall_ms: int = DAY, held: int = EVERYTHING
-    ) -> cleaner.Cleaned | None:
+    ) -> cleaner.CleanerResult | None:
         cleaning = cleaner.plan(self.log, policy, wall_ms, EVERYTHING, held)
         if cleaning is None:
             return None

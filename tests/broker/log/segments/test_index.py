@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 
 from quorate_broker.log.segments.index import (
     ENTRY_SIZE,
+    BatchLocation,
     DamagedIndexError,
     IndexTail,
-    Place,
     SparseIndex,
 )
 
@@ -31,12 +31,12 @@ damages = st.lists(
 )
 
 
-def places(spans: Sequence[tuple[int, int, int]]) -> list[Place]:
+def places(spans: Sequence[tuple[int, int, int]]) -> list[BatchLocation]:
     """Of batches of so many records and bytes."""
     offsets = accumulate((count for count, _, _ in spans), initial=5)
     positions = accumulate((size for _, size, _ in spans), initial=0)
     return [
-        Place(offset, offset + 2, position)
+        BatchLocation(offset, offset + 2, position)
         for (offset, position), _ in zip(zip(offsets, positions, strict=True), spans, strict=False)
     ]
 
@@ -71,11 +71,11 @@ def test_a_search_finds_the_same_entry_as_a_linear_scan(
     data = index.encode(0, len(index))
     entries = one_by_one(data)
     assert entries is not None
-    for each in (index, SparseIndex.of_file(data, len(index), INTERVAL, index.tail)):
+    for each in (index, SparseIndex.from_file(data, len(index), INTERVAL, index.tail)):
         assert each is not None
         floor = last(entries, lambda entry: entry[1] <= place)
         assert each.floor_of_index(place) == floor
-        assert each.begin_of(place) == (entries[floor][3] if floor >= 0 else 0)
+        assert each.position_before(place) == (entries[floor][3] if floor >= 0 else 0)
         before = max(0, last(entries, lambda entry: entry[0] < place))
         assert each.last_before(place) == entries[before]
         older = max(0, last(entries, lambda entry: entry[2] < time))
@@ -101,10 +101,10 @@ def test_no_search_uses_a_damaged_entry(
 ) -> None:
     sound = filled(spans)
     data = damaged(sound.encode(0, len(sound)), damage)
-    index = SparseIndex.of_file(data, len(sound), INTERVAL, sound.tail)
+    index = SparseIndex.from_file(data, len(sound), INTERVAL, sound.tail)
     assert index is not None
     questions: list[Callable[[SparseIndex], object]] = [
-        lambda index: index.begin_of(place),
+        lambda index: index.position_before(place),
         lambda index: index.last_before(place),
         lambda index: index.first_not_older(place),
         lambda index: [index.entry(number) for number in range(len(index))],

@@ -27,7 +27,7 @@ def feed(buffer: receive_buffer.ReceiveBuffer, data: bytes) -> list[bytes]:
         space = buffer.space()
         part, data = data[: len(space)], data[len(space) :]
         space[: len(part)] = part
-        buffer.wrote(len(part))
+        buffer.record_written(len(part))
         while (frame := buffer.peek()) is not None:
             frames.append(bytes(frame))
             buffer.consume()

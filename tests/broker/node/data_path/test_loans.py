@@ -255,7 +255,7 @@ def test_writes_go_past_the_page_cache_until_a_consumer_reads_the_file(tmp_path,
 
 def test_no_log_stays_lent_near_the_end_of_the_disk(tmp_path, monkeypatch):
     async def test(producer, _):
-        monkeypatch.setattr(data_path, "AMPLE_BYTES", 1 << 60)
+        monkeypatch.setattr(data_path, "SPACE_MARGIN_BYTES", 1 << 60)
         while partition_of(producer).state.loan is not None:
             await producer.produce()
         for _ in range(50):

@@ -33,7 +33,7 @@ class Bench:
         voters = [SimpleNamespace(node_id=node_id) for node_id in (1, 2, 3)]
         members = SimpleNamespace(voters=voters)
         state = SimpleNamespace(term=term, serving=serving, members=members, leader_id=leader)
-        partition: Any = SimpleNamespace(group=str(group), state=state, is_out=False)
+        partition: Any = SimpleNamespace(group=str(group), state=state, is_stopped=False)
         self.events.leadership_changed(partition)
 
     def later(self, ms: int) -> None:

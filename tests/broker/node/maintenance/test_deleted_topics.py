@@ -147,7 +147,7 @@ def test_no_record_goes_while_their_files_are_still_being_deleted(
     policy: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Large files take a while, and a pass does not wait so long."""
-    monkeypatch.setattr(deleted_topics, "FREED_S", 0.02)
+    monkeypatch.setattr(deleted_topics, "DELETION_TIMEOUT_S", 0.02)
 
     async def test(single: SingleNode) -> None:
         living = await old_records(single)

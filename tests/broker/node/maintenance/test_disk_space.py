@@ -12,9 +12,9 @@ import pytest
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.disk_layers.ballast import NAME as BALLAST
-from quorate_broker.node.environment import LEAST_RESERVE_BYTES
+from quorate_broker.node.environment import MIN_RESERVE_BYTES
 from quorate_broker.node.maintenance import disk_space, read_offsets
-from quorate_broker.node.maintenance.disk_space import MOST_RESERVE_BYTES
+from quorate_broker.node.maintenance.disk_space import MAX_RESERVE_BYTES
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
@@ -176,7 +176,7 @@ def test_topics_can_be_deleted_and_groups_commit_while_produce_is_refused() -> N
         internal = single.parts.replica_manager.get(offsets.id, 0)
         assert internal is not None
         assert not internal.state.is_paused
-        assert internal.replica.log.settings.segment_bytes < MOST_RESERVE_BYTES / 5
+        assert internal.replica.log.settings.segment_bytes < MAX_RESERVE_BYTES / 5
         await single.node.context.controller(commands.DeleteTopics(("t",)))
         await single.until(lambda: single.parts.replica_manager.get(topic.id, 0) is None)
         await single.until(lambda: not single.disk.exists(single.folder(topic)))
@@ -251,7 +251,7 @@ def test_metadata_that_failed_on_a_full_disk_is_reopened_before_the_whole_reserv
         going = asyncio.ensure_future(single.node.context.controller(commands.DeleteTopics(("t",))))
         await single.until(lambda: metadata.replica.error)
         single.disk.fault = None
-        fill(single.disk, 2 * LEAST_RESERVE_BYTES)  # others write, too
+        fill(single.disk, 2 * MIN_RESERVE_BYTES)  # others write, too
         await going
         await single.until(lambda: single.parts.replica_manager.get(topic.id, 0) is None)
         await single.until(lambda: single.disk_space.is_short)

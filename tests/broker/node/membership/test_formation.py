@@ -82,7 +82,7 @@ class Lines:
 
 @pytest.fixture(autouse=True)
 def at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(formation, "ASK_EVERY_S", 0)
+    monkeypatch.setattr(formation, "ASK_INTERVAL_S", 0)
 
 
 def test_three_empty_disks_become_one_cluster(tmp_path: pathlib.Path) -> None:

@@ -13,7 +13,7 @@ from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.membership import maintenance_mode
-from quorate_broker.node.replicas.leaders import Lead, Leaders
+from quorate_broker.node.replicas.leaders import LeaderClaim, Leaders
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_name
 from quorate_broker.raft.messages import Peer
 
@@ -54,7 +54,7 @@ class Node:
         groups = [METADATA_GROUP, *(group_name(TOPIC, index) for index in range(partitions))]
         self.partitions = [Partition(group) for group in groups]
         for group in groups:
-            self.leaders.update_from_leader(Lead(group, 1, 1, (1, 2, 3)))
+            self.leaders.update_from_leader(LeaderClaim(group, 1, 1, (1, 2, 3)))
         parts = dataclasses.make_dataclass(
             "BrokerComponents", ("controller", "peers", "replica_manager", "leaders")
         )
@@ -84,9 +84,9 @@ def test_a_failed_transfer_is_repeated_later() -> None:
 
 
 def test_a_limited_number_of_transfers_runs_at_a_time() -> None:
-    node = Node(maintenance_mode.AT_ONCE + 4)
+    node = Node(maintenance_mode.MAX_TRANSFERS_PER_CHECK + 4)
     assert [node.maintenance.transfer_leaders(at) for at in (0, 500, 1_000)] == [
-        maintenance_mode.AT_ONCE,
+        maintenance_mode.MAX_TRANSFERS_PER_CHECK,
         5,
         0,
     ]
@@ -114,9 +114,9 @@ def test_the_status_counts_what_it_leads_and_what_nobody_else_can_lead() -> None
         return maintenance_mode.status(node.parts, 1)
 
     assert status() == MaintenanceStatus(partitions=3, eligible=3, failed=0)
-    node.leaders.update_from_leader(Lead(METADATA_GROUP, 2, 2, (1, 2, 3)))
-    node.leaders.update_from_leader(Lead(group_name(TOPIC, 0), 1, 1, (1,)))
+    node.leaders.update_from_leader(LeaderClaim(METADATA_GROUP, 2, 2, (1, 2, 3)))
+    node.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 1, 1, (1,)))
     assert status() == MaintenanceStatus(partitions=3, eligible=2, failed=1)
-    node.leaders.update_from_leader(Lead(group_name(TOPIC, 0), 2, 3, (1, 3)))
-    node.leaders.update_from_leader(Lead(group_name(TOPIC, 1), 2, 3, (1, 3)))
+    node.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 2, 3, (1, 3)))
+    node.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 1), 2, 3, (1, 3)))
     assert status() == MaintenanceStatus(partitions=3, eligible=0, failed=0)

@@ -20,7 +20,7 @@ from quorate_broker.node.membership import decommission_status, joining
 from quorate_broker.node.membership.membership_reconciler import MembershipReconciler, to_peers
 from quorate_broker.node.peer_addresses import PeerAddresses
 from quorate_broker.node.replicas import replica_removal
-from quorate_broker.node.replicas.leaders import Lead, Leaders
+from quorate_broker.node.replicas.leaders import LeaderClaim, Leaders
 from quorate_broker.node.replicas.replica_manager import group_name
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Peer
@@ -211,7 +211,7 @@ def leaving_pair() -> tuple[Node, Node, Partition]:
     gone.me = Peer(4, "disk-4")
     gone.others = {1: leader}
     leader.partitions[TOPIC, 0] = Partition()
-    gone.leaders.update_from_leader(Lead("g", 3, 1, (1,)))
+    gone.leaders.update_from_leader(LeaderClaim("g", 3, 1, (1,)))
     return leader, gone, Partition()
 
 
@@ -378,7 +378,7 @@ def test_a_drain_names_what_was_lost_with_its_disk_once_nobody_leads_it() -> Non
     assert lost_with(node, 4) == []
     node.do(commands.AdmitBroker(4, "disk-4b", "four", 4, records.FEATURE_LEVEL, replace=True))
     assert lost_with(node, 4) == [0], "of the other, two of three copies are left"
-    node.leaders.update_from_leader(Lead(group_name(TOPIC, 0), 3, 1, (1,)))
+    node.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 3, 1, (1,)))
     assert lost_with(node, 4) == [], "its group had moved on"
 
 

@@ -16,7 +16,7 @@ from quorate_broker.admin import app
 from quorate_broker.cluster.image import PartitionInfo, Topic
 from quorate_broker.cluster.records import Member
 from quorate_broker.node.membership import reassignment_progress
-from quorate_broker.node.replicas.leaders import Lead, Leaders
+from quorate_broker.node.replicas.leaders import LeaderClaim, Leaders
 from quorate_broker.node.replicas.replica_manager import group_name
 from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster, run_with_topic
 from quorate_testkit.broker.harnesses.single_node import produce
@@ -155,7 +155,7 @@ def test_the_new_replica_that_has_least_determines_the_progress_of_a_move(
     info = PartitionInfo(0, (first,), target=tuple(others))
     group = group_name(topic_id, 0)
     leaders = Leaders()
-    leaders.update_from_leader(Lead(group, 1, 1, (1,)))
+    leaders.update_from_leader(LeaderClaim(group, 1, 1, (1,)))
     parts: Any = types.SimpleNamespace(leaders=leaders)
     sizes = {(1, group): 100, (2, group): second, (3, group): third}
     one = reassignment_progress.measure_progress(

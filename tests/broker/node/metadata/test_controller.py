@@ -130,7 +130,7 @@ def test_the_formation_waits_for_a_leader_without_a_time_limit(
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "no leader")
         return commands.Done()
 
-    monkeypatch.setattr(controllers, "FORM_AGAIN_S", 0)
+    monkeypatch.setattr(controllers, "FORMATION_RETRY_S", 0)
     monkeypatch.setattr(Controller, "command", refused_twice)
 
     async def main() -> None:

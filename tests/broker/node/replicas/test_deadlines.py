@@ -7,14 +7,14 @@ from collections.abc import Awaitable, Callable
 from typing import Any, cast
 
 from quorate_broker.clock import SystemClock
-from quorate_broker.node.replicas.deadlines import FAR_MS, Deadlines
+from quorate_broker.node.replicas.deadlines import NO_DEADLINE_MS, Deadlines
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
 
 
 class Sleeper:
     """A partition whose deadline a test sets; a tick postpones it."""
 
-    def __init__(self, deadline_ms: int, then_ms: int = FAR_MS) -> None:
+    def __init__(self, deadline_ms: int, then_ms: int = NO_DEADLINE_MS) -> None:
         self.deadline_ms = deadline_ms
         self.then_ms = then_ms
 
@@ -51,11 +51,11 @@ def run(test: Callable[[Bedside], Awaitable[None]]) -> None:
 
 def test_due_partitions_are_returned_in_the_order_of_their_deadlines() -> None:
     async def test(bedside: Bedside) -> None:
-        late, early, never = Sleeper(30), Sleeper(10), Sleeper(FAR_MS)
+        late, early, never = Sleeper(30), Sleeper(10), Sleeper(NO_DEADLINE_MS)
         bedside.moved(late, early, never)
         assert bedside.due(9) == []
         assert bedside.due(30) == [early, late]
-        assert bedside.due(FAR_MS) == []
+        assert bedside.due(NO_DEADLINE_MS) == []
 
     run(test)
 

@@ -6,7 +6,7 @@ import pytest
 
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.partition_assignment import Moved, PartitionInfo, Settled
+from quorate_broker.cluster.partition_assignment import PartitionInfo, Settled, TargetChanged
 from quorate_broker.cluster.records import Member
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.in_process_cluster import running_cluster
@@ -34,7 +34,7 @@ def test_a_partition_that_is_reassigned_as_it_is_created_gets_a_leader_and_moves
 
 def test_the_voters_are_the_founders_until_the_first_move_has_ended():
     first, second = (Member(1, "a"),), (Member(2, "b"),)
-    moving = PartitionInfo(0, first).apply(Moved(second))
-    assert moving.founders == moving.apply(Moved(first)).founders == first
+    moving = PartitionInfo(0, first).apply(TargetChanged(second))
+    assert moving.founders == moving.apply(TargetChanged(first)).founders == first
     moved = moving.apply(Settled(second))
-    assert moved.founders is moved.apply(Moved(first)).founders is None
+    assert moved.founders is moved.apply(TargetChanged(first)).founders is None

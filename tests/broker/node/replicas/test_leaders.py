@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from quorate_broker.api.context import Leadership
-from quorate_broker.node.replicas.leaders import Lead, Leaders
+from quorate_broker.node.replicas.leaders import LeaderClaim, Leaders
 
 
 def test_a_leader_is_not_returned_before_it_serves() -> None:
     leaders = Leaders()
     leaders.update_from_replica("t-0", 1, 3)
     assert leaders.get("t-0") == Leadership(-1, 1, ())
-    leaders.update_from_leader(Lead("t-0", 1, 3, (1, 2, 3)))
+    leaders.update_from_leader(LeaderClaim("t-0", 1, 3, (1, 2, 3)))
     assert leaders.get("t-0") == Leadership(3, 1, (1, 2, 3))
     leaders.update_from_replica("t-0", 2, 2)
     assert leaders.get("t-0") == Leadership(-1, 2, ())
@@ -18,7 +18,7 @@ def test_a_leader_is_not_returned_before_it_serves() -> None:
 
 def test_a_leader_that_is_seen_again_in_its_term_is_in_sync_with_itself() -> None:
     leaders = Leaders()
-    leaders.update_from_leader(Lead("t-0", 1, 3, (1, 2, 3)))
+    leaders.update_from_leader(LeaderClaim("t-0", 1, 3, (1, 2, 3)))
     leaders.update_from_replica("t-0", 1, -1)
     assert leaders.get("t-0").leader_id == -1
     leaders.update_from_replica("t-0", 1, 3)
@@ -27,7 +27,7 @@ def test_a_leader_that_is_seen_again_in_its_term_is_in_sync_with_itself() -> Non
 
 def test_a_lower_term_is_ignored() -> None:
     leaders = Leaders()
-    leaders.update_from_leader(Lead("t-0", 5, 1, (1, 2)))
+    leaders.update_from_leader(LeaderClaim("t-0", 5, 1, (1, 2)))
     assert not leaders.update_from_replica("t-0", 4, 2)
-    assert not leaders.update_from_leader(Lead("t-0", 4, 2, (2,)))
+    assert not leaders.update_from_leader(LeaderClaim("t-0", 4, 2, (2,)))
     assert (leaders.get("t-0").leader_id, leaders.get("t-0").epoch) == (1, 5)

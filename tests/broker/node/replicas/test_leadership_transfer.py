@@ -18,7 +18,7 @@ ME, OTHER = 1, 2
 
 @pytest.fixture(autouse=True)
 def _without_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(leadership_transfer, "LOOK_EVERY_S", 0)
+    monkeypatch.setattr(leadership_transfer, "POLL_INTERVAL_S", 0)
 
 
 class Clock:
@@ -112,7 +112,7 @@ def test_the_new_leader_is_notified_that_a_user_moved_the_leadership() -> None:
     transfers = of(Moving(clock), clock, peers)
     asyncio.run(transfers.transfer("group", ME, OTHER))
     ((target, method, body),) = peers.asked
-    assert (target, method) == (OTHER, leadership_transfer.BY_HAND)
+    assert (target, method) == (OTHER, leadership_transfer.MANUAL_TRANSFER)
     other = of(Moving(clock), clock)
     asyncio.run(other.serve(method, body))
     assert other._leaders.by_hand == {"group": 8}
@@ -183,7 +183,7 @@ def test_a_transfer_that_had_no_effect_is_requested_again() -> None:
     partition = Partition(clock, steps_down_ms=3_000, other_leads_ms=3_000)
     give_up(partition, clock)
     first, second = partition.asked_ms
-    assert second - first >= leadership_transfer.AGAIN_MS
+    assert second - first >= leadership_transfer.RETRY_DELAY_MS
 
 
 def test_the_transfers_end_at_their_timeout() -> None:

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.genesis import Answer, Phase
+from quorate_broker.cluster.genesis import Phase, SeedState
 from quorate_broker.cluster.quorum_loss import DiskState, Findings, Recoverability
 from quorate_broker.cluster.records import FEATURE_LEVEL, Member
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -190,7 +190,7 @@ class WaitingBroker:
     async def on_request(self, peer: Peer, method: str, body: bytes, bulk: memoryview) -> bytes:
         if method != formation.METHOD:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
-        return msgspec.msgpack.encode(Answer(2, "new-disk", Phase.EMPTY, None, (1, 2, 3)))
+        return msgspec.msgpack.encode(SeedState(2, "new-disk", Phase.EMPTY, None, (1, 2, 3)))
 
     def __getattr__(self, name: str) -> Callable[..., None]:
         return lambda *_: None

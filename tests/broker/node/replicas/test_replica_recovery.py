@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from quorate_broker.node.events.event_log import EventLog
-from quorate_broker.node.replicas.replica_recovery import REFILL_AGAIN_MS, ReplicaRecovery
+from quorate_broker.node.replicas.replica_recovery import MIN_REFILL_INTERVAL_MS, ReplicaRecovery
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica import CorruptReplica
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
@@ -124,7 +124,7 @@ def test_a_corrupt_replica_with_live_copies_is_quarantined_at_once_but_not_repea
         assert ward.replica_recovery.schedule(ward.part, ROTTEN)
         assert await ward.replica_manager.opened.get() is True
         assert not ward.replica_recovery.schedule(ward.part, ROTTEN)
-        ward.clock.now_ms += REFILL_AGAIN_MS
+        ward.clock.now_ms += MIN_REFILL_INTERVAL_MS
         assert ward.replica_recovery.schedule(ward.part, ROTTEN)
         assert await ward.replica_manager.opened.get() is True
 

@@ -92,12 +92,12 @@ def test_a_changed_file_is_reported_once_it_is_in_use(tmp_path: pathlib.Path) ->
         async with serving(StubNode(), protocol="SSL", **own) as listener:
             found = [state.status([listener])]
             shutil.copy(after.certificate, certificate)
-            https._context.look()
-            https._context.look()  # the key is still the old one
+            https._context.reload_if_changed()
+            https._context.reload_if_changed()  # the key is still the old one
             found.append(state.status([listener]))
             shutil.copy(after.key, key)
-            https._context.look()
-            https._context.look()
+            https._context.reload_if_changed()
+            https._context.reload_if_changed()
             found.append(state.status([listener]))
         return found
 

@@ -13,7 +13,7 @@ from typing import cast
 import pytest
 
 from quorate_broker import config
-from quorate_broker.admin.view import Standing
+from quorate_broker.admin.view import AppliedSettings
 from quorate_broker.api.cluster import metadata as metadata_api
 from quorate_broker.api.context import Call
 from quorate_broker.cluster import commands, records
@@ -601,10 +601,10 @@ def test_a_broker_starts_with_the_last_cluster_settings_and_not_with_its_file() 
 
 def test_a_restart_is_requested_only_after_the_new_setting_is_on_the_disk() -> None:
     disk = SimDisk(random.Random(1))
-    kept: list[tuple[Standing, int]] = []
+    kept: list[tuple[AppliedSettings, int]] = []
 
-    class Watched(dict[int, Standing]):
-        def __setitem__(self, node_id: int, standing: Standing) -> None:
+    class Watched(dict[int, AppliedSettings]):
+        def __setitem__(self, node_id: int, standing: AppliedSettings) -> None:
             kept.append((standing, config_cache.read(disk, DATA, cluster_id).version))
             super().__setitem__(node_id, standing)
 

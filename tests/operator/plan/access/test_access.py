@@ -22,12 +22,12 @@ from quorate_operator.model.user import BrokerUserSpec
 from quorate_operator.plan.access import identities
 from quorate_operator.plan.access.changes import find_change
 from quorate_operator.plan.access.permissions import find_problems, find_reserved
-from quorate_operator.plan.declared.declarations import Allowed
+from quorate_operator.plan.declared.declarations import AllowedPrefixes
 from quorate_testkit.operator.scene import SPEC
 
 METADATA = {"name": "pay-app", "namespace": "pay", "uid": "uid-1", "resourceVersion": "1"}
-TEAM = Allowed(users=("pay-",), topics=("pay.",), groups=("pay.",))
-HOME = Allowed(users=("",), topics=("",), groups=("",), cluster=True)
+TEAM = AllowedPrefixes(users=("pay-",), topics=("pay.",), groups=("pay.",))
+HOME = AllowedPrefixes(users=("",), topics=("",), groups=("",), cluster=True)
 
 
 def user(*acls: dict[str, Any], **other: Any) -> BrokerUserSpec:

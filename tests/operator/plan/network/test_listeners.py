@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorate_operator.facts import DefaultImage, Place
+from quorate_operator.facts import DefaultImage, NodeLabels
 from quorate_operator.manifests import render
 from quorate_operator.plan.actions import AnnotatePod, Apply
 from quorate_operator.plan.condition_inputs import ExecutionResult
@@ -219,7 +219,7 @@ RACK = {"rack": {"topologyKey": ZONE}}
 
 @pytest.fixture
 def placed(scene):
-    def make(places: dict[str, Place], **more: Any):
+    def make(places: dict[str, NodeLabels], **more: Any):
         pods = tuple(scene.pod(f"broker-{n}", node=f"node-{n}", **more) for n in range(3))
         return settled(scene, spec(**RACK), pods=pods, places=places)
 
@@ -227,7 +227,7 @@ def placed(scene):
 
 
 def test_the_rack_label_of_a_node_is_written_to_its_pods(placed):
-    context, manifests = placed({"node-1": Place({ZONE: "a"})})
+    context, manifests = placed({"node-1": NodeLabels({ZONE: "a"})})
     assert find_nodes_to_look_up(context) == {"node-0", "node-1", "node-2"}
     assert annotations_by_pod(context, manifests) == {
         "orders-broker-1": {"quorate.dev/rack": "a", "quorate.dev/rack-from": ZONE}
@@ -242,13 +242,15 @@ def test_nodes_are_not_read_again_once_the_racks_are_known(placed):
 
 
 def test_nodes_are_read_again_for_another_topology_key(placed):
-    context, manifests = placed({"node-0": Place({ZONE: "b"})}, rack="a", rack_from="row")
+    context, manifests = placed({"node-0": NodeLabels({ZONE: "b"})}, rack="a", rack_from="row")
     assert len(find_nodes_to_look_up(context)) == 3
     assert annotations_by_pod(context, manifests)["orders-broker-0"]["quorate.dev/rack"] == "b"
 
 
 def test_the_status_reports_why_a_rack_is_unknown(placed):
-    context, manifests = placed({"node-0": Place({}, "nodes is forbidden"), "node-1": Place({})})
+    context, manifests = placed(
+        {"node-0": NodeLabels({}, "nodes is forbidden"), "node-1": NodeLabels({})}
+    )
     assert annotations_by_pod(context, manifests) == {}
     condition = status_of(context).condition("RacksKnown")
     assert (condition.status, condition.reason) == ("False", "RackUnknown")

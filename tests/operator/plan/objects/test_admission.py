@@ -16,9 +16,9 @@ from quorate_operator.manifests.managed_fields import container as find_containe
 from quorate_operator.names import (
     APPLIED_ANNOTATION,
     APPROVED_ANNOTATION,
-    ASKED_ANNOTATION,
     MANAGER,
     RENDERED_BY_ANNOTATION,
+    TEMPLATE_INPUTS_ANNOTATION,
 )
 from quorate_operator.plan.blocked import Reason
 from quorate_operator.plan.cluster_state import derive
@@ -160,7 +160,9 @@ def test_replicas_that_admission_reverts_are_applied_again_and_count_as_refused(
     live[BROKERS]["spec"]["replicas"] = 1
     context, manifests = settled(live)
     (action,) = plan(context, manifests)
-    with pytest.raises(reverted_writes.Undone, match=r"undoes it each time: \.spec\.replicas"):
+    with pytest.raises(
+        reverted_writes.RevertedWriteError, match=r"undoes it each time: \.spec\.replicas"
+    ):
         reverted_writes.check(action.manifest, live[BROKERS])
 
 
@@ -170,14 +172,14 @@ def test_a_digest_annotation_that_admission_removes_counts_as_refused():
         "kind": "ConfigMap",
         "metadata": {"annotations": {APPLIED_ANNOTATION: "x"}},
     }
-    with pytest.raises(reverted_writes.Undone, match=r"\.metadata\.annotations"):
+    with pytest.raises(reverted_writes.RevertedWriteError, match=r"\.metadata\.annotations"):
         reverted_writes.check(manifest, {"metadata": {}})
 
 
 def test_a_pod_label_that_admission_removes_counts_as_refused():
     body = {"metadata": {"uid": "u", "labels": {"a": "b", "c": None}}}
     reverted_writes.check_merge(body, {"metadata": {"uid": "u", "labels": {"a": "b"}}})
-    with pytest.raises(reverted_writes.Undone, match=r"\.metadata\.labels\.a"):
+    with pytest.raises(reverted_writes.RevertedWriteError, match=r"\.metadata\.labels\.a"):
         reverted_writes.check_merge(body, {"metadata": {"uid": "u"}})
 
 
@@ -193,7 +195,7 @@ def rewritten(scene, settled):
         annotations["injected-at"] = "10:00"
         old = Template(
             "old",
-            asked or workload["metadata"]["annotations"][ASKED_ANNOTATION],
+            asked or workload["metadata"]["annotations"][TEMPLATE_INPUTS_ANNOTATION],
             "quorate-broker:0.1.0",
             copy.deepcopy(workload["spec"]["template"]),
         )
@@ -227,7 +229,7 @@ def test_an_approval_stays_valid_when_admission_changes_the_same_template(settle
     _, before = settled({})
     live = managed(before)
     workload = live[BROKERS]
-    digest = workload["metadata"]["annotations"][ASKED_ANNOTATION]
+    digest = workload["metadata"]["annotations"][TEMPLATE_INPUTS_ANNOTATION]
     content = copy.deepcopy(workload["spec"]["template"])
     approved = Template("approved", asked or digest, "quorate-broker:0.1.0", content)
     workload["spec"]["template"]["metadata"]["annotations"]["injected-at"] = "10:01"

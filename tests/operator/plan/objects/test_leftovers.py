@@ -8,7 +8,7 @@ import pytest
 
 from quorate_operator.facts import DefaultImage
 from quorate_operator.manifests import render
-from quorate_operator.plan.actions import Apply, LendReplicas, Remove
+from quorate_operator.plan.actions import Apply, HandOverReplicasField, Remove
 from quorate_operator.plan.objects import children
 from quorate_operator.plan.objects.manifest_inputs import build_subject
 from quorate_operator.plan.planner import plan
@@ -80,7 +80,7 @@ def test_an_autoscaler_starts_with_the_current_number_of_pods(scene):
     spec = {"flanking": {"autoscaling": AUTOSCALING}}
     context = scene.context(spec=spec, children=live, pods=())
     actions = plan(context, rendered(scene, **spec))
-    assert actions[0] == LendReplicas("orders-flanking", 4)
+    assert actions[0] == HandOverReplicasField("orders-flanking", 4)
     applied = [one.manifest for one in actions if isinstance(one, Apply)]
     kinds = [one["kind"] for one in applied]
     assert kinds == ["StatefulSet", "HorizontalPodAutoscaler"]
@@ -101,7 +101,7 @@ def test_an_autoscaled_cluster_wakes_from_hibernation_with_min_replicas(scene):
     asleep = rendered(scene, **spec, hibernate=True)
     assert [one["spec"]["replicas"] for one in asleep if one["kind"] == "StatefulSet"] == [0, 0]
     context = scene.context(spec=spec, children=as_live(asleep), pods=())
-    assert plan(context, rendered(scene, **spec))[0] == LendReplicas("orders-flanking", 2)
+    assert plan(context, rendered(scene, **spec))[0] == HandOverReplicasField("orders-flanking", 2)
 
 
 @pytest.mark.parametrize("hidden", ["unseen", "taken"])
@@ -112,7 +112,7 @@ def test_min_replicas_are_started_even_if_the_autoscaler_cannot_be_created_yet(s
     why = {"unseen": {kind: "503"}, "taken": {(kind, "orders-flanking"): "other"}}[hidden]
     context = scene.context(spec=spec, children=live, pods=(), **{hidden: why})
     actions = plan(context, rendered(scene, **spec))
-    assert LendReplicas("orders-flanking", 2) in actions
+    assert HandOverReplicasField("orders-flanking", 2) in actions
     assert kind not in [one.manifest["kind"] for one in actions if isinstance(one, Apply)]
 
 

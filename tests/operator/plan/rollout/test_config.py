@@ -10,9 +10,9 @@ import pytest
 
 from quorate_operator.clients.admin import AdminError, ConfigRefused, HttpAdmin
 from quorate_operator.clients.brokers import Brokers, parse
-from quorate_operator.facts import DefaultImage, DroppedRange, Member, Standing
+from quorate_operator.facts import AppliedSettings, DefaultImage, DroppedRange, Member
 from quorate_operator.manifests import config_file, render, template_origin
-from quorate_operator.names import ASKED_ANNOTATION, RENDERED_BY_ANNOTATION
+from quorate_operator.names import RENDERED_BY_ANNOTATION, TEMPLATE_INPUTS_ANNOTATION
 from quorate_operator.plan import cluster_state
 from quorate_operator.plan.actions import Configure, RaiseLevel
 from quorate_operator.plan.condition_inputs import ExecutionResult
@@ -54,7 +54,9 @@ class Story:
         self.version = 4
         self.level = 3
         self.draining: set[int] = set()
-        self.standings: dict[int, Standing | None] = {n: Standing(4, False) for n in (1, 2, 3)}
+        self.standings: dict[int, AppliedSettings | None] = {
+            n: AppliedSettings(4, False) for n in (1, 2, 3)
+        }
         self.versions = dict.fromkeys((1, 2, 3), "0.1.0")
         self.levels = dict.fromkeys((1, 2, 3), 3)
         self.images = dict.fromkeys((1, 2, 3), IMAGE)
@@ -160,19 +162,19 @@ def test_a_change_of_settings_restarts_only_brokers_that_report_that_they_need_i
     story.spec = {"config": {"num.partitions": "9"}}
     assert rollout.plan_rollout(story.context, story.lead).remaining == ()
     story.config = {"num.partitions": "9"}
-    story.standings[3] = Standing(4, True)
+    story.standings[3] = AppliedSettings(4, True)
     found = rollout.plan_rollout(story.context, story.lead)
-    assert found.remaining == (("orders-broker-2", rollout.Why.CONFIG),)
+    assert found.remaining == (("orders-broker-2", rollout.RestartReason.CONFIG),)
     assert [str(step) for step in found.steps] == ["permit the restart of pod orders-broker-2"]
     assert story.condition("ConfigInSync") == ("False", "RestartNeeded")
     assert story.condition("UpToDate") == ("False", "Rolling")
 
 
 def test_the_report_of_a_restarted_broker_overrides_the_older_one_of_the_leader(story):
-    story.standings[3] = Standing(4, True)
+    story.standings[3] = AppliedSettings(4, True)
     context = story.context
     views = dict(context.observed.views)
-    story.standings[3] = Standing(4, False)
+    story.standings[3] = AppliedSettings(4, False)
     views["orders-broker-2"] = story.context.observed.views["orders-broker-2"]
     restarted = dataclasses.replace(
         context, observed=dataclasses.replace(context.observed, views=views)
@@ -182,14 +184,14 @@ def test_the_report_of_a_restarted_broker_overrides_the_older_one_of_the_leader(
 
 def test_an_approval_of_a_restart_for_settings_is_valid_for_one_config_version(story):
     story.spec |= {"updateStrategy": {"type": "Supervised"}}
-    story.standings[3] = Standing(4, True)
+    story.standings[3] = AppliedSettings(4, True)
     (blocked,) = rollout.plan_rollout(story.context, story.lead).blocked
     assert (blocked.reason.value, blocked.subject) == ("AwaitingApproval", "new.4")
     assert story.reported_status().rollout.revision == "new.4"
 
 
 def test_config_in_sync_names_a_broker_with_an_older_config_version(story):
-    story.standings[1] = Standing(3, False)
+    story.standings[1] = AppliedSettings(3, False)
     found = story.reported_status().condition("ConfigInSync")
     assert (found.status, found.reason) == ("False", "Applying")
     assert "orders-broker-0" in found.message
@@ -302,7 +304,9 @@ def test_drift_names_a_broker_of_another_version_unless_it_is_about_to_be_restar
 
 @pytest.mark.parametrize("field", ["own", "unknown", "invalid"])
 def test_drift_names_a_broker_with_other_settings(story, field):
-    story.standings[3] = dataclasses.replace(Standing(4, False), **{field: ("max.connections",)})
+    story.standings[3] = dataclasses.replace(
+        AppliedSettings(4, False), **{field: ("max.connections",)}
+    )
     found = story.reported_status().condition("Drift")
     assert found.reason == "ConfigSkew"
     assert "orders-broker-2" in found.message
@@ -339,7 +343,7 @@ def test_a_new_operator_version_does_not_change_the_pod_templates(story, monkeyp
         (kept,) = templates.keep_live_templates(new, live)
         assert kept["spec"]["replicas"] == 5
         assert kept["spec"]["template"] == live["StatefulSet", "orders-broker"]["spec"]["template"]
-        new[0]["metadata"]["annotations"][ASKED_ANNOTATION] = "other"
+        new[0]["metadata"]["annotations"][TEMPLATE_INPUTS_ANNOTATION] = "other"
         assert new[0] in list(templates.keep_live_templates(new, live))
     finally:
         render.render.cache_clear()
@@ -381,7 +385,9 @@ def test_spec_fields_that_do_not_concern_pods_do_not_change_the_pod_templates(st
     story.spec = before | change
     for one, other in zip(old, sets(story), strict=True):
         assert one["spec"]["template"] == other["spec"]["template"]
-        marks = [each["metadata"]["annotations"][ASKED_ANNOTATION] for each in (one, other)]
+        marks = [
+            each["metadata"]["annotations"][TEMPLATE_INPUTS_ANNOTATION] for each in (one, other)
+        ]
         assert marks[0] == marks[1], change
 
 
@@ -401,7 +407,7 @@ def test_settings_and_feature_levels_are_optional_in_the_answer_of_a_broker():
     }
     view = parse(body)
     assert (view.feature_level, view.config, view.config_version) == (3, {"a": "1"}, 4)
-    assert view.members[0].config == Standing(4, True, (), ("x",), ())
+    assert view.members[0].config == AppliedSettings(4, True, (), ("x",), ())
     assert view.members[0].dropped == (DroppedRange("t", 1, 2, 9),)
     assert (view.members[1].config, view.members[1].dropped) == (None, ())
     assert [member.filling for member in view.members] == [True, False, False]

@@ -11,7 +11,7 @@ import pytest
 from quorate_operator.facts import LeaderTerm, Partition
 from quorate_operator.manifests import parsing
 from quorate_operator.model.lifecycle import Window
-from quorate_operator.plan.blocked import SENTENCES, Reason
+from quorate_operator.plan.blocked import MESSAGES, Reason
 from quorate_operator.plan.condition_inputs import ExecutionResult
 from quorate_operator.plan.planner import survey_target, with_survey
 from quorate_operator.plan.rollout import rollout, windows
@@ -372,7 +372,7 @@ def test_no_restart_is_planned_before_kubernetes_has_observed_the_last_change(sc
 def test_a_restart_has_a_reason_from_a_closed_list(scene, facts, why):
     story = Story(scene, old=(0,))
     story.change(0, **facts)
-    assert story.rollout.remaining == (("orders-broker-0", rollout.Why(why)),)
+    assert story.rollout.remaining == (("orders-broker-0", rollout.RestartReason(why)),)
 
 
 @pytest.mark.parametrize("spec", [{"updateStrategy": {"type": "OnDelete"}}, {"hibernate": True}])
@@ -482,4 +482,4 @@ def test_the_status_has_the_brokers_that_need_a_restart_and_the_reasons(scene):
 
 
 def test_every_reason_has_a_message():
-    assert set(SENTENCES) == set(Reason)
+    assert set(MESSAGES) == set(Reason)

@@ -22,7 +22,7 @@ from quorate_operator.clients.brokers import Addresses
 from quorate_operator.facts import Member, Partition, View
 from quorate_operator.metrics import BLOCKED
 from quorate_operator.names import Key
-from quorate_operator.plan.blocked import NEEDS_MANUAL_ACTION, SENTENCES, Reason
+from quorate_operator.plan.blocked import MESSAGES, NEEDS_MANUAL_ACTION, Reason
 from quorate_operator.runtime.cluster.reconcile import Result
 from quorate_operator.runtime.workers import Limits, Workers
 from quorate_testkit.operator.fake_admin import survey
@@ -315,7 +315,7 @@ def test_a_reason_for_waiting_is_the_same_in_conditions_events_metric_and_comman
 
     cluster = asyncio.run(story())
     (held, *_) = [one for one in cluster["status"]["blockedBy"] if one["reason"] == reason.value]
-    assert held["message"].startswith(SENTENCES[reason].format(held["subject"]))
+    assert held["message"].startswith(MESSAGES[reason].format(held["subject"]))
     said = explained(cluster, monkeypatch)
     assert f"waits: {reason.value}: {held['message']}" in said
 

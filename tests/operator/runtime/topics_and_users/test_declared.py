@@ -8,14 +8,14 @@ from typing import Any
 
 from quorate_operator import model
 from quorate_operator.model.cluster import BrokerClusterSpec
-from quorate_operator.runtime.cluster.reconcile import Managed, Result
-from quorate_operator.runtime.health import ObjectRef, Pulse
+from quorate_operator.runtime.cluster.reconcile import ManagedCluster, Result
+from quorate_operator.runtime.health import HealthMonitor, ObjectRef
 from quorate_operator.runtime.topics_and_users.declared import CHECK_S, PassesWithDeclared
 from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredResult
 from quorate_testkit.operator.scene import KEY, NOW, SPEC
 
 ORDERS = ObjectRef(model.TOPIC_PLURAL, "garage", "orders", str(KEY))
-SETTLED = Managed(BrokerClusterSpec.model_validate(SPEC), "leader")
+SETTLED = ManagedCluster(BrokerClusterSpec.model_validate(SPEC), "leader")
 
 
 class Harness:
@@ -28,9 +28,11 @@ class Harness:
         self.outcomes: list[DeclaredResult] = []
         self.asked: list[tuple[bool, str]] = []
         """Whether there was a cluster, and where each pass over topics began."""
-        self.pulse = Pulse(self)
+        self.health_monitor = HealthMonitor(self)
         topics = _Topics(self)
-        self.passes = PassesWithDeclared(self, {model.TOPIC_PLURAL: topics}, self.pulse, self)
+        self.passes = PassesWithDeclared(
+            self, {model.TOPIC_PLURAL: topics}, self.health_monitor, self
+        )
 
     def monotonic(self) -> float:
         return self.now_s
@@ -46,7 +48,7 @@ class Harness:
 
     def change(self, version: str) -> None:
         """Of the resource `orders`, as a watch delivers it."""
-        self.pulse.record_event(ORDERS, version)
+        self.health_monitor.record_event(ORDERS, version)
 
     def run(self, **managed: Any) -> Result:
         if managed:
@@ -77,7 +79,7 @@ def test_a_cluster_without_declared_topics_costs_nothing():
 def test_the_record_of_users_causes_a_pass_although_no_resource_is_left():
     harness = Harness()
     kinds = {model.USER_PLURAL: _Topics(harness)}
-    harness.passes = PassesWithDeclared(harness, kinds, harness.pulse, harness)
+    harness.passes = PassesWithDeclared(harness, kinds, harness.health_monitor, harness)
     harness.run()
     assert harness.asked == []
     for _ in range(2):
@@ -137,7 +139,7 @@ def test_a_change_that_only_a_list_shows_causes_a_pass():
     harness = Harness()
     harness.change("1")
     harness.run()
-    harness.pulse.record_list(model.TOPIC_PLURAL, {ORDERS: "2"})
+    harness.health_monitor.record_list(model.TOPIC_PLURAL, {ORDERS: "2"})
     for _ in range(2):
         harness.run()
     assert len(harness.asked) == 2

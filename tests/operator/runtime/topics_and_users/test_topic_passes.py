@@ -15,7 +15,7 @@ from quorate_operator.clients.kube import Kube, KubeError
 from quorate_operator.facts import ChangeError
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.names import TOPIC_FINALIZER
-from quorate_operator.runtime.cluster.reconcile import Managed
+from quorate_operator.runtime.cluster.reconcile import ManagedCluster
 from quorate_operator.runtime.topics_and_users import declared_pass
 from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredResult
 from quorate_operator.runtime.topics_and_users.topics import TopicReconciler
@@ -63,7 +63,7 @@ class Harness:
         self.fake.store.delete(("brokertopics", "shop", name))
 
     async def run(self, after: str = "") -> DeclaredResult:
-        return await self.passes.reconcile(KEY, Managed(self.spec, LEADER), after)
+        return await self.passes.reconcile(KEY, ManagedCluster(self.spec, LEADER), after)
 
     async def settle(self) -> None:
         """Passes until one has nothing to do."""

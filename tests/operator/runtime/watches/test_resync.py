@@ -17,7 +17,7 @@ from quorate_operator.metrics import UNSEEN_NAMESPACES
 from quorate_operator.names import CLUSTER_LABEL, Key
 from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.cluster.reconcile import Result
-from quorate_operator.runtime.health import ObjectRef, Pulse
+from quorate_operator.runtime.health import HealthMonitor, ObjectRef
 from quorate_operator.runtime.watches import watch_events
 from quorate_operator.runtime.watches.resync import KINDS, RESYNC_S, Resync
 from quorate_operator.runtime.watches.watch_events import DECLARED, LISTED, WATCHED
@@ -34,7 +34,7 @@ class World:
 
     def __init__(self, clusters: int) -> None:
         self.store = Objects()
-        self.pulse = Pulse(loop.VirtualClock())
+        self.health_monitor = HealthMonitor(loop.VirtualClock())
         self.asked: collections.Counter[str] = collections.Counter()
         self.refused = ""
         self.gone: set[str] = set()
@@ -99,12 +99,12 @@ async def idle_world(clusters: int) -> AsyncIterator[World]:
     world, limits = World(clusters), Limits(jitter=0.0, listen_s=0.0)
     async with asyncio.TaskGroup() as group:
         workers = Workers(group, world, world, loop.VirtualClock(), limits)
-        resync = Resync(world, (), workers, world.pulse, Budget())
+        resync = Resync(world, (), workers, world.health_monitor, Budget())
         listed = asyncio.Event()
         running = group.create_task(resync.run(listed))
         await listed.wait()
         for thing, version in world.versions.items():
-            if world.pulse.record_event(thing, version):
+            if world.health_monitor.record_event(thing, version):
                 workers.wake(Key("shop", thing.name))
         await loop.pass_time(60)
         world.asked.clear()
@@ -148,7 +148,7 @@ def test_a_declared_topic_triggers_its_cluster_when_its_spec_changes():
             assert world.passes == {Key("shop", "c0"): 1, Key("shop", "c1"): 2}
             key = (model.TOPIC_PLURAL, "garage", "orders")
             seen = watch_events.summary(key[0], world.store.objects[key])
-            assert world.pulse.versions(key[0], Key("shop", "c1"))
+            assert world.health_monitor.versions(key[0], Key("shop", "c1"))
             world.store.touched(key)
             assert watch_events.summary(key[0], world.store.objects[key]) == seen
             metadata["generation"] += 1
@@ -185,7 +185,7 @@ def test_a_cluster_that_is_deleted_while_the_operator_starts_frees_its_rollout_s
         cluster["status"] = {"rollout": {"startedAt": "2026-01-01T00:00:00Z"}}
         async with asyncio.TaskGroup() as group:
             workers = Workers(group, world, world, loop.VirtualClock())
-            resync = Resync(world, (), workers, world.pulse, budget)
+            resync = Resync(world, (), workers, world.health_monitor, budget)
             running = group.create_task(resync.run(listed))
             await listed.wait()
             assert budget.take(Key("shop", "stock")) == ""
@@ -214,7 +214,7 @@ async def watching_two() -> AsyncIterator[World]:
     async with asyncio.TaskGroup() as group:
         workers = Workers(group, world, world, loop.VirtualClock(), limits)
         budget = Budget(places=1)
-        resync = Resync(world, ("stock", "shop"), workers, world.pulse, budget)
+        resync = Resync(world, ("stock", "shop"), workers, world.health_monitor, budget)
         running = group.create_task(resync.run(asyncio.Event()))
         await loop.pass_time(1)
         yield world
@@ -230,7 +230,7 @@ def test_a_deleted_namespace_blocks_no_other_and_is_managed_again_when_it_is_bac
             assert world.passes == {Key("shop", "c0"): 1}
             assert "cannot list brokerclusters in namespace stock" in caplog.text
             assert UNSEEN_NAMESPACES.collect()[0].samples[0].value == 1
-            assert world.pulse.ready
+            assert world.health_monitor.ready
             world.store.put(model.PLURAL, {"metadata": {"name": "late", "namespace": "stock"}})
             world.gone = set()
             await loop.pass_time(RESYNC_S)
@@ -253,7 +253,7 @@ def test_a_rollout_in_a_namespace_that_comes_back_keeps_its_slot():
         world.store.put(model.PLURAL, cluster)
         async with asyncio.TaskGroup() as group:
             workers = Workers(group, world, world, loop.VirtualClock())
-            resync = Resync(world, ("stock", "shop"), workers, world.pulse, budget)
+            resync = Resync(world, ("stock", "shop"), workers, world.health_monitor, budget)
             running = group.create_task(resync.run(asyncio.Event()))
             await loop.pass_time(1)
             assert not budget.holds(Key("stock", "late"))
@@ -268,15 +268,15 @@ def test_a_rollout_in_a_namespace_that_comes_back_keeps_its_slot():
 
 def test_a_version_is_new_if_neither_a_watch_nor_a_list_has_delivered_it():
     async def story():
-        pulse = Pulse(loop.VirtualClock())
+        health_monitor = HealthMonitor(loop.VirtualClock())
         pod = ObjectRef("pods", "shop", "orders-broker-0", "orders")
-        assert pulse.record_event(pod, "1")
-        assert not pulse.record_event(pod, "1"), "kopf lists all again after a gap"
-        assert pulse.record_list("pods", {pod: "2"}) == [pod]
-        assert not pulse.record_event(pod, "2"), "the list has woken its cluster already"
-        assert pulse.record_event(pod, "3")
-        assert pulse.record_event(pod, ""), "that it is gone"
-        assert pulse.record_event(pod, "3"), "and that it came back"
+        assert health_monitor.record_event(pod, "1")
+        assert not health_monitor.record_event(pod, "1"), "kopf lists all again after a gap"
+        assert health_monitor.record_list("pods", {pod: "2"}) == [pod]
+        assert not health_monitor.record_event(pod, "2"), "the list has woken its cluster already"
+        assert health_monitor.record_event(pod, "3")
+        assert health_monitor.record_event(pod, ""), "that it is gone"
+        assert health_monitor.record_event(pod, "3"), "and that it came back"
 
     loop.run(story())
 
@@ -287,7 +287,7 @@ def test_a_deletion_that_no_event_reported_triggers_its_cluster():
             del world.store.objects["services", "shop", "c1"]
             world.child("pods", "c2")
             del world.store.objects["pods", "shop", "c2"]
-            assert world.pulse.record_event(ObjectRef("pods", "shop", "c2", "c2"), "")
+            assert world.health_monitor.record_event(ObjectRef("pods", "shop", "c2", "c2"), "")
             await loop.pass_time(RESYNC_S)
             counts = {key.name: count for key, count in world.passes.items()}
             assert counts == {"c0": 1, "c1": 2, "c2": 1}
@@ -300,17 +300,17 @@ def test_an_object_counts_as_deleted_only_if_two_lists_do_not_have_it():
     late = ObjectRef("pods", "shop", "orders-broker-1", "orders")
 
     async def story():
-        pulse = Pulse(loop.VirtualClock())
-        pulse.record_event(pod, "1")
-        assert pulse.record_list("pods", {pod: "1"}) == []
-        pulse.record_event(late, "2")
-        assert pulse.record_list("pods", {}) == [pod, late], (
+        health_monitor = HealthMonitor(loop.VirtualClock())
+        health_monitor.record_event(pod, "1")
+        assert health_monitor.record_list("pods", {pod: "1"}) == []
+        health_monitor.record_event(late, "2")
+        assert health_monitor.record_list("pods", {}) == [pod, late], (
             "a list from before the second one came"
         )
-        assert pulse.record_list("pods", {late: "2"}) == [pod], "the first is gone indeed"
-        assert pulse.record_list("pods", {late: "2"}) == []
-        pulse.record_event(late, "")
-        assert pulse.record_list("pods", {}) == [], "a watch has reported it"
+        assert health_monitor.record_list("pods", {late: "2"}) == [pod], "the first is gone indeed"
+        assert health_monitor.record_list("pods", {late: "2"}) == []
+        health_monitor.record_event(late, "")
+        assert health_monitor.record_list("pods", {}) == [], "a watch has reported it"
 
     loop.run(story())
 

@@ -25,7 +25,7 @@ MAX_CLIENTS = 16_384
 first."""
 MAX_SAMPLES = 50_000
 """The limit on the samples of all clients together."""
-_LEAST_EXPIRY_MS = 60_000
+_MIN_EXPIRY_MS = 60_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +148,7 @@ class ClientMetrics:
 
     def _remove_expired(self, now_ms: int) -> None:
         for instance_id, state in tuple(self._clients.items()):
-            limit_ms = max(_LEAST_EXPIRY_MS, 3 * state.subscription.interval_ms)
+            limit_ms = max(_MIN_EXPIRY_MS, 3 * state.subscription.interval_ms)
             if now_ms - state.last_request_ms > limit_ms:
                 self._remove(instance_id)
 

@@ -19,7 +19,7 @@ MAX_SAMPLES = 5_000
 _VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
 _SIZES = {_FIXED64: 8, _FIXED32: 4}
 _DOUBLE, _INT64 = struct.Struct("<d"), struct.Struct("<q")
-_LONGEST_VARINT = 10
+_MAX_VARINT = 10
 
 Value = int | memoryview
 Fields = Iterator[tuple[int, Value]]
@@ -172,7 +172,7 @@ def _fields(message: memoryview) -> Fields:
 def _varint(message: memoryview, at: int) -> tuple[int, int]:
     """Decode a varint (seven bits per byte, lowest first); return its value and end position."""
     number = 0
-    for position in range(_LONGEST_VARINT):
+    for position in range(_MAX_VARINT):
         byte = message[at + position]
         number |= (byte & 0x7F) << (7 * position)
         if byte < 0x80:

@@ -111,7 +111,7 @@ async def _create_first(
         context, [name for name in missing if name not in refusals]
     )
     return _response(
-        context, call, request, dict.fromkeys(missing, _NOT_YET) | refusals | forbidden
+        context, call, request, dict.fromkeys(missing, _CREATION_PENDING) | refusals | forbidden
     )
 
 
@@ -125,7 +125,7 @@ async def _create(context: MetadataContext, names: Sequence[str]) -> Refusals:
     }
 
 
-_NOT_YET = ErrorCode.LEADER_NOT_AVAILABLE
+_CREATION_PENDING = ErrorCode.LEADER_NOT_AVAILABLE
 
 
 # -------------------------------------------------------------------------------------- answers
@@ -185,7 +185,7 @@ class TopicAnswers:
             return [
                 self._topic(topic)
                 for topic in image.topics.values()
-                if lookup.shown(self._context, self._call, topic.name)
+                if lookup.is_visible(self._context, self._call, topic.name)
             ]
         named = dict.fromkeys((one.name, one.topic_id) for one in wanted)
         return [

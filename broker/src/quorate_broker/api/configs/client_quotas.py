@@ -106,7 +106,9 @@ class Alter:
                 elif not request.validate_only:
                     audit.log_change(call.client, _describe_change(changes[at]))
         return alter_client_quotas.AlterClientQuotasResponse(
-            entries=[_altered(entry, errors.get(at)) for at, entry in enumerate(request.entries)]
+            entries=[
+                _make_result(entry, errors.get(at)) for at, entry in enumerate(request.entries)
+            ]
         )
 
     @staticmethod
@@ -114,7 +116,7 @@ class Alter:
         call: Call, request: alter_client_quotas.AlterClientQuotasRequest, code: ErrorCode
     ) -> alter_client_quotas.AlterClientQuotasResponse:
         return alter_client_quotas.AlterClientQuotasResponse(
-            entries=[_altered(entry, KafkaError(code)) for entry in request.entries]
+            entries=[_make_result(entry, KafkaError(code)) for entry in request.entries]
         )
 
 
@@ -124,7 +126,7 @@ def _authorize(context: ControllerContext, call: Call, operation: Operation) -> 
         raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
 
 
-def _altered(
+def _make_result(
     entry: alter_client_quotas.EntryData, error: KafkaError | None
 ) -> alter_client_quotas.AlteredEntry:
     return alter_client_quotas.AlteredEntry(
@@ -139,7 +141,7 @@ def _describe_change(change: QuotaChange) -> str:
     entity = Entity(change.user, change.client_id, change.ip)
     who = ", ".join(f"{kind} {'(default)' if n is None else repr(n)}" for kind, n in _parts(entity))
     limits = [f"{key}={limit:.15g}" for key, limit in change.put.items()]
-    known = (*quotas.OF_CLIENTS, *quotas.OF_ADDRESSES)
+    known = (*quotas.CLIENT_QUOTA_KEYS, *quotas.IP_QUOTA_KEYS)
     limits += [f"no {key}" for key in change.drop if key in known]
     return f"quotas of {who}: {', '.join(limits)}"
 

@@ -78,7 +78,7 @@ _INT_MAX = (1 << 31) - 1
 _RETENTION_MS, _RETENTION_HOURS = "log.retention.ms", "log.retention.hours"
 
 
-def of_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> Iterator[Entry]:
+def list_for_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> Iterator[Entry]:
     """Lists all settings of a topic whose overrides are `own`."""
     for name, row in config.TOPIC_SETTINGS.items():
         inherited = tuple(_broker_synonyms(dynamic_config, row))
@@ -95,7 +95,7 @@ def of_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> It
             yield _entry(name, row, ((name, own[name], Source.TOPIC),), read_only=False)
 
 
-def of_group(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> Iterator[Entry]:
+def list_for_group(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> Iterator[Entry]:
     """Lists all settings of a group whose overrides are `own`."""
     for name, row in GROUP_SETTINGS.items():
         inherited = tuple(_broker_synonyms(dynamic_config, row.default))
@@ -108,7 +108,7 @@ def of_group(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> It
         yield Entry(name, value, source, Type.STRING, choice.doc, False, synonyms)
 
 
-def of_client_metrics(own: Mapping[str, str]) -> Iterator[Entry]:
+def list_for_client_metrics(own: Mapping[str, str]) -> Iterator[Entry]:
     """Lists all settings of a client metrics subscription."""
     for name, row in client_metrics.SETTINGS.items():
         default = (name, row.default, Source.DEFAULT)
@@ -120,7 +120,7 @@ def of_client_metrics(own: Mapping[str, str]) -> Iterator[Entry]:
         yield Entry(name, value, source, kind, row.doc, False, synonyms)
 
 
-def of_all_brokers(dynamic_config: config.DynamicConfig) -> Iterator[Entry]:
+def list_for_all_brokers(dynamic_config: config.DynamicConfig) -> Iterator[Entry]:
     """Lists the settings that are set cluster-wide."""
     for name, value in dynamic_config.cluster.all_brokers.items():
         synonyms = ((name, value, Source.ALL_BROKERS),)
@@ -128,11 +128,11 @@ def of_all_brokers(dynamic_config: config.DynamicConfig) -> Iterator[Entry]:
             yield _entry(name, row, synonyms, read_only=False)
         elif name in accepted.BY_BROKERS:
             yield _ineffective_entry(name, accepted.BY_BROKERS[name].row, synonyms)
-        elif reason := kafka_settings.why_ignored(name):
+        elif reason := kafka_settings.explain_ignored(name):
             yield _kafka_entry(name, reason, synonyms)
 
 
-def of_broker(dynamic_config: config.DynamicConfig) -> Iterator[Entry]:
+def list_for_broker(dynamic_config: config.DynamicConfig) -> Iterator[Entry]:
     """Lists all settings of this broker."""
     settings = dynamic_config.current
     for name, row in config.SETTINGS.items():
@@ -141,8 +141,8 @@ def of_broker(dynamic_config: config.DynamicConfig) -> Iterator[Entry]:
     for name, one in accepted.BY_BROKERS.items():
         yield _ineffective_entry(name, one.row, tuple(_accepted_synonyms(dynamic_config, one.row)))
     for name in sorted(dynamic_config.without_effect):
-        synonyms = tuple(_of_cluster(dynamic_config, name))
-        yield _kafka_entry(name, kafka_settings.why_ignored(name), synonyms)
+        synonyms = tuple(_cluster_synonyms(dynamic_config, name))
+        yield _kafka_entry(name, kafka_settings.explain_ignored(name), synonyms)
     # Clients and consoles read these Kafka settings, which have different names in Quorate.
     fixed = tuple(each for each in settings.listeners if not each.is_assigned)
     advertised = text_of(fixed)
@@ -183,11 +183,11 @@ def _kafka_entry(name: str, reason: str, synonyms: Synonyms) -> Entry:
 def _accepted_synonyms(
     dynamic_config: config.DynamicConfig, row: config.Setting
 ) -> Iterator[Synonym]:
-    yield from _of_cluster(dynamic_config, row.name)
+    yield from _cluster_synonyms(dynamic_config, row.name)
     yield row.name, text_of(row.default), Source.DEFAULT
 
 
-def _of_cluster(dynamic_config: config.DynamicConfig, name: str) -> Iterator[Synonym]:
+def _cluster_synonyms(dynamic_config: config.DynamicConfig, name: str) -> Iterator[Synonym]:
     if name in dynamic_config.cluster.this_broker:
         yield name, dynamic_config.cluster.this_broker[name], Source.ONE_BROKER
     if name in dynamic_config.cluster.all_brokers:
@@ -206,7 +206,7 @@ def _broker_synonyms(
         if is_given(dynamic_config.file, row):
             yield name, text_of(dynamic_config.file[name]), Source.STATIC_BROKER
     else:
-        yield from _of_cluster(dynamic_config, name)
+        yield from _cluster_synonyms(dynamic_config, name)
     yield name, text_of(dynamic_config.default_of(row)), Source.DEFAULT
 
 

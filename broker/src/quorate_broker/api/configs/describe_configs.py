@@ -54,13 +54,13 @@ def _entries(
 ) -> list[config_entries.Entry]:
     match wanted.resource_type:
         case config_entries.Resource.TOPIC:
-            return _of_topic(context, call, wanted.resource_name)
+            return _describe_topic(context, call, wanted.resource_name)
         case config_entries.Resource.BROKER:
-            return _of_broker(context, call, wanted.resource_name)
+            return _describe_broker(context, call, wanted.resource_name)
         case config_entries.Resource.GROUP:
-            return _of_group(context, call, wanted.resource_name)
+            return _describe_group(context, call, wanted.resource_name)
         case config_entries.Resource.CLIENT_METRICS:
-            return _of_client_metrics(context, call, wanted.resource_name)
+            return _describe_client_metrics(context, call, wanted.resource_name)
         case config_entries.Resource.BROKER_LOGGER:
             _check_broker(context, call, wanted.resource_name or "an empty string")
             return broker_loggers.describe()
@@ -71,7 +71,7 @@ def _entries(
             )
 
 
-def _of_topic(context: ConfigContext, call: Call, name: str) -> list[config_entries.Entry]:
+def _describe_topic(context: ConfigContext, call: Call, name: str) -> list[config_entries.Entry]:
     if not lookup.allowed(context, call, Operation.DESCRIBE_CONFIGS, name):
         raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     topic = context.image.topics.get(name)
@@ -80,10 +80,12 @@ def _of_topic(context: ConfigContext, call: Call, name: str) -> list[config_entr
         if problem is not None:
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    return list(config_entries.of_topic(context.dynamic_config, topic.config))
+    return list(config_entries.list_for_topic(context.dynamic_config, topic.config))
 
 
-def _of_group(context: ConfigContext, call: Call, group_id: str) -> list[config_entries.Entry]:
+def _describe_group(
+    context: ConfigContext, call: Call, group_id: str
+) -> list[config_entries.Entry]:
     if not context.authorizer.allows(
         call.client, Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, group_id
     ):
@@ -91,23 +93,25 @@ def _of_group(context: ConfigContext, call: Call, group_id: str) -> list[config_
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Group name must not be empty")
     own = context.image.group_configs.get(group_id, {})
-    return list(config_entries.of_group(context.dynamic_config, own))
+    return list(config_entries.list_for_group(context.dynamic_config, own))
 
 
-def _of_client_metrics(context: ConfigContext, call: Call, name: str) -> list[config_entries.Entry]:
+def _describe_client_metrics(
+    context: ConfigContext, call: Call, name: str
+) -> list[config_entries.Entry]:
     _check_cluster(context, call)
     if not name:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, "Client metrics subscription name must not be empty"
         )
-    return list(config_entries.of_client_metrics(context.image.client_metrics.get(name, {})))
+    return list(config_entries.list_for_client_metrics(context.image.client_metrics.get(name, {})))
 
 
-def _of_broker(context: ConfigContext, call: Call, name: str) -> list[config_entries.Entry]:
+def _describe_broker(context: ConfigContext, call: Call, name: str) -> list[config_entries.Entry]:
     _check_broker(context, call, name)
     if not name:
-        return list(config_entries.of_all_brokers(context.dynamic_config))
-    return list(config_entries.of_broker(context.dynamic_config))
+        return list(config_entries.list_for_all_brokers(context.dynamic_config))
+    return list(config_entries.list_for_broker(context.dynamic_config))
 
 
 def _check_broker(context: ConfigContext, call: Call, name: str) -> None:

@@ -33,7 +33,7 @@ from quorate_broker.wire.messages import fetch
 _ZSTD_SINCE_VERSION = 10
 _SESSIONS_SINCE_VERSION = 7
 _LEADERS_SINCE_VERSION = 16
-_LED_ELSEWHERE = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+_STALE_LEADER_ERRORS = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 _ATTRIBUTES_LOW_AT = 22
 """The position of the byte that holds the codec, within a batch."""
 
@@ -72,7 +72,7 @@ def _answer(context: FetchContext, call: Call, request: fetch.FetchRequest) -> F
             return Pending((wait.done, *warming), lambda: _read(context, call, request), wait.end)
     if warming:
         return Pending(warming, lambda: _read(context, call, request))
-    reading = _Reading(context, call, request)
+    reading = _ResponseBuilder(context, call, request)
     if reading.beyond:
         return _confirm_leadership(context, call, request, reading.beyond)
     return reading.response
@@ -141,10 +141,10 @@ def _confirm_leadership(
 def _read(
     context: FetchContext, call: Call, request: fetch.FetchRequest, confirmed: Views = ()
 ) -> fetch.FetchResponse:
-    return _Reading(context, call, request, confirmed).response
+    return _ResponseBuilder(context, call, request, confirmed).response
 
 
-class _Reading:
+class _ResponseBuilder:
     """Builds the response. `confirmed` lists partitions whose leadership was just confirmed."""
 
     def __init__(
@@ -211,7 +211,7 @@ class _Reading:
             answer = _error(one.partition, error.code)
             if (
                 topic is not None
-                and error.code in _LED_ELSEWHERE
+                and error.code in _STALE_LEADER_ERRORS
                 and self._call.version >= _LEADERS_SINCE_VERSION
             ):
                 self._led_elsewhere.append((topic, answer))

@@ -122,7 +122,7 @@ class _Session:
             for one in topic.partitions:
                 self.partitions[self._name(topic), one.partition_index].update(one)
 
-    def leave_out_old(self, response: fetch.FetchResponse) -> list[fetch.FetchableTopicResponse]:
+    def omit_unchanged(self, response: fetch.FetchResponse) -> list[fetch.FetchableTopicResponse]:
         """Return the topics of the response without the unchanged partitions."""
         kept = []
         for topic in response.responses:
@@ -322,7 +322,7 @@ def _finish(session: _Session, epoch: int, response: fetch.FetchResponse) -> fet
             error_code=ErrorCode.INVALID_FETCH_SESSION_EPOCH, session_id=session.id
         )
     response.session_id = session.id
-    response.responses = session.leave_out_old(response)
+    response.responses = session.omit_unchanged(response)
     return response
 
 

@@ -99,17 +99,17 @@ class Wait:
     def moved(self, share: _Share) -> None:
         """Note that a partition changed, and schedule one check for all changed partitions."""
         if not self._moved:
-            asyncio.get_running_loop().call_soon(self._look)
+            asyncio.get_running_loop().call_soon(self._check_progress)
         self._moved[share] = None
 
-    def _look(self) -> None:
+    def _check_progress(self) -> None:
         moved, self._moved = self._moved, {}
         if not self.done.done() and any(map(self._count, moved)):
             self.end()
 
     def _count(self, share: _Share) -> bool:
         """Update a partition's size; returns whether there is a reason to respond."""
-        if not share.is_sound:
+        if not share.is_valid:
             return True
         before, was_full = share.size, share.is_full
         share.count()
@@ -147,7 +147,7 @@ class _Share:
         self.is_full = False
 
     @property
-    def is_sound(self) -> bool:
+    def is_valid(self) -> bool:
         """Whether the partition still has the same leader, and the offset is in range."""
         view = self.view
         is_led = view.state.term == self._epoch and (

@@ -28,7 +28,7 @@ from quorate_broker.security.principal import Operation
 from quorate_broker.wire.messages import list_offsets
 
 
-class Special(enum.IntEnum):
+class SpecialTimestamp(enum.IntEnum):
     """Special timestamps."""
 
     LATEST = -1
@@ -40,10 +40,10 @@ class Special(enum.IntEnum):
 
 
 _SINCE_VERSION: dict[int, int] = {
-    Special.MAX_TIMESTAMP: 7,
-    Special.EARLIEST_LOCAL: 8,
-    Special.LATEST_TIERED: 9,
-    Special.EARLIEST_PENDING_UPLOAD: 11,
+    SpecialTimestamp.MAX_TIMESTAMP: 7,
+    SpecialTimestamp.EARLIEST_LOCAL: 8,
+    SpecialTimestamp.LATEST_TIERED: 9,
+    SpecialTimestamp.EARLIEST_PENDING_UPLOAD: 11,
 }
 
 Answer = list_offsets.ListOffsetsPartitionResponse
@@ -133,13 +133,13 @@ def _find(view: PartitionView, timestamp: int, stable: bool) -> tuple[int, int, 
     """Return (offset, timestamp, leader epoch), with -1 for unknown values."""
     end = end_offset(view, stable)
     match timestamp:
-        case Special.LATEST:
+        case SpecialTimestamp.LATEST:
             return end, -1, view.state.term
-        case Special.EARLIEST | Special.EARLIEST_LOCAL:
+        case SpecialTimestamp.EARLIEST | SpecialTimestamp.EARLIEST_LOCAL:
             return view.state.start_offset, -1, view.state.epoch_at(view.state.start_offset)
-        case Special.LATEST_TIERED | Special.EARLIEST_PENDING_UPLOAD:
+        case SpecialTimestamp.LATEST_TIERED | SpecialTimestamp.EARLIEST_PENDING_UPLOAD:
             return -1, -1, -1
-        case Special.MAX_TIMESTAMP:
+        case SpecialTimestamp.MAX_TIMESTAMP:
             found = view.max_timestamp()
         case _ if timestamp >= 0:
             found = view.offset_for_time(timestamp)

@@ -31,7 +31,7 @@ _TOPIC_IDS_SINCE_VERSION = 10
 Offset = tuple[commands.CommittedOffset, ErrorCode]
 
 
-class Wanted(NamedTuple):
+class RequestedTopic(NamedTuple):
     """A topic in the request, by its name or id."""
 
     name: str
@@ -39,7 +39,7 @@ class Wanted(NamedTuple):
     indexes: Sequence[int]
 
 
-class Answer(NamedTuple):
+class TopicOffsets(NamedTuple):
     """A topic in the response, with its committed offsets."""
 
     name: str
@@ -55,7 +55,7 @@ async def handle(
         wanted = None
         if request.topics is not None:
             wanted = [
-                Wanted(topic.name, topic_names.NO_ID, topic.partition_indexes)
+                RequestedTopic(topic.name, topic_names.NO_ID, topic.partition_indexes)
                 for topic in request.topics
             ]
         try:
@@ -81,7 +81,7 @@ def failed(
     if call.version >= _OWN_CODE_SINCE_VERSION:
         return offset_fetch.OffsetFetchResponse(error_code=code)
     nothing = [
-        _refuse(Wanted(topic.name, topic_names.NO_ID, topic.partition_indexes), code)
+        _refuse(RequestedTopic(topic.name, topic_names.NO_ID, topic.partition_indexes), code)
         for topic in request.topics or ()
     ]
     return offset_fetch.OffsetFetchResponse(topics=_topics(nothing))
@@ -99,7 +99,8 @@ async def _answer_group(
     wanted = None
     if group.topics is not None:
         wanted = [
-            Wanted(topic.name, topic.topic_id, topic.partition_indexes) for topic in group.topics
+            RequestedTopic(topic.name, topic.topic_id, topic.partition_indexes)
+            for topic in group.topics
         ]
     try:
         answers = await _fetch(context, call, command, wanted)
@@ -111,8 +112,11 @@ async def _answer_group(
 
 
 async def _fetch(
-    context: GroupContext, call: Call, command: commands.OffsetFetch, wanted: list[Wanted] | None
-) -> list[Answer]:
+    context: GroupContext,
+    call: Call,
+    command: commands.OffsetFetch,
+    wanted: list[RequestedTopic] | None,
+) -> list[TopicOffsets]:
     """Return the offsets that the client may see. Raises KafkaError for a group-level error."""
     if not coordination.allowed(context, call, Operation.DESCRIBE, command.group_id):
         raise KafkaError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
@@ -136,7 +140,7 @@ async def _fetch(
         )
     )
     return [
-        Answer(
+        TopicOffsets(
             topic.name,
             topic.topic_id,
             [_present_offset(context, next(kept)) for _ in topic.indexes],
@@ -147,16 +151,16 @@ async def _fetch(
 
 async def _fetch_all(
     context: GroupContext, call: Call, command: commands.OffsetFetch
-) -> list[Answer]:
-    answers: dict[str, Answer] = {}
+) -> list[TopicOffsets]:
+    answers: dict[str, TopicOffsets] = {}
     for offset in await coordination.coordinate(context, command.group_id, command):
         topic = context.image.topics.get(offset.topic)
         if (
             topic is not None
             and _is_of_present_topic(context, offset)
-            and lookup.shown(context, call, offset.topic)
+            and lookup.is_visible(context, call, offset.topic)
         ):
-            answer = answers.setdefault(topic.name, Answer(topic.name, topic.id, []))
+            answer = answers.setdefault(topic.name, TopicOffsets(topic.name, topic.id, []))
             answer.offsets.append(_present_offset(context, offset))
     return list(answers.values())
 
@@ -175,9 +179,9 @@ def _is_of_present_topic(context: GroupContext, offset: commands.CommittedOffset
     return topic is None or offset.topic_id in (topic.id, topic_names.NO_ID)
 
 
-def _refuse(topic: Wanted, code: ErrorCode) -> Answer:
+def _refuse(topic: RequestedTopic, code: ErrorCode) -> TopicOffsets:
     offsets = [(commands.CommittedOffset(topic.name, index, -1), code) for index in topic.indexes]
-    return Answer(topic.name, topic.topic_id, offsets)
+    return TopicOffsets(topic.name, topic.topic_id, offsets)
 
 
 def _fields(offset: commands.CommittedOffset, code: ErrorCode) -> dict[str, Any]:
@@ -190,7 +194,7 @@ def _fields(offset: commands.CommittedOffset, code: ErrorCode) -> dict[str, Any]
     }
 
 
-def _topics(answers: list[Answer]) -> list[offset_fetch.OffsetFetchResponseTopic]:
+def _topics(answers: list[TopicOffsets]) -> list[offset_fetch.OffsetFetchResponseTopic]:
     return [
         offset_fetch.OffsetFetchResponseTopic(
             name=answer.name,
@@ -202,7 +206,7 @@ def _topics(answers: list[Answer]) -> list[offset_fetch.OffsetFetchResponseTopic
     ]
 
 
-def _topics_of_many(answers: list[Answer]) -> list[offset_fetch.OffsetFetchResponseTopics]:
+def _topics_of_many(answers: list[TopicOffsets]) -> list[offset_fetch.OffsetFetchResponseTopics]:
     return [
         offset_fetch.OffsetFetchResponseTopics(
             name=answer.name,

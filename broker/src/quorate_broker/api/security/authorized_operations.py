@@ -8,10 +8,10 @@ from __future__ import annotations
 from quorate_broker.api.context import Call, Context
 from quorate_broker.security.principal import Operation, ResourceType
 
-NOT_ASKED = -(1 << 31)
+NOT_REQUESTED = -(1 << 31)
 """The value of the field if the client did not request it."""
 
-_OF_TOPIC = (
+_TOPIC_OPERATIONS = (
     Operation.READ,
     Operation.WRITE,
     Operation.CREATE,
@@ -21,7 +21,7 @@ _OF_TOPIC = (
     Operation.DESCRIBE_CONFIGS,
     Operation.ALTER_CONFIGS,
 )
-_OF_CLUSTER = (
+_CLUSTER_OPERATIONS = (
     Operation.CREATE,
     Operation.ALTER,
     Operation.DESCRIBE,
@@ -30,7 +30,7 @@ _OF_CLUSTER = (
     Operation.ALTER_CONFIGS,
     Operation.IDEMPOTENT_WRITE,
 )
-_OF_GROUP = (
+_GROUP_OPERATIONS = (
     Operation.READ,
     Operation.DELETE,
     Operation.DESCRIBE,
@@ -38,9 +38,9 @@ _OF_GROUP = (
     Operation.ALTER_CONFIGS,
 )
 _OPERATIONS = {
-    ResourceType.TOPIC: _OF_TOPIC,
-    ResourceType.CLUSTER: _OF_CLUSTER,
-    ResourceType.GROUP: _OF_GROUP,
+    ResourceType.TOPIC: _TOPIC_OPERATIONS,
+    ResourceType.CLUSTER: _CLUSTER_OPERATIONS,
+    ResourceType.GROUP: _GROUP_OPERATIONS,
 }
 
 

@@ -25,7 +25,7 @@ from quorate_broker.wire.messages import scram_credentials as wire
 log = logging.getLogger("quorate_broker.api.scram_credentials")
 
 _TIMEOUT_MS = 10_000
-_TWICE = "A user credential cannot be altered twice in the same request"
+_DUPLICATE_MESSAGE = "A user credential cannot be altered twice in the same request"
 _UNKNOWN = "Unknown SCRAM mechanism"
 
 _Asked = wire.ScramCredentialDeletion | wire.ScramCredentialUpsertion
@@ -63,7 +63,7 @@ class Alter:
         if not _allowed(context, call, Operation.ALTER):
             return Alter.failed(call, request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         twice = [name for name, count in _count_users(request).items() if count > 1]
-        refused = dict.fromkeys(twice, (ErrorCode.DUPLICATE_RESOURCE, _TWICE))
+        refused = dict.fromkeys(twice, (ErrorCode.DUPLICATE_RESOURCE, _DUPLICATE_MESSAGE))
         asked: list[_Asked] = [*request.deletions, *request.upsertions]
         changes: dict[str, records.CredentialRecord] = {}
         for one in asked:

@@ -25,14 +25,14 @@ from quorate_broker.api.share.acknowledge import (
 from quorate_broker.api.share.context import ShareContext
 from quorate_broker.api.share.sessions import FINAL, FIRST, Partition, Session
 from quorate_broker.api.share.shared_partition import (
-    PASSING,
+    RETRIABLE_ERRORS,
     RETRY_MS,
     Delivery,
     SharedPartition,
     rules_of,
 )
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.groups.share.deliveries import Demand
+from quorate_broker.groups.share.deliveries import AcquireRequest
 from quorate_broker.wire.messages import share_fetch as messages
 
 if TYPE_CHECKING:
@@ -156,11 +156,13 @@ class _Fetch:
             if records <= 0 or room <= 0:
                 break
             is_strict = request.share_acquire_mode == _STRICT
-            demand = Demand(self._session.member_id, records, is_strict, request.batch_size)
+            demand = AcquireRequest(self._session.member_id, records, is_strict, request.batch_size)
             try:
                 delivery = await shared.acquire(view, demand, room)
             except KafkaError as error:
-                if error.code in PASSING:  # retry a transient error instead of reporting it
+                if (
+                    error.code in RETRIABLE_ERRORS
+                ):  # retry a transient error instead of reporting it
                     self._needs_retry = True
                 else:
                     found[partition] = error

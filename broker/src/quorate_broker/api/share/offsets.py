@@ -74,7 +74,7 @@ async def _describe(
         topics=[
             messages.TopicOffsets(
                 topic_name=name,
-                topic_id=_shown_id(context, call, Operation.DESCRIBE, name),
+                topic_id=_visible_topic_id(context, call, Operation.DESCRIBE, name),
                 partitions=[_offset(context, call, one) for one in offsets],
             )
             for name, offsets in by_topic.items()
@@ -118,7 +118,9 @@ def _id_of(context: ShareContext, name: str) -> uuid.UUID:
     return ZERO_UUID if topic is None else topic.id
 
 
-def _shown_id(context: ShareContext, call: Call, operation: Operation, name: str) -> uuid.UUID:
+def _visible_topic_id(
+    context: ShareContext, call: Call, operation: Operation, name: str
+) -> uuid.UUID:
     """Return the topic's id, or the zero UUID to hide the topic from an unauthorized client."""
     return _id_of(context, name) if lookup.allowed(context, call, operation, name) else ZERO_UUID
 
@@ -161,7 +163,7 @@ class Alter:
             responses.append(
                 messages.TopicResults(
                     topic_name=topic.topic_name,
-                    topic_id=_shown_id(context, call, Operation.READ, topic.topic_name),
+                    topic_id=_visible_topic_id(context, call, Operation.READ, topic.topic_name),
                     partitions=results,
                 )
             )
@@ -203,7 +205,7 @@ class Delete:
             responses=[
                 messages.TopicResult(
                     topic_name=name,
-                    topic_id=_shown_id(context, call, Operation.READ, name),
+                    topic_id=_visible_topic_id(context, call, Operation.READ, name),
                     error_code=0 if error is None else error.code,
                     error_message=None if error is None else error.message,
                 )

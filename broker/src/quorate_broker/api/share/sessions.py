@@ -19,7 +19,7 @@ from collections.abc import Iterable
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
-from quorate_broker.api.share.shared_partition import Place, SharedPartition
+from quorate_broker.api.share.shared_partition import SharedPartition, SharePartitionKey
 from quorate_broker.errors import ErrorCode, KafkaError
 
 if TYPE_CHECKING:
@@ -76,8 +76,8 @@ class ShareSessions:
 
     def __init__(self) -> None:
         self._sessions: dict[tuple[str, str], Session] = {}
-        self._shared: dict[Place, SharedPartition] = {}
-        self._unsaved: dict[Place, int] = {}
+        self._shared: dict[SharePartitionKey, SharedPartition] = {}
+        self._unsaved: dict[SharePartitionKey, int] = {}
         """For each share-partition with unsaved changes, the number of those changes."""
         self._has_unsaved = asyncio.Event()
 
@@ -144,7 +144,7 @@ class ShareSessions:
             return
         session.has_ended = True
         del self._sessions[session.group_id, session.member_id]
-        for place in self._places_of(session.group_id):
+        for place in self._keys_of_group(session.group_id):
             self._shared[place].release(session.member_id)
         self._drop_unused(session.group_id)
 
@@ -165,17 +165,17 @@ class ShareSessions:
             self._has_unsaved.clear()
             await self._save(list(self._unsaved))
 
-    def _save_soon(self, place: Place) -> None:
+    def _save_soon(self, place: SharePartitionKey) -> None:
         if place in self._shared:
             self._unsaved[place] = self._unsaved.get(place, 0) + 1
             self._has_unsaved.set()
 
-    async def _save(self, places: list[Place]) -> None:
+    async def _save(self, places: list[SharePartitionKey]) -> None:
         await asyncio.gather(*map(self._save_one, places))
         for group_id in dict.fromkeys(one.group_id for one in places):
             self._drop_unused(group_id)
 
-    async def _save_one(self, place: Place) -> None:
+    async def _save_one(self, place: SharePartitionKey) -> None:
         changes = self._unsaved.get(place)
         if changes is None:
             return
@@ -185,7 +185,7 @@ class ShareSessions:
         if self._unsaved.get(place) == changes:
             del self._unsaved[place]
 
-    def _places_of(self, group_id: str) -> list[Place]:
+    def _keys_of_group(self, group_id: str) -> list[SharePartitionKey]:
         return [place for place in self._shared if place.group_id == group_id]
 
     def _drop_unused(self, group_id: str) -> None:
@@ -194,7 +194,7 @@ class ShareSessions:
         Share-partitions with unsaved changes are kept.
         """
         if not any(one.group_id == group_id for one in self._sessions.values()):
-            for place in self._places_of(group_id):
+            for place in self._keys_of_group(group_id):
                 if place not in self._unsaved:
                     del self._shared[place]
 
@@ -202,7 +202,7 @@ class ShareSessions:
         self, context: ShareStateContext, group_id: str, partition: Partition
     ) -> SharedPartition:
         """Return the share-partition, created if needed. Raises KafkaError UNKNOWN_TOPIC_ID."""
-        place = Place(group_id, *partition)
+        place = SharePartitionKey(group_id, *partition)
         found = self._shared.get(place)
         if found is None:
             topic = context.image.topics_by_id.get(place.topic_id)

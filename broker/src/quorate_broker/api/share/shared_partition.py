@@ -24,8 +24,8 @@ from quorate_broker.groups.share.commands import OpenShareState, SaveShareState,
 from quorate_broker.groups.share.deliveries import (
     Acknowledgement,
     Acquired,
+    AcquireRequest,
     Deliveries,
-    Demand,
     Rules,
     Span,
     Type,
@@ -34,7 +34,7 @@ from quorate_broker.groups.share.deliveries import (
 if TYPE_CHECKING:
     from quorate_broker.cluster.image import Topic
 
-PASSING = frozenset(
+RETRIABLE_ERRORS = frozenset(
     {
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
         ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -44,11 +44,11 @@ PASSING = frozenset(
 )
 """The transient errors of a group coordinator, which end when a new coordinator has taken over."""
 RETRY_MS = 100
-PATIENCE_MS = 10_000
+COORDINATOR_TIMEOUT_MS = 10_000
 """The maximum time that an acknowledgement waits for a new coordinator to take over."""
 
 
-class Place(NamedTuple):
+class SharePartitionKey(NamedTuple):
     """Identifies a share-partition by its group and its partition."""
 
     group_id: str
@@ -89,9 +89,9 @@ class SharedPartition:
     def __init__(
         self,
         context: ShareStateContext,
-        place: Place,
+        place: SharePartitionKey,
         topic: Topic,
-        save_soon: Callable[[Place], None],
+        save_soon: Callable[[SharePartitionKey], None],
     ) -> None:
         self._save_soon = save_soon
         self._context = context
@@ -138,7 +138,9 @@ class SharedPartition:
         """The time at which the next acquisition lock expires."""
         return self._deliveries.next_deadline_ms
 
-    async def acquire(self, view: PartitionView, demand: Demand, max_bytes: int) -> Delivery | None:
+    async def acquire(
+        self, view: PartitionView, demand: AcquireRequest, max_bytes: int
+    ) -> Delivery | None:
         """Acquire the next records for a member; None if there are none. Raises KafkaError."""
         while True:
             await self._open(view, self.needs_check)
@@ -163,7 +165,11 @@ class SharedPartition:
             await asyncio.sleep(0)  # yield to other tasks while skipping aborted records
 
     def _deliver(
-        self, view: PartitionView, demand: Demand, batches: Sequence[reading.Batch], rules: Rules
+        self,
+        view: PartitionView,
+        demand: AcquireRequest,
+        batches: Sequence[reading.Batch],
+        rules: Rules,
     ) -> Delivery:
         """Acquire records for a member, and archive the offsets that cannot be delivered.
 
@@ -256,7 +262,7 @@ class SharedPartition:
         """
         clock, deliveries = self._context.clock, self._deliveries
         async with self._lock:
-            ends_ms = clock.monotonic_ms() + PATIENCE_MS
+            ends_ms = clock.monotonic_ms() + COORDINATOR_TIMEOUT_MS
             while True:
                 if self._epoch == -1 or deliveries is not self._deliveries:
                     raise KafkaError(
@@ -275,7 +281,7 @@ class SharedPartition:
                 try:
                     await self._context.share_states.send(state)
                 except KafkaError as error:
-                    if error.code in PASSING and clock.monotonic_ms() < ends_ms:
+                    if error.code in RETRIABLE_ERRORS and clock.monotonic_ms() < ends_ms:
                         await asyncio.sleep(RETRY_MS / 1000)
                         continue
                     self._epoch = -1

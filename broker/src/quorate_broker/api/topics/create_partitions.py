@@ -40,7 +40,7 @@ async def handle(
         else:
             try:
                 quota.take(topic.name, _count_added(context, topic))
-                good.append(_more(topic))
+                good.append(_parse_topic(topic))
             except KafkaError as error:
                 answers[topic.name] = _answer(topic.name, error.code, error.message)
     if good:
@@ -51,7 +51,7 @@ async def handle(
         for more, result in zip(good, results, strict=True):
             answers[more.name] = _answer(more.name, ErrorCode(result.code), result.message)
             if result.code:
-                quota.give_back(more.name)
+                quota.refund(more.name)
     return create_partitions.CreatePartitionsResponse(
         throttle_time_ms=quota.throttle_ms(), results=[answers[name] for name in times]
     )
@@ -70,7 +70,7 @@ def _count_added(context: TopicContext, topic: create_partitions.CreatePartition
     return 0 if present is None else max(0, topic.count - len(present.partitions))
 
 
-def _more(topic: create_partitions.CreatePartitionsTopic) -> MorePartitions:
+def _parse_topic(topic: create_partitions.CreatePartitionsTopic) -> MorePartitions:
     assigned = topic.assignments
     rows = None if assigned is None else tuple(tuple(one.broker_ids) for one in assigned)
     return MorePartitions(topic.name, topic.count, rows)

@@ -55,7 +55,7 @@ async def handle(
         for new, result in zip(good, results, strict=True):
             answers[new.name] = _answer(context, call, new, result)
             if result.code:
-                quota.give_back(new.name)
+                quota.refund(new.name)
         made = [result.name for result in results if result.name and not result.code]
         if not request.validate_only:
             await metadata_commands.await_leaders(context, made)
@@ -173,7 +173,7 @@ def _answer(context: TopicContext, call: Call, new: NewTopic, result: TopicResul
                 read_only=entry.read_only,
                 config_source=entry.source,
             )
-            for entry in config_entries.of_topic(context.dynamic_config, new.config)
+            for entry in config_entries.list_for_topic(context.dynamic_config, new.config)
         ],
     )
 

@@ -55,7 +55,7 @@ async def handle(
         answers |= await _delete(context, good, request.timeout_ms)
     for one in good:
         if answers[one].error_code:
-            quota.give_back(one)
+            quota.refund(one)
     return delete_topics.DeleteTopicsResponse(
         throttle_time_ms=quota.throttle_ms(), responses=[answers[one] for one in times]
     )
@@ -105,7 +105,9 @@ def _name_for_client(
     topic = _find_topic(context, one)
     if code != ErrorCode.TOPIC_AUTHORIZATION_FAILED or topic is None:
         return one
-    return _TopicRef(topic.name, one.topic_id) if lookup.shown(context, call, topic.name) else one
+    return (
+        _TopicRef(topic.name, one.topic_id) if lookup.is_visible(context, call, topic.name) else one
+    )
 
 
 def _find_topic(context: TopicContext, one: _TopicRef) -> Topic | None:

@@ -22,7 +22,7 @@ from quorate_broker.wire.messages import elect_leaders as messages
 _PREFERRED, _UNCLEAN = 0, 1
 _MAX_CONCURRENT_TRANSFERS = 16
 
-Place = tuple[str, int]
+TopicPartition = tuple[str, int]
 
 
 async def handle(
@@ -35,10 +35,10 @@ async def handle(
         return messages.ElectLeadersResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     if request.election_type not in (_PREFERRED, _UNCLEAN):
         return messages.ElectLeadersResponse(error_code=ErrorCode.INVALID_REQUEST)
-    places = list(_places(context, request))
+    places = list(_requested_partitions(context, request))
     gate = asyncio.Semaphore(_MAX_CONCURRENT_TRANSFERS)
 
-    async def elect(place: Place) -> KafkaError | None:
+    async def elect(place: TopicPartition) -> KafkaError | None:
         async with gate:
             return await _try_election(context, request.election_type, place)
 
@@ -67,7 +67,9 @@ async def handle(
 failed = top_level(messages.ElectLeadersResponse)
 
 
-def _places(context: TopicContext, request: messages.ElectLeadersRequest) -> Iterator[Place]:
+def _requested_partitions(
+    context: TopicContext, request: messages.ElectLeadersRequest
+) -> Iterator[TopicPartition]:
     if request.topic_partitions is not None:
         for asked in request.topic_partitions:
             for index in asked.partitions:
@@ -78,7 +80,9 @@ def _places(context: TopicContext, request: messages.ElectLeadersRequest) -> Ite
             yield topic.name, one.index
 
 
-async def _try_election(context: TopicContext, kind: int, place: Place) -> KafkaError | None:
+async def _try_election(
+    context: TopicContext, kind: int, place: TopicPartition
+) -> KafkaError | None:
     """Elect the preferred replica; return the error, or None if it is now the leader."""
     name, index = place
     topic = context.image.topics.get(name)

@@ -96,7 +96,7 @@ def allowed_named(
     return allowed(context, call, operation, name if topic is None else topic.name)
 
 
-def shown(context: Context, call: Call, topic: str) -> bool:
+def is_visible(context: Context, call: Call, topic: str) -> bool:
     """Whether the client may see this topic in a list of topics."""
     return context.authorizer.shows(call.client, Operation.DESCRIBE, ResourceType.TOPIC, topic)
 

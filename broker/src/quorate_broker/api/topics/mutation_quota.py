@@ -36,7 +36,7 @@ class MutationQuota:
         self._rates.record(*self._client, partitions, now_ms)
         self._taken[topic] = partitions
 
-    def give_back(self, topic: object) -> None:
+    def refund(self, topic: object) -> None:
         """Refund the partitions of a topic that could not be changed."""
         self._rates.record(*self._client, -self._taken[topic], self._clock.monotonic_ms())
 

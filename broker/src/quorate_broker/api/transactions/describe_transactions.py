@@ -71,5 +71,5 @@ def _topics(context: TransactionContext, call: Call, known: Transaction) -> list
     return [
         TopicData(topic=topic, partitions=indexes)
         for topic, indexes in found.items()
-        if lookup.shown(context, call, topic)
+        if lookup.is_visible(context, call, topic)
     ]

@@ -169,7 +169,7 @@ NAMES = tuple(name for name in _IGNORED_FOR if not name.endswith("*"))
 """The names of the settings without effect, for "did you mean" suggestions."""
 
 
-def why_ignored(name: str) -> str:
+def explain_ignored(name: str) -> str:
     """Return why this Kafka setting has no effect, or "" if it is rejected or unknown."""
     return "" if _find(_REFUSED_FOR, name) else _find(_IGNORED_FOR, name)
 
@@ -187,7 +187,7 @@ def find_problem(name: str, text: str) -> str | None:
         return ""
     if refusal := _find(_REFUSED_FOR, name):
         return refusal
-    return "" if why_ignored(name) else None
+    return "" if explain_ignored(name) else None
 
 
 def describe(names: Iterable[str]) -> str:

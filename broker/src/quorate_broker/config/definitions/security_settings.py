@@ -10,7 +10,7 @@ from quorate_broker.config.setting import Kind
 from quorate_broker.config.tls_files import CLIENT_AUTH, DEFAULT_VERSIONS, TLS_VERSIONS, TlsFiles
 
 RPC_MODES = ("disabled", "allow", "prefer", "require")
-EITHER = "HTTP,HTTPS"
+HTTP_AND_HTTPS = "HTTP,HTTPS"
 _VERSION_LISTS = (DEFAULT_VERSIONS, *TLS_VERSIONS)
 
 
@@ -61,7 +61,7 @@ class SecuritySettings(ClientSettings):
         "HTTP",
         "Protocol of the Admin API. HTTPS uses the certificate in ssl.keystore.location. The"
         " value `HTTP,HTTPS` serves both protocols on the same port",
-        choices=("HTTP", "HTTPS", EITHER),
+        choices=("HTTP", "HTTPS", HTTP_AND_HTTPS),
     )
     admin_ssl_client_auth: str = string(
         "admin.ssl.client.auth",
@@ -75,7 +75,7 @@ class SecuritySettings(ClientSettings):
         "HTTP",
         "Protocol of the HTTP Proxy. HTTPS uses the certificate in ssl.keystore.location. The"
         " value `HTTP,HTTPS` serves both protocols on the same port",
-        choices=("HTTP", "HTTPS", EITHER),
+        choices=("HTTP", "HTTPS", HTTP_AND_HTTPS),
     )
     proxy_ssl_client_auth: str = string(
         "proxy.ssl.client.auth",
@@ -222,5 +222,5 @@ class SecuritySettings(ClientSettings):
             client_auth,
             self.ssl_enabled_protocols,
             self.ssl_principal_mapping_rules,
-            is_optional=protocol == EITHER,
+            is_optional=protocol == HTTP_AND_HTTPS,
         )

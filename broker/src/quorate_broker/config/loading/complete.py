@@ -23,7 +23,7 @@ LAST_BROKER_ID = 99
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Clash:
+class Inconsistency:
     """A missing value, or values that conflict."""
 
     setting: str
@@ -32,31 +32,33 @@ class Clash:
     """The index of the affected listener, if any."""
 
 
-def complete(settings: Settings, in_file: Collection[str] = ()) -> tuple[Settings, list[Clash]]:
+def complete(
+    settings: Settings, in_file: Collection[str] = ()
+) -> tuple[Settings, list[Inconsistency]]:
     """Fill in the values that depend on the node, and check all settings together.
 
     `in_file` has the names of the settings whose value comes from the configuration file.
     """
-    problems = [*map(_clash, unused_security.find_misplaced(settings, in_file))]
+    problems = [*map(_parse_inconsistency, unused_security.find_misplaced(settings, in_file))]
     pod = settings.pod_name
     node_id = settings.node_id or _node_id_of_pod(settings.node_role, pod)
-    problems += map(_clash, _check_node_id(settings, node_id))
+    problems += map(_parse_inconsistency, _check_node_id(settings, node_id))
     listeners: list[Listener] = []
     for index, listener in enumerate(settings.listeners):
         try:
             listeners.append(_inherit_tls(resolve_listener(listener, pod, node_id), settings))
         except ValueError as error:
-            problems.append(Clash("listeners", str(error), index))
-    problems += map(_clash, _check_tls(settings))
-    problems += map(_clash, unused_security.find_unenforced(settings))
-    problems += map(_clash, unused_security.find_forgotten(settings))
+            problems.append(Inconsistency("listeners", str(error), index))
+    problems += map(_parse_inconsistency, _check_tls(settings))
+    problems += map(_parse_inconsistency, unused_security.find_unenforced(settings))
+    problems += map(_parse_inconsistency, unused_security.find_forgotten(settings))
     if settings.node_role == "broker":
-        problems += map(_clash, _check_broker(settings))
+        problems += map(_parse_inconsistency, _check_broker(settings))
         problems += _check_ports(settings)
     else:
-        problems += map(_clash, _check_flanking(settings))
+        problems += map(_parse_inconsistency, _check_flanking(settings))
     rpc, found = _rpc_address(settings, node_id)
-    problems += map(_clash, found)
+    problems += map(_parse_inconsistency, found)
     completed = dataclasses.replace(
         settings,
         node_id=node_id,
@@ -119,9 +121,9 @@ def _check_tls(settings: Settings) -> Iterator[str]:
             yield f"rpc.ssl.mode: {settings.rpc_ssl_mode} needs {name}"
 
 
-def _clash(problem: str) -> Clash:
+def _parse_inconsistency(problem: str) -> Inconsistency:
     setting, _, text = problem.partition(": ")
-    return Clash(setting, text)
+    return Inconsistency(setting, text)
 
 
 def _rpc_address(settings: Settings, node_id: int) -> tuple[str, list[str]]:
@@ -272,7 +274,7 @@ def _check_consumer_groups(settings: Settings) -> Iterator[str]:
         )
 
 
-def _check_ports(settings: Settings) -> Iterator[Clash]:
+def _check_ports(settings: Settings) -> Iterator[Inconsistency]:
     """Find settings that use the same port. Binding would fail later with a less clear error."""
     ports: list[tuple[str, int, int | None]] = [
         (f"listeners ({listener.name})", listener.port, index)
@@ -286,7 +288,7 @@ def _check_ports(settings: Settings) -> Iterator[Clash]:
     taken: dict[int, str] = {}
     for name, port, listener in ports:
         if port in taken:
-            yield Clash(name, f"port {port} is already used by {taken[port]}", listener)
+            yield Inconsistency(name, f"port {port} is already used by {taken[port]}", listener)
         taken.setdefault(port, name)
 
 

@@ -23,8 +23,8 @@ from typing import Any
 
 from quorate_broker.config.compatibility import kafka_settings
 from quorate_broker.config.loading import located, text_file, values
-from quorate_broker.config.loading.complete import Clash, complete
-from quorate_broker.config.loading.mistakes import Mistake, Place, Source
+from quorate_broker.config.loading.complete import Inconsistency, complete
+from quorate_broker.config.loading.mistakes import Mistake, Origin, Source
 from quorate_broker.config.setting import ConfigError, Setting
 from quorate_broker.config.settings import SETTINGS, Settings
 
@@ -80,7 +80,7 @@ def check(
     path: pathlib.Path | None, environ: Mapping[str, str], overrides: Sequence[str]
 ) -> tuple[Settings, list[Mistake]]:
     """Returns the settings and the list of errors. Invalid values are left out of the settings."""
-    reading = _Reading()
+    reading = _LoadState()
     if path is not None:
         reading.file(path)
     reading.environment(environ)
@@ -118,7 +118,7 @@ def nearest_setting(key: str) -> str:
     return near[0] if near else ""
 
 
-class _Reading:
+class _LoadState:
     """The valid values and the errors found so far."""
 
     def __init__(self) -> None:
@@ -126,9 +126,9 @@ class _Reading:
         self.without_effect: dict[str, None] = {}
         """The names of the settings that only Kafka has, in the order in which they were read."""
         self.mistakes: list[Mistake] = []
-        self.places: dict[str, Place] = {}
+        self.places: dict[str, Origin] = {}
         """The place where each setting was set."""
-        self.file_place = Place()
+        self.file_place = Origin()
         self.listener_lines: list[int] = []
         self.bad: set[str] = set()
         """The settings with an invalid value. `settings()` gives them their default."""
@@ -145,24 +145,24 @@ class _Reading:
 
     def file(self, path: pathlib.Path) -> None:
         name = text_file.name(path)
-        self.file_place = Place(Source.NOWHERE, 0, name)
+        self.file_place = Origin(Source.NOWHERE, 0, name)
         try:
             text = text_file.read(path)
         except text_file.UnreadableError as error:
-            place = Place(Source.FILE, error.line, name)
+            place = Origin(Source.FILE, error.line, name)
             self.mistakes.append(Mistake(place, "", error.text, is_unreadable=True))
             self.is_partial = True
             return
         is_json = text.lstrip().startswith("{") or path.suffix.lower() == ".json"
         document = located.read(text, is_json=is_json)
         if document.is_yaml:
-            place = Place(Source.FILE, document.faults[0].line, name)
+            place = Origin(Source.FILE, document.faults[0].line, name)
             self._add(place, "", "looks like YAML; it must be TOML (node.id = 1) or JSON")
             self.is_partial = True
             return
         faulty = {self._add_fault(name, fault) for fault in document.faults}
         for key, node in document.entries():
-            place = Place(Source.FILE, node.line, name)
+            place = Origin(Source.FILE, node.line, name)
             if key in faulty or self._is_repeated(key, place):
                 continue
             self._take(key, node, place)
@@ -171,7 +171,7 @@ class _Reading:
 
     def _add_fault(self, name: str, fault: located.Fault) -> str:
         """Report a syntax error; returns the setting that it concerns, if known."""
-        place = Place(Source.FILE, fault.line, name)
+        place = Origin(Source.FILE, fault.line, name)
         key = fault.key
         while key and key not in SETTINGS:
             key = key.rpartition(".")[0]
@@ -191,7 +191,7 @@ class _Reading:
         self.bad.add(key)
         return fault.key if row is None else key
 
-    def _is_repeated(self, key: str, place: Place) -> bool:
+    def _is_repeated(self, key: str, place: Origin) -> bool:
         """Report a key that appears twice, including a key that is written once with dots and once
         as a nested table."""
         first = self.places.get(key)
@@ -211,7 +211,7 @@ class _Reading:
                 continue
             if SERVICE_LINK_VALUE.fullmatch(environ[variable]):
                 continue
-            place = Place(Source.ENVIRONMENT, 0, variable)
+            place = Origin(Source.ENVIRONMENT, 0, variable)
             if variable in TEST_SWITCHES:
                 self._add(place, "", "injects faults and is only for tests; unset it")
             elif variable in rows:
@@ -224,7 +224,7 @@ class _Reading:
                 self._add(place, "", f"unknown variable{nearest(variable, rows)}")
 
     def overrides(self, overrides: Sequence[str]) -> None:
-        place = Place(Source.COMMAND_LINE, 0, "--set")
+        place = Origin(Source.COMMAND_LINE, 0, "--set")
         for override in overrides:
             key, equals, text = override.partition("=")
             row = SETTINGS.get(key.strip())
@@ -236,7 +236,7 @@ class _Reading:
             else:
                 self._take_text(row, text, place)
 
-    def _take_text(self, row: Setting, text: str, place: Place) -> None:
+    def _take_text(self, row: Setting, text: str, place: Origin) -> None:
         try:
             node = values.from_text(row, text)
         except ValueError as error:
@@ -248,7 +248,7 @@ class _Reading:
 
     # -- one value
 
-    def _take(self, key: str, node: located.Node, place: Place) -> None:
+    def _take(self, key: str, node: located.Node, place: Origin) -> None:
         row = SETTINGS.get(key)
         if row is None:
             if not self._take_from_kafka(key, values.text_of(node), place):
@@ -258,14 +258,14 @@ class _Reading:
         wrong = values.find_wrong(row, node)
         for one in wrong:
             line = one.line if place.source is Source.FILE else 0
-            self._add(Place(place.source, line, place.name), key, one.text)
+            self._add(Origin(place.source, line, place.name), key, one.text)
         if wrong:
             self.bad.add(key)
         else:
             self.values[row.attribute] = row.check(node.plain())
             self.bad.discard(key)
 
-    def _take_from_kafka(self, key: str, text: str, place: Place) -> bool:
+    def _take_from_kafka(self, key: str, text: str, place: Origin) -> bool:
         """Accept or reject a setting that only Kafka has. Returns False for any other name."""
         problem = kafka_settings.find_problem(key, text)
         if problem:
@@ -274,10 +274,10 @@ class _Reading:
             self.without_effect[key] = None
         return problem is not None
 
-    def _add(self, place: Place, setting: str, text: str) -> None:
+    def _add(self, place: Origin, setting: str, text: str) -> None:
         self.mistakes.append(Mistake(place, setting, text))
 
-    def _add_unknown(self, place: Place, key: str) -> None:
+    def _add_unknown(self, place: Origin, key: str) -> None:
         near = nearest_setting(key)
         whole = next((name for name in SETTINGS if key.startswith(f"{name}.")), "")
         if whole and not near.startswith(f"{whole}."):
@@ -290,7 +290,7 @@ class _Reading:
 
     # -- conflicts between values
 
-    def add_clashes(self, clashes: Iterable[Clash]) -> None:
+    def add_clashes(self, clashes: Iterable[Inconsistency]) -> None:
         """Report conflicts, except those that are only a consequence of an earlier error."""
         for clash in clashes:
             named = _settings_in(f"{clash.setting} {clash.text}")
@@ -301,7 +301,7 @@ class _Reading:
                 line = places[0].line
                 if clash.listener is not None and self.listener_lines:
                     line = self.listener_lines[clash.listener]
-                place = Place(places[0].source, line, places[0].name)
+                place = Origin(places[0].source, line, places[0].name)
                 self._add(place, clash.setting, clash.text)
             elif not self.is_partial:
                 self._add(self.file_place, clash.setting, clash.text)

@@ -188,7 +188,7 @@ class _Parser:
         try:
             return self.scalar(found[0])
         except ValueError as error:
-            self.fault(_why_no_string(found[0], error), line)
+            self.fault(_explain_invalid_string(found[0], error), line)
             return None
 
     def bare(self) -> object:
@@ -212,7 +212,7 @@ class _Parser:
     def elements(self) -> list[Node]:
         """Parse a list, starting at its `[`."""
         found: list[Node] = []
-        with _Deeper(self):
+        with _NestingGuard(self):
             while self.next_part("]", first=not found):
                 found.append(self.value())
         return found
@@ -220,7 +220,7 @@ class _Parser:
     def fields(self, into: Table | None = None) -> Table:
         """Parse a table in braces, starting at its `{`."""
         found: Table = {} if into is None else into
-        with _Deeper(self):
+        with _NestingGuard(self):
             first = True
             while self.next_part("}", first=first):
                 self.field(found)
@@ -293,7 +293,7 @@ class _Parser:
         table.setdefault(last, Node(node.value, line))
 
 
-class _Deeper:
+class _NestingGuard:
     """Tracks the nesting depth. Inside brackets, a comma also ends an unquoted value."""
 
     def __init__(self, parser: _Parser) -> None:
@@ -489,7 +489,7 @@ def _needs_quotes(keys: list[str], reason: str) -> str:
     return f'needs quotes, since {reason}: write "{".".join(keys)}" = VALUE'
 
 
-def _why_no_string(raw: str, error: ValueError) -> str:
+def _explain_invalid_string(raw: str, error: ValueError) -> str:
     if "\\" in raw and raw[0] == '"':
         return f"cannot be read: {raw[:60]}; write \\ as \\\\, or put the string in 'single quotes'"
     return f"cannot be read: {raw[:60]} ({error})"

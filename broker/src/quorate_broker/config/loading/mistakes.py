@@ -17,7 +17,7 @@ class Source(enum.IntEnum):
 
 
 @dataclasses.dataclass(frozen=True, slots=True, order=True)
-class Place:
+class Origin:
     """Where a setting was set: `FILE:LINE`, the name of an environment variable, or `--set`."""
 
     source: Source = Source.NOWHERE
@@ -32,7 +32,7 @@ class Place:
 class Mistake:
     """One configuration error, which prints as `PLACE: SETTING: message`."""
 
-    place: Place
+    place: Origin
     setting: str
     text: str
     is_unreadable: bool = False

@@ -22,14 +22,14 @@ from __future__ import annotations
 import logging
 from collections.abc import Collection, Iterator
 
-from quorate_broker.config.definitions.security_settings import EITHER
+from quorate_broker.config.definitions.security_settings import HTTP_AND_HTTPS
 from quorate_broker.config.settings import SETTINGS, Settings
 from quorate_broker.config.tls_files import TlsFiles
 
 log = logging.getLogger("quorate_broker.config.unused_security")
 
 _AUTHORIZER = ("authorizer.", "super.users", "allow.everyone.if.no.acl.found")
-_OF_BROKERS = (
+_BROKER_ONLY = (
     *_AUTHORIZER,
     "bootstrap.users.location",
     "connection.failed.authentication.delay.ms",
@@ -38,7 +38,7 @@ _OF_BROKERS = (
     "sasl.",
     "ssl.client.auth",
 )
-_OF_FLANKING_NODES = ("client.security.protocol", "client.ssl.")
+_FLANKING_ONLY = ("client.security.protocol", "client.ssl.")
 _CLIENT_CERTIFICATES = ("ssl.truststore.location", "ssl.principal.mapping.rules")
 _RESTRICTIONS = (
     (
@@ -86,7 +86,7 @@ def _check_http_port(settings: Settings, port: str) -> Iterator[str]:
             f"{port}.ssl.client.auth: {client_auth} has no effect without TLS; set {port}.protocol "
             "to HTTPS"
         )
-    elif protocol == EITHER and client_auth == "required":
+    elif protocol == HTTP_AND_HTTPS and client_auth == "required":
         yield (
             f"{port}.ssl.client.auth: required has no effect on clients that use HTTP; set "
             f"{port}.protocol to HTTPS, or use requested"
@@ -109,7 +109,7 @@ def find_misplaced(settings: Settings, in_file: Collection[str]) -> Iterator[str
     `in_file` has the names of the settings whose value comes from the file.
     """
     is_shared = bool(settings.listeners and settings.bootstrap_servers)
-    for name in () if is_shared else _of_other_role(settings):
+    for name in () if is_shared else _find_settings_of_other_role(settings):
         if name in in_file:
             yield f"{name}: is {_explain_role(settings)}; move it to their configuration"
 
@@ -139,7 +139,7 @@ def find_forgotten(settings: Settings) -> Iterator[str]:
 
 def find_unused(settings: Settings) -> Iterator[str]:
     """Yield a warning for each group of settings that this node does not use."""
-    groups = {_explain_role(settings): _of_other_role(settings)}
+    groups = {_explain_role(settings): _find_settings_of_other_role(settings)}
     ports = _find_tls_ports(settings)
     if not ports:
         of_tls = ("ssl.keystore.", "ssl.enabled.protocols", *_CLIENT_CERTIFICATES)
@@ -172,8 +172,8 @@ def _find_tls_ports(settings: Settings) -> list[TlsFiles]:
     return [*filter(None, (settings.admin_tls, settings.proxy_tls)), *of_listeners]
 
 
-def _of_other_role(settings: Settings) -> list[str]:
-    return _changed(settings, _OF_FLANKING_NODES if settings.node_role == "broker" else _OF_BROKERS)
+def _find_settings_of_other_role(settings: Settings) -> list[str]:
+    return _changed(settings, _FLANKING_ONLY if settings.node_role == "broker" else _BROKER_ONLY)
 
 
 def _explain_role(settings: Settings) -> str:

@@ -19,7 +19,7 @@ LISTS = (Kind.STRINGS, Kind.SEEDS, Kind.LEVELS)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Wrong:
+class InvalidValue:
     """An error in a value, with its line."""
 
     line: int
@@ -59,9 +59,9 @@ def text_of(node: Node) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def find_wrong(row: Setting, node: Node) -> list[Wrong]:
+def find_wrong(row: Setting, node: Node) -> list[InvalidValue]:
     """Returns all errors in a value, or an empty list if it is valid."""
-    found: list[Wrong] = []
+    found: list[InvalidValue] = []
     if isinstance(node.value, list):
         if row.kind in LISTS:
             found = _elements(row, node.value)
@@ -97,14 +97,14 @@ def with_limits(row: Setting, text: str) -> str:
     return f"{text} (allowed: {allowed}{unit})" if allowed else text
 
 
-def _try(row: Setting, value: object, line: int) -> list[Wrong]:
+def _try(row: Setting, value: object, line: int) -> list[InvalidValue]:
     if isinstance(value, list):
         value = [one.plain() if isinstance(one, Node) else one for one in value]
     try:
         row.check(value)
     except ValueError as error:
         text = str(error).replace(f"not {value!r}", f"not {_show(value)}")
-        return [Wrong(line, with_limits(row, text))]
+        return [InvalidValue(line, with_limits(row, text))]
     return []
 
 
@@ -117,9 +117,9 @@ def _show(value: object) -> str:
     return repr(value)
 
 
-def _elements(row: Setting, elements: list[Node]) -> list[Wrong]:
+def _elements(row: Setting, elements: list[Node]) -> list[InvalidValue]:
     """Check each element alone, then together with the valid elements before it."""
-    found: list[Wrong] = []
+    found: list[InvalidValue] = []
     right: list[Node] = []
     for element in elements:
         wrong = _try(row, [element], element.line)
@@ -130,7 +130,7 @@ def _elements(row: Setting, elements: list[Node]) -> list[Wrong]:
     return found
 
 
-def _find_duplicates(elements: list[Node]) -> Iterator[Wrong]:
+def _find_duplicates(elements: list[Node]) -> Iterator[InvalidValue]:
     """Find the names and ports that two listeners share."""
     for field in ("name", "port"):
         seen: dict[str, int] = {}
@@ -141,32 +141,36 @@ def _find_duplicates(elements: list[Node]) -> Iterator[Wrong]:
             text = str(one.plain())
             if text in seen:
                 first = f" (first on line {seen[text]})" if seen[text] else ""
-                yield Wrong(one.line, f"{field} {text} appears twice{first}")
+                yield InvalidValue(one.line, f"{field} {text} appears twice{first}")
             seen.setdefault(text, one.line)
 
 
-def _listeners(elements: list[Node]) -> Iterator[Wrong]:
+def _listeners(elements: list[Node]) -> Iterator[InvalidValue]:
     for index, node in enumerate(elements):
         if isinstance(node.value, dict):
             yield from _listener(f"[{index}]", node.value, node.line)
         else:
-            yield Wrong(node.line, f"[{index}] must be a table with {', '.join(listeners.FIELDS)}")
+            yield InvalidValue(
+                node.line, f"[{index}] must be a table with {', '.join(listeners.FIELDS)}"
+            )
 
 
-def _listener(where: str, table: Table, line: int) -> Iterator[Wrong]:
+def _listener(where: str, table: Table, line: int) -> Iterator[InvalidValue]:
     fields = dict(located.flatten(table, ""))
     valid: dict[str, object] = {}
     for name, node in fields.items():
         value = node.plain()
         if name not in listeners.FIELDS:
-            yield Wrong(node.line, f"{where}.{name} {listeners.explain_unknown(name)}")
+            yield InvalidValue(node.line, f"{where}.{name} {listeners.explain_unknown(name)}")
         elif not listeners.FIELDS[name].is_valid(value):
             rule = listeners.FIELDS[name].rule
-            yield Wrong(node.line, f"{where}.{name} {rule}, not {_show(value)}")
+            yield InvalidValue(node.line, f"{where}.{name} {rule}, not {_show(value)}")
         else:
             valid[name] = value
     for missing in listeners.find_missing(frozenset(fields)):
-        yield Wrong(line, f"{where}.{missing}")
+        yield InvalidValue(line, f"{where}.{missing}")
     if len(valid) == len(fields):
         for name, message in listeners.find_conflicts(valid):
-            yield Wrong(fields[name].line if name in fields else line, f"{where}.{name} {message}")
+            yield InvalidValue(
+                fields[name].line if name in fields else line, f"{where}.{name} {message}"
+            )

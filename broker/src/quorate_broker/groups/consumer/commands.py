@@ -9,7 +9,7 @@ from quorate_broker.groups.commands import GroupCommand
 from quorate_broker.groups.consumer.member import Member, Partition
 
 
-def _see_all(topic: str) -> bool:
+def _allow_all(topic: str) -> bool:
     return True
 
 
@@ -32,7 +32,7 @@ class ConsumerHeartbeat(GroupCommand["ConsumerHeartbeatReply"]):
     """The partitions that the member currently consumes."""
     client_id: str = ""
     client_host: str = ""
-    may_see: Callable[[str], bool] = _see_all
+    may_see: Callable[[str], bool] = _allow_all
     """Whether the client may describe a topic. Regular expressions match only such topics."""
 
     @property

@@ -6,7 +6,7 @@
     ACQUIRED  --reject, or the delivery count limit is reached--> ARCHIVED
 
 Offsets before `start` are acknowledged or archived, and offsets from `end` on were never delivered.
-Every offset in between has a state; adjacent offsets with the same state form a `Stretch`.
+Every offset in between has a state; adjacent offsets with the same state form a `OffsetRange`.
 
 Records that were first delivered together form an in-flight batch and are redelivered together, as
 in Kafka. Once a batch has used half of its delivery attempts, it is delivered in smaller and
@@ -61,7 +61,7 @@ _DONE = (State.ACKNOWLEDGED, State.ARCHIVED)
 
 
 @dataclass(frozen=True, slots=True)
-class Stretch:
+class OffsetRange:
     """A range of adjacent offsets with the same state."""
 
     first: int
@@ -87,8 +87,8 @@ class Rules(NamedTuple):
 
     lock_ms: int = 30_000
     """How long a member holds the lock on an acquired record."""
-    most_deliveries: int = 5
-    most_locks: int = 2_000
+    max_deliveries: int = 5
+    max_locks: int = 2_000
     """The maximum number of in-flight offsets, from `Deliveries.start` to `Deliveries.end`. At this
     limit, no new batch is delivered."""
 
@@ -100,7 +100,7 @@ class Span(NamedTuple):
     last: int
 
 
-class Demand(NamedTuple):
+class AcquireRequest(NamedTuple):
     """A member's request for records."""
 
     member: str
@@ -128,14 +128,14 @@ class Deliveries:
     def __init__(self, start: int, text: str = "") -> None:
         """Decodes the text that `encode` wrote; raises ValueError."""
         self.start = start
-        self._stretches: list[Stretch] = []
+        self._stretches: list[OffsetRange] = []
         at = start
         for part in text.split():
             found = _PART.fullmatch(part)
             if found is None:
                 raise ValueError(f"not a state of deliveries: {part[:100]!r}")
             state, size, count = State(found[1]), int(found[2]), int(found[3])
-            self._stretches.append(Stretch(at, at + size - 1, state, count))
+            self._stretches.append(OffsetRange(at, at + size - 1, state, count))
             at += size
         self._batches = [Span(one.first, one.last) for one in self._stretches]
         """The in-flight batches, which cover all offsets up to `end`. `encode` omits them."""
@@ -175,9 +175,9 @@ class Deliveries:
         for one in self._stretches:
             if one.state is State.AVAILABLE:
                 return one.first
-        return self.end if self.end - self.start < rules.most_locks else None
+        return self.end if self.end - self.start < rules.max_locks else None
 
-    def reach(self, demand: Demand, rules: Rules) -> int:
+    def reach(self, demand: AcquireRequest, rules: Rules) -> int:
         """The offset up to which the log has to be read for `acquire`."""
         left = self._limit(demand, rules)
         for one in self._stretches:
@@ -188,15 +188,15 @@ class Deliveries:
                 left -= one.last - one.first + 1
         return self.end + left - 1
 
-    def _limit(self, demand: Demand, rules: Rules) -> int:
-        room = rules.most_locks - (self.end - self.start)
+    def _limit(self, demand: AcquireRequest, rules: Rules) -> int:
+        room = rules.max_locks - (self.end - self.start)
         return min(demand.most, room) if room > 0 else demand.most
 
     def acquire(
-        self, demand: Demand, read: Sequence[Span], rules: Rules, now_ms: int
+        self, demand: AcquireRequest, read: Sequence[Span], rules: Rules, now_ms: int
     ) -> list[Acquired]:
         """Lock available records for a member, up to the end of the batches in `read`."""
-        locked = Stretch(0, 0, State.ACQUIRED, 0, demand.member, now_ms + rules.lock_ms)
+        locked = OffsetRange(0, 0, State.ACQUIRED, 0, demand.member, now_ms + rules.lock_ms)
         left, until = self._limit(demand, rules), read[-1].last
         chosen: list[Acquired] = []
         for span in self._batches:
@@ -212,19 +212,19 @@ class Deliveries:
             taken = list(_choose(available, size, left if demand.is_strict else size, rules))
             chosen += taken
             left = 0 if is_suspect else left - sum(one.last - one.first + 1 for one in taken)
-        if left > 0 and self.end <= until and self.end - self.start < rules.most_locks:
+        if left > 0 and self.end <= until and self.end - self.start < rules.max_locks:
             chosen += self._extend(demand, left, read)
         for one in chosen:
             self._put(replace(locked, first=one.first, last=one.last, count=one.times))
         self._merge_and_advance()
         return chosen
 
-    def _extend(self, demand: Demand, most: int, read: Sequence[Span]) -> list[Acquired]:
+    def _extend(self, demand: AcquireRequest, most: int, read: Sequence[Span]) -> list[Acquired]:
         """Add in-flight batches of never-delivered records; return the ranges to deliver."""
         first, wanted = self.end, self.end + most - 1
         last = next((one.last for one in read if one.last >= wanted), read[-1].last)
         last = min(last, wanted + MAX_OVERSHOOT)
-        self._stretches.append(Stretch(first, last, State.AVAILABLE, 0))
+        self._stretches.append(OffsetRange(first, last, State.AVAILABLE, 0))
         begins = [first]
         for one in () if demand.is_strict else read:
             if begins[-1] + max(1, demand.batch_size) <= one.first <= last:
@@ -301,7 +301,7 @@ class Deliveries:
 
     # --- stretches
 
-    def _within(self, first: int, last: int) -> list[Stretch]:
+    def _within(self, first: int, last: int) -> list[OffsetRange]:
         """Return the stretches that overlap the given offset range, clipped to that range."""
         begin = max(0, bisect_right(self._stretches, first, key=_FIRST) - 1)
         found = []
@@ -313,7 +313,7 @@ class Deliveries:
                 found.append(replace(one, first=max(first, one.first), last=min(last, one.last)))
         return found
 
-    def _put(self, new: Stretch) -> None:
+    def _put(self, new: OffsetRange) -> None:
         """Overwrite the offsets of `new`, which must lie within one existing stretch."""
         at = bisect_right(self._stretches, new.first, key=_FIRST) - 1
         old = self._stretches[at]
@@ -326,7 +326,7 @@ class Deliveries:
 
     def _merge_and_advance(self) -> None:
         """Merge equal adjacent stretches, and advance `start` past finished records."""
-        joined: list[Stretch] = []
+        joined: list[OffsetRange] = []
         for one in self._stretches:
             if not joined and one.state in _DONE:
                 self.start = one.last + 1
@@ -340,10 +340,12 @@ class Deliveries:
 
 def _split_threshold(rules: Rules) -> int:
     """Returns the delivery count from which a batch is delivered in parts."""
-    return max(2, (rules.most_deliveries + 1) // 2)
+    return max(2, (rules.max_deliveries + 1) // 2)
 
 
-def _choose(available: Sequence[Stretch], size: int, most: int, rules: Rules) -> Iterator[Acquired]:
+def _choose(
+    available: Sequence[OffsetRange], size: int, most: int, rules: Rules
+) -> Iterator[Acquired]:
     """Choose at most `most` records to redeliver from an in-flight batch of `size` offsets.
 
     A batch that has failed often is halved for each further delivery. On its last attempt, a record
@@ -351,7 +353,7 @@ def _choose(available: Sequence[Stretch], size: int, most: int, rules: Rules) ->
     """
     taken, is_halved = 0, False
     for one in available:
-        if rules.most_deliveries > 2 and one.count >= rules.most_deliveries - 1:
+        if rules.max_deliveries > 2 and one.count >= rules.max_deliveries - 1:
             if not taken:
                 yield Acquired(one.first, one.first, one.count + 1)
             return
@@ -378,21 +380,23 @@ def _runs(given: Acknowledgement) -> Iterator[tuple[int, int, Type]]:
         first += size
 
 
-def _acknowledged(one: Stretch, kind: Type, rules: Rules, now_ms: int) -> Stretch:
+def _acknowledged(one: OffsetRange, kind: Type, rules: Rules, now_ms: int) -> OffsetRange:
     match kind:
         case Type.ACCEPT:
-            return Stretch(one.first, one.last, State.ACKNOWLEDGED, one.count)
+            return OffsetRange(one.first, one.last, State.ACKNOWLEDGED, one.count)
         case Type.RELEASE:
             return _released(one, rules)
         case Type.RENEW:
             return replace(one, deadline_ms=now_ms + rules.lock_ms)
         case _:
-            return Stretch(one.first, one.last, State.ARCHIVED, one.count)
+            return OffsetRange(one.first, one.last, State.ARCHIVED, one.count)
 
 
-def _released(one: Stretch, rules: Rules) -> Stretch:
-    is_last = one.count >= rules.most_deliveries
-    return Stretch(one.first, one.last, State.ARCHIVED if is_last else State.AVAILABLE, one.count)
+def _released(one: OffsetRange, rules: Rules) -> OffsetRange:
+    is_last = one.count >= rules.max_deliveries
+    return OffsetRange(
+        one.first, one.last, State.ARCHIVED if is_last else State.AVAILABLE, one.count
+    )
 
 
 _PART = re.compile(r"([vkr])([1-9]\d{0,9})\.(\d{1,5})")

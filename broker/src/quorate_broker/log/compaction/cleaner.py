@@ -40,11 +40,11 @@ from quorate_broker.log.compaction.cleaner_survey import (
 )
 from quorate_broker.log.disk import Disk
 from quorate_broker.log.log import Log
-from quorate_broker.log.segments.cleaner_files import Cleaned as Cleaned
 from quorate_broker.log.segments.cleaner_files import CleanedSegment
+from quorate_broker.log.segments.cleaner_files import CleanerResult as CleanerResult
 from quorate_broker.log.segments.index import NO_TIME
 from quorate_broker.log.segments.layout import Segment
-from quorate_broker.log.segments.reader import Found
+from quorate_broker.log.segments.reader import SegmentEntry
 from quorate_broker.log.segments.terms import TermTable
 
 FOREVER_MS = 2**63 - 1
@@ -168,7 +168,7 @@ class Cleaning:
         known = self._log.segments
         return all(any(segment is other for other in known) for segment, _ in self._region)
 
-    def run(self, spent: Callable[[int], None] | None = None) -> Cleaned | None:
+    def run(self, spent: Callable[[int], None] | None = None) -> CleanerResult | None:
         """Write the cleaned files and sync them. Blocking.
 
         Returns None if the cleaning was stopped or could make no progress.
@@ -219,7 +219,7 @@ class Cleaning:
 
     # ------------------------------------------------------------------------------------ rewrite
 
-    def _rewrite(self, keys: KeyMap, transactions: Transactions) -> Cleaned | None:
+    def _rewrite(self, keys: KeyMap, transactions: Transactions) -> CleanerResult | None:
         done: list[CleanedSegment] = []
         outputs: list[Output] = []
         entry_filter = Filter(self._rules, keys, transactions)
@@ -248,7 +248,7 @@ class Cleaning:
             # No progress is possible until the segment that ends an open transaction can be cleaned
             # too.
             return None
-        return Cleaned(
+        return CleanerResult(
             segments=tuple(done),
             clean_to=clean_to,
             bytes_before=sum(old.size for new in done for old in new.replaces),
@@ -274,7 +274,7 @@ class Cleaning:
         return groups
 
 
-def _note_keys(keys: KeyMap, found: Found, outcome: Outcome) -> None:
+def _note_keys(keys: KeyMap, found: SegmentEntry, outcome: Outcome) -> None:
     header = found.header
     if outcome is Outcome.VISIBLE and header.count and not header.is_control:
         keys.note(header.base_offset, readable_records(found) or ())

@@ -34,7 +34,7 @@ from quorate_broker.log.compaction.cleaner_survey import (
     is_commit,
     readable_records,
 )
-from quorate_broker.log.segments.reader import Found
+from quorate_broker.log.segments.reader import SegmentEntry
 from quorate_broker.wire import batch, compacted
 from quorate_broker.wire.batch import BatchHeader, Record
 
@@ -77,7 +77,7 @@ class Filter:
         """The producers whose current transaction still has a batch, so that its marker must
         stay."""
 
-    def apply(self, found: Found) -> bytes | bytearray | memoryview | Gap:
+    def apply(self, found: SegmentEntry) -> bytes | bytearray | memoryview | Gap:
         """Returns `found.data` itself if the entry is unchanged, and otherwise the replacement."""
         header = found.header
         if found.is_internal or header.base_offset >= self._keys.end_offset:
@@ -89,7 +89,7 @@ class Filter:
             self._remaining.add(header.producer_id)
         return result
 
-    def _marker(self, found: Found) -> bytes | bytearray | memoryview | Gap:
+    def _marker(self, found: SegmentEntry) -> bytes | bytearray | memoryview | Gap:
         header = found.header
         if header.producer_id in self._remaining:
             self._remaining.remove(header.producer_id)
@@ -102,7 +102,7 @@ class Filter:
             return found.data
         return compacted.rewritten(header, batch.records(found.data), self._horizon_ms)
 
-    def _batch(self, found: Found) -> bytes | bytearray | memoryview | Gap:
+    def _batch(self, found: SegmentEntry) -> bytes | bytearray | memoryview | Gap:
         header = found.header
         if header.count == 0:
             return self._empty(found)
@@ -120,10 +120,10 @@ class Filter:
         return self._filtered(found, records)
 
     def _filtered(
-        self, found: Found, records: list[Record]
+        self, found: SegmentEntry, records: list[Record]
     ) -> bytes | bytearray | memoryview | Gap:
         header = found.header
-        kept = [record for record in records if self._stays(header, record)]
+        kept = [record for record in records if self._should_retain(header, record)]
         self.records_removed += len(records) - len(kept)
         if not kept:
             return self._empty(found)
@@ -132,7 +132,7 @@ class Filter:
             return found.data
         return compacted.rewritten(header, kept, horizon)
 
-    def _stays(self, header: BatchHeader, record: Record) -> bool:
+    def _should_retain(self, header: BatchHeader, record: Record) -> bool:
         offset = header.base_offset + record.offset_delta
         if offset < self._rules.start_offset or record.key is None:
             return False
@@ -176,11 +176,11 @@ class Filter:
             return None
         return self._horizon_ms
 
-    def _empty(self, found: Found) -> bytes | bytearray | memoryview | Gap:
+    def _empty(self, found: SegmentEntry) -> bytes | bytearray | memoryview | Gap:
         header = found.header
         if not self._transactions.is_last(header):
             return Gap(header.base_offset, header.last_offset, header.leader_epoch)
-        emptied = compacted.emptied(header)
+        emptied = compacted.without_records(header)
         return found.data if emptied == found.data else emptied
 
 

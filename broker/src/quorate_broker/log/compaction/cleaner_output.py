@@ -13,9 +13,9 @@ from quorate_broker.log.compaction.cleaner_filter import Gap, gap_bytes, joined
 from quorate_broker.log.disk import Buffer, Disk
 from quorate_broker.log.segments.cleaner_files import CLEANED, CleanedSegment
 from quorate_broker.log.segments.files import opened
-from quorate_broker.log.segments.index import Place, SparseIndex
+from quorate_broker.log.segments.index import BatchLocation, SparseIndex
 from quorate_broker.log.segments.layout import Segment, index_name
-from quorate_broker.log.segments.reader import Found, follow
+from quorate_broker.log.segments.reader import SegmentEntry, follow
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import HEADER_SIZE
 
@@ -41,7 +41,7 @@ class Output:
         self._buffers: list[Buffer] = []
         self._buffered = 0
         first = self._replaces[0]
-        self._place = Place(first.base_offset, first.base_index, 0)
+        self._place = BatchLocation(first.base_offset, first.base_index, 0)
         self._name = f"{path}/{first.name}{CLEANED}"
         self._index_name = f"{path}/{index_name(first.base_offset)}{CLEANED}"
         self._index: SparseIndex | None = None
@@ -53,7 +53,7 @@ class Output:
         self._handle = self._disk.open(self._name, create=True)
         self._disk.truncate(self._handle, 0)
 
-    def add(self, found: Found, result: Buffer | Gap) -> None:
+    def add(self, found: SegmentEntry, result: Buffer | Gap) -> None:
         """Add `result`, the filter's replacement for the next entry of the old segments."""
         if not isinstance(result, Gap):
             self.changed = self.changed or result is not found.data

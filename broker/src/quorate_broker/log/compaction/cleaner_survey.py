@@ -19,11 +19,11 @@ from operator import itemgetter
 from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.log.disk import Disk
 from quorate_broker.log.errors import CorruptLogError
-from quorate_broker.log.recovery.scan import sound_entries
+from quorate_broker.log.recovery.scan import valid_entries
 from quorate_broker.log.segments.files import opened
-from quorate_broker.log.segments.index import Place
+from quorate_broker.log.segments.index import BatchLocation
 from quorate_broker.log.segments.layout import Segment
-from quorate_broker.log.segments.reader import Found
+from quorate_broker.log.segments.reader import SegmentEntry
 from quorate_broker.log.segments.terms import TermTable
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader, Record
@@ -48,15 +48,15 @@ class Outcome(Enum):
 
 def entries(
     disk: Disk, path: str, segment: Segment, terms: TermTable, spent: Callable[[int], None]
-) -> Iterator[Found]:
+) -> Iterator[SegmentEntry]:
     """Yields all entries of a sealed segment, verified, and passes each entry's size to `spent`.
 
     Raises CorruptLogError and OSError.
     """
     end = 0
     with opened(disk, f"{path}/{segment.name}") as handle:
-        begin = Place(segment.base_offset, segment.base_index, 0)
-        for found in sound_entries(disk, handle, begin, 0):
+        begin = BatchLocation(segment.base_offset, segment.base_index, 0)
+        for found in valid_entries(disk, handle, begin, 0):
             if end == segment.size:
                 break
             if terms.at(found.place.index) not in (None, found.header.leader_epoch):
@@ -73,7 +73,7 @@ def entries(
         )
 
 
-def readable_records(found: Found) -> list[Record] | None:
+def readable_records(found: SegmentEntry) -> list[Record] | None:
     """Returns the records of a batch, or None if a consumer could not read them either.
 
     Such batches can exist in old data that the broker accepted without decoding its records. They
@@ -91,12 +91,12 @@ def readable_records(found: Found) -> list[Record] | None:
     return records
 
 
-def is_commit(found: Found) -> bool:
+def is_commit(found: SegmentEntry) -> bool:
     """Whether a control batch is the marker of a committed transaction."""
     return _has_key(found, _COMMIT)
 
 
-def _has_key(found: Found, begin: bytes) -> bool:
+def _has_key(found: SegmentEntry, begin: bytes) -> bool:
     records = readable_records(found) or []
     return any(record.key is not None and record.key.startswith(begin) for record in records)
 
@@ -124,7 +124,7 @@ class Transactions:
         cleaning."""
         return self._aborts + len(self._open) >= self._capacity
 
-    def note(self, found: Found) -> None:
+    def note(self, found: SegmentEntry) -> None:
         """Records the next entry of the log."""
         header = found.header
         if header.producer_id < 0:
@@ -136,7 +136,7 @@ class Transactions:
             self._open.setdefault(header.producer_id, header.base_offset)
         self._last.put_last(header.producer_id, header.base_offset)
 
-    def _note_marker(self, found: Found) -> None:
+    def _note_marker(self, found: SegmentEntry) -> None:
         producer_id = found.header.producer_id
         begin = self._open.pop(producer_id, None)
         if begin is None:

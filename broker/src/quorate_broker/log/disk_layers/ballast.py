@@ -10,7 +10,7 @@ shrinks by one step and the operation is retried:
                                           (`errors`); only later operations get the space
     preallocate                           is refused until the ballast has its full size again
 
-Any thread that finds the disk full calls the callback `met_end`. `refill` grows the ballast back to
+Any thread that finds the disk full calls the callback `on_full`. `refill` grows the ballast back to
 its full size as space becomes free. The ballast is not meant for client records, but records that
 were in flight when the disk filled up may use up to half of it. Because the ballast shrinks in
 small steps, another program on the same volume cannot take all of the reserved space. The drawback
@@ -42,7 +42,7 @@ _STEPS = 128
 _BLOCK = 4096
 """The disk block size. Writes up to this size may use the whole ballast, because they may be
 essential Raft entries, such as a new log start offset."""
-_KEPT_HALVES = {".log": 1, ".copy": 2, ".cleaned": 2}
+_RESERVED_HALVES = {".log": 1, ".copy": 2, ".cleaned": 2}
 """The part of the ballast that a write must leave untouched, by file suffix: 1 is half, 2 is all.
 Segments may use half of the ballast. Temporary files of recovery and compaction may not use it."""
 _UNLIMITED = 1 << 62
@@ -51,7 +51,7 @@ _TRIES = 4
 something else, such as inodes."""
 
 
-def _nobody() -> None:
+def _do_nothing() -> None:
     pass
 
 
@@ -61,8 +61,8 @@ class BallastDisk(DiskLayer):
 
     def __init__(self, inner: Disk, folder: str, most_bytes: int) -> None:
         super().__init__(inner)
-        self.met_end: Callable[[], None] = _nobody
-        self.wrote: Callable[[], None] = _nobody
+        self.on_full: Callable[[], None] = _do_nothing
+        self.on_written: Callable[[], None] = _do_nothing
         """Called from any thread after the number of bytes set by `report_after` was written."""
         self._unreported_bytes = _UNLIMITED
         self._folder = folder
@@ -78,7 +78,7 @@ class BallastDisk(DiskLayer):
         self._guard = threading.Lock()
 
     def report_after(self, size: int) -> None:
-        """Call `wrote` after about `size` more bytes have been written.
+        """Call `on_written` after about `size` more bytes have been written.
 
         The count is approximate, because threads update it without a lock.
         """
@@ -89,7 +89,7 @@ class BallastDisk(DiskLayer):
         self._unreported_bytes -= size
         if self._unreported_bytes <= 0:
             self._unreported_bytes = _UNLIMITED
-            self.wrote()
+            self.on_written()
 
     # -- the ballast
 
@@ -161,7 +161,7 @@ class BallastDisk(DiskLayer):
             except OSError as error:
                 if error.errno not in FULL:
                     raise
-                self.met_end()
+                self.on_full()
                 if not self._shrink(size, least_left):
                     raise
                 # Release more each time, because xfs needs contiguous space for 64 inodes to create
@@ -196,7 +196,7 @@ class BallastDisk(DiskLayer):
 
     def open(self, path: str, create: bool = False) -> int:
         handle = self._with_space(lambda: self.inner.open(path, create))
-        for ending, count in _KEPT_HALVES.items():
+        for ending, count in _RESERVED_HALVES.items():
             if path.endswith(ending):
                 self._kept[handle] = count
         return handle
@@ -218,19 +218,19 @@ class BallastDisk(DiskLayer):
             self._with_space(lambda: self.inner.pwrite(handle, buffers, at), size, least_left)
 
     def sync(self, handle: int) -> None:
-        with self._leaving_space():
+        with self._handle_full_disk():
             self.inner.sync(handle)
 
     def sync_dir(self, path: str) -> None:
-        with self._leaving_space():
+        with self._handle_full_disk():
             self.inner.sync_dir(path)
 
     def sync_all(self, unsynced: Sequence[Unsynced]) -> None:
-        with self._leaving_space():
+        with self._handle_full_disk():
             self.inner.sync_all(unsynced)
 
     @contextlib.contextmanager
-    def _leaving_space(self) -> Iterator[None]:
+    def _handle_full_disk(self) -> Iterator[None]:
         """Handles a full disk during a sync, since some file systems allocate space only then."""
         try:
             yield
@@ -241,7 +241,7 @@ class BallastDisk(DiskLayer):
     def sync_failed(self, error: OSError) -> None:
         """If the sync found the disk full, release space for later operations. Blocking."""
         if error.errno in FULL:
-            self.met_end()
+            self.on_full()
             self._shrink(1, 0)
 
     def preallocate(self, handle: int, at: int, size: int) -> None:

@@ -79,8 +79,8 @@ class DiskLayer:
     def exists(self, path: str) -> bool:
         return self.inner.exists(path)
 
-    def birthmark(self, path: str) -> str:
-        return self.inner.birthmark(path)
+    def file_identity(self, path: str) -> str:
+        return self.inner.file_identity(path)
 
     def free_bytes(self, path: str) -> int:
         return self.inner.free_bytes(path)

@@ -39,4 +39,4 @@ def _recovering(pair: bytes) -> checkpoints.Checkpoint:
     layout = Layout(index_interval=1)
     layout.control = ControlState((-1, b""))
     layout.recovering, layout.pair = True, pair
-    return structs.replace(checkpoints.of_layout(layout, -1, b""), sweeping=True)
+    return structs.replace(checkpoints.from_layout(layout, -1, b""), sweeping=True)

@@ -35,10 +35,16 @@ from quorate_broker.log import statefile
 from quorate_broker.log.batched_sync import Steps, replace_file_steps
 from quorate_broker.log.disk import FULL, Disk, Unsynced
 from quorate_broker.log.errors import CorruptLogError
-from quorate_broker.log.recovery.scan import data_end, inspect_rest, sound_entries
+from quorate_broker.log.recovery.scan import data_end, inspect_rest, valid_entries
 from quorate_broker.log.segments.control_state import ControlState
-from quorate_broker.log.segments.files import COPY, carry_out, load_sound_index, opened, sweep
-from quorate_broker.log.segments.index import Place
+from quorate_broker.log.segments.files import (
+    COPY,
+    apply_swaps,
+    load_or_rebuild_index,
+    opened,
+    sweep,
+)
+from quorate_broker.log.segments.index import BatchLocation
 from quorate_broker.log.segments.layout import Layout, Segment, segment_name
 from quorate_broker.log.segments.reader import follow
 from quorate_broker.wire.batch import HEADER_SIZE
@@ -186,7 +192,7 @@ class _Recovery:
             else:
                 yield from self._settle(sources, files)
             self._load_index(sources)
-        sweep(self.disk, self.path, self.names, self._kept())
+        sweep(self.disk, self.path, self.names, self._live_base_offsets())
 
     def _listed(self) -> list[str]:
         try:
@@ -199,7 +205,7 @@ class _Recovery:
         """Write a new log's first checkpoint, before any segment exists."""
         self.layout.control = ControlState((-1, self.founding or b""))
         self.layout.recovering = self.founding is None
-        self.known = checkpoints.of_layout(self.layout, -1, b"")
+        self.known = checkpoints.from_layout(self.layout, -1, b"")
         yield from self._write(self.known)
 
     def _finish_job(self, known: checkpoints.Checkpoint) -> Steps[checkpoints.Checkpoint]:
@@ -208,7 +214,7 @@ class _Recovery:
         if known.sweeping:
             kept = {facts.base_offset for facts in known.segments}
             sweep(self.disk, self.path, self.names, kept)
-        carry_out(self.disk, self.path, known.swaps)
+        apply_swaps(self.disk, self.path, known.swaps)
         known = structs.replace(known, swaps=[], sweeping=False)
         yield from self._write(known)
         self.events.add(RecoveryEvent.JOB_FINISHED)
@@ -231,7 +237,7 @@ class _Recovery:
         """Opens the files that may have entries after the checkpoint."""
         segments = self.layout.segments
         first, last = (segments[0].base_offset, segments[-1].base_offset) if segments else (-1, -1)
-        strange = {base for base in bases if first < base < last} - self._kept()
+        strange = {base for base in bases if first < base < last} - self._live_base_offsets()
         if strange:
             raise CorruptLogError(f"{segment_name(min(strange))} does not belong to this log")
         # If the checkpoint lists no segment, older files are leftovers of retention.
@@ -255,9 +261,9 @@ class _Recovery:
         in_line = source.begin > 0 or source.base_offset == layout.next_offset
         if layout.segments and source.base_offset == layout.active.base_offset:
             in_line = True
-        start = Place(layout.next_offset, layout.next_index, source.begin)
+        start = BatchLocation(layout.next_offset, layout.next_index, source.begin)
         if in_line:
-            for found in sound_entries(self.disk, handle, start, layout.terms.last, end):
+            for found in valid_entries(self.disk, handle, start, layout.terms.last, end):
                 if source.segment is None:
                     source.segment = self._target(source)
                 layout.place(found.header, found.data)
@@ -279,8 +285,8 @@ class _Recovery:
     def _confirm_invalid(self, source: _Source, end: int) -> None:
         """Reads the invalid bytes again, so that a faulty read does not truncate valid data."""
         layout = self.layout
-        place = Place(layout.next_offset, layout.next_index, source.end)
-        if any(sound_entries(self.disk, source.handle, place, layout.terms.last, end)):
+        place = BatchLocation(layout.next_offset, layout.next_index, source.end)
+        if any(valid_entries(self.disk, source.handle, place, layout.terms.last, end)):
             name = f"{self.path}/{segment_name(source.base_offset)}"
             raise OSError(errno.EIO, f"reads differ at {source.end}", name)
 
@@ -312,7 +318,7 @@ class _Recovery:
     def _load(self, segment: Segment, source: _Source) -> None:
         assert segment.base_offset == source.base_offset, "the source must be this segment's file"
         segment.handle = source.handle
-        load_sound_index(self.disk, self.path, segment, self.layout)
+        load_or_rebuild_index(self.disk, self.path, segment, self.layout)
         segment.handle = None
 
     # ------------------------------------------------------------------ making it durable
@@ -334,7 +340,7 @@ class _Recovery:
         copied = {copy.segment.base_offset for copy in copies}
         # Each copy has replaced the old file with the same name. Files that the log no longer needs
         # are deleted later.
-        staying = self._kept() - copied
+        staying = self._live_base_offsets() - copied
         rests = [source for source in sources if source.base_offset in staying]
         for source in rests:
             self._cut(source)
@@ -364,7 +370,7 @@ class _Recovery:
 
     def _settle_in_place(self, sources: list[_Source]) -> Steps[None]:
         """Recovers each tail in its own file, and truncates the torn write after it."""
-        kept = self._kept()
+        kept = self._live_base_offsets()
         staying = [source for source in sources if source.base_offset in kept]
         for source in staying:
             self.disk.truncate(source.handle, source.end)
@@ -415,21 +421,21 @@ class _Recovery:
         noticed that if the position lies before the checkpoint.
         """
         segment = copy.segment
-        sound = self._sound_until(copy.handle, segment)
+        sound = self._valid_until(copy.handle, segment)
         if sound == segment.size:
             return
         own = [part for part in copy.parts if part.base_offset == segment.base_offset]
         if any(
-            sound < part.begin and self._sound_until(part.handle, segment) == sound for part in own
+            sound < part.begin and self._valid_until(part.handle, segment) == sound for part in own
         ):
             raise CorruptLogError(f"{segment.name}: bad bytes at {sound}, in data that was synced")
         name = f"{self.path}/{segment.name}{COPY}"
         raise OSError(errno.EIO, f"a copy is not what was read, at {sound}", name)
 
-    def _sound_until(self, handle: int, segment: Segment) -> int:
+    def _valid_until(self, handle: int, segment: Segment) -> int:
         """Returns the position up to which the file holds valid entries of the segment."""
-        place = Place(segment.base_offset, segment.base_index, 0)
-        for found in sound_entries(self.disk, handle, place, 0, segment.size):
+        place = BatchLocation(segment.base_offset, segment.base_index, 0)
+        for found in valid_entries(self.disk, handle, place, 0, segment.size):
             if self.layout.terms.at(place.index) != found.header.leader_epoch:
                 break
             place = follow(place, found.header)
@@ -452,5 +458,5 @@ class _Recovery:
         self.disk.truncate(source.handle, source.begin)
         self.layout.segment_of_offset(source.base_offset).allocated = source.begin
 
-    def _kept(self) -> set[int]:
+    def _live_base_offsets(self) -> set[int]:
         return {segment.base_offset for segment in self.layout.segments}

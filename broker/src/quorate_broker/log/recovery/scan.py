@@ -1,6 +1,6 @@
 """Scans the part of a segment after the last checkpoint, which a crash may have left incomplete.
 
-`sound_entries` yields entries as long as they are valid and contiguous. `inspect_rest` examines the
+`valid_entries` yields entries as long as they are valid and contiguous. `inspect_rest` examines the
 bytes after them. Those may be unused space, an interrupted (torn) write, or damage that is followed
 by a valid batch. Read next: `recovery`, which acts on the results.
 """
@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from quorate_broker.log.disk import Disk
-from quorate_broker.log.segments.index import Place
-from quorate_broker.log.segments.reader import Found, follow, why_not_next
+from quorate_broker.log.segments.index import BatchLocation
+from quorate_broker.log.segments.reader import SegmentEntry, explain_invalid_entry, follow
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import HEADER_SIZE, BatchHeader
 
 _STEP = 1 << 20
-_LEAST_STEP = 64 << 10
+_MIN_STEP = 64 << 10
 SECTOR = 512
 """The unit that a disk writes atomically."""
 _NOTHING = bytes(SECTOR)
@@ -26,7 +26,7 @@ _MAGIC_BYTE = bytes([batch.MAGIC])
 
 
 @dataclass(frozen=True, slots=True)
-class Rest:
+class SegmentTail:
     """Describes the bytes after the last valid entry."""
 
     torn_bytes: int
@@ -47,7 +47,7 @@ def data_end(disk: Disk, handle: int, begin: int) -> int:
     kernel stops reporting a range as a hole once that range is in the page cache.
     """
     end = disk.size(handle)
-    step = _LEAST_STEP
+    step = _MIN_STEP
     while begin + step < end:
         if disk.next_data(handle, begin + step) is None:
             return begin + step
@@ -55,9 +55,9 @@ def data_end(disk: Disk, handle: int, begin: int) -> int:
     return end
 
 
-def sound_entries(
-    disk: Disk, handle: int, place: Place, term: int, end: int | None = None
-) -> Iterator[Found]:
+def valid_entries(
+    disk: Disk, handle: int, place: BatchLocation, term: int, end: int | None = None
+) -> Iterator[SegmentEntry]:
     """Yields entries from `place` on, until one is incomplete, out of order or has a lower term.
 
     It yields no entry that begins at or after `end` (see `data_end`; default: the end of the file).
@@ -69,9 +69,9 @@ def sound_entries(
         at = 0
         while (header := _header(chunk, at)) is not None and at + header.size <= len(chunk):
             data = chunk[at : at + header.size]
-            if header.leader_epoch < term or not _in_line(place, header, data):
+            if header.leader_epoch < term or not _is_in_sequence(place, header, data):
                 return
-            yield Found(place, header, data)
+            yield SegmentEntry(place, header, data)
             place, term = follow(place, header), header.leader_epoch
             at += header.size
         if at == 0:
@@ -82,15 +82,15 @@ def sound_entries(
             place, term = follow(place, found.header), found.header.leader_epoch
 
 
-def _large_entry(disk: Disk, handle: int, place: Place, term: int) -> Found | None:
+def _large_entry(disk: Disk, handle: int, place: BatchLocation, term: int) -> SegmentEntry | None:
     """Reads the entry at `place`, which was too large for one regular read."""
     header = _header(memoryview(disk.pread(handle, HEADER_SIZE, place.position)), 0)
     if header is None or place.position + header.size > disk.size(handle):
         return None
     data = memoryview(disk.pread(handle, header.size, place.position))
-    if header.leader_epoch < term or not _in_line(place, header, data):
+    if header.leader_epoch < term or not _is_in_sequence(place, header, data):
         return None
-    return Found(place, header, data)
+    return SegmentEntry(place, header, data)
 
 
 def _header(chunk: memoryview, at: int) -> BatchHeader | None:
@@ -102,14 +102,14 @@ def _header(chunk: memoryview, at: int) -> BatchHeader | None:
         return None
 
 
-def _in_line(place: Place, header: BatchHeader, data: memoryview) -> bool:
+def _is_in_sequence(place: BatchLocation, header: BatchHeader, data: memoryview) -> bool:
     try:
-        return why_not_next(place, header, data) is None
+        return explain_invalid_entry(place, header, data) is None
     except batch.BatchError:
         return False
 
 
-def inspect_rest(disk: Disk, handle: int, begin: int, end: int, least_offset: int) -> Rest:
+def inspect_rest(disk: Disk, handle: int, begin: int, end: int, least_offset: int) -> SegmentTail:
     """Inspects all bytes from `begin` to `end` (see `data_end`), and skips holes.
 
     A batch is valid if its CRC matches and it begins at or after `least_offset`. Older batches are
@@ -125,12 +125,12 @@ def inspect_rest(disk: Disk, handle: int, begin: int, end: int, least_offset: in
         content = 0 if chunk == bytes(len(chunk)) else len(chunk.rstrip(b"\0"))
         if content:
             last_byte = max(last_byte, window + content)
-            for found_at in _magic_places(chunk):
+            for found_at in _candidate_positions(chunk):
                 if _valid_at(disk, handle, window + found_at, least_offset):
                     is_hole = _has_hole(disk, handle, begin, window + found_at, least_offset)
-                    return Rest(last_byte - begin, window + found_at, is_hole)
+                    return SegmentTail(last_byte - begin, window + found_at, is_hole)
         at = window + min(_STEP, len(chunk))
-    return Rest(last_byte - begin, None)
+    return SegmentTail(last_byte - begin, None)
 
 
 def _has_hole(disk: Disk, handle: int, begin: int, end: int, next_offset: int) -> bool:
@@ -156,7 +156,7 @@ def _has_hole(disk: Disk, handle: int, begin: int, end: int, next_offset: int) -
     return False
 
 
-def _magic_places(chunk: bytes) -> Iterator[int]:
+def _candidate_positions(chunk: bytes) -> Iterator[int]:
     """Yields the positions where a header may begin, judging by the magic byte."""
     at = chunk.find(_MAGIC_BYTE, _MAGIC_AT)
     while at >= 0:

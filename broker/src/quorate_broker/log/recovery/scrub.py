@@ -26,7 +26,7 @@ from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.log import Log
 from quorate_broker.log.segments.index import IndexTail, SparseIndex
 from quorate_broker.log.segments.layout import Segment, index_name
-from quorate_broker.log.segments.reader import Found
+from quorate_broker.log.segments.reader import SegmentEntry
 from quorate_broker.log.segments.terms import TermTable
 from quorate_broker.wire.batch import HEADER_SIZE
 
@@ -95,13 +95,13 @@ class Scrub:
         for target in self._targets:
             segment = target.segment
             try:
-                yield from self._one(target)
+                yield from self._check_segment(target)
             except CorruptLogError as error:
                 yield Damage(segment, str(error))
             except FileNotFoundError:
                 yield Damage(segment, f"{segment.name} is gone")
 
-    def _one(self, target: _Target) -> Iterator[Damage | None]:
+    def _check_segment(self, target: _Target) -> Iterator[Damage | None]:
         """Yields the damage in one segment. It also yields None after each valid entry, so that
         `step` can stop there."""
         segment = target.segment
@@ -110,7 +110,7 @@ class Scrub:
             name = index_name(segment.base_offset)
             yield Damage(segment, f"{name}: an entry is damaged or missing", harmless=True)
         headers = _Headers(segment, index)
-        for found in entries(self._disk, self._path, segment, self._terms, self._spent):
+        for found in entries(self._disk, self._path, segment, self._terms, self._count_bytes_read):
             what = headers.note(found)
             yield Damage(segment, what) if what is not None else None
         what = headers.at_end(target.tail)
@@ -124,7 +124,7 @@ class Scrub:
         data = read_if_there(self._disk, name) or b""
         return SparseIndex.decode(data, target.index_entries, self._interval, target.tail)
 
-    def _spent(self, size: int) -> None:
+    def _count_bytes_read(self, size: int) -> None:
         self.bytes_read += size
 
 
@@ -142,7 +142,7 @@ class _Headers:
         self._due = 0
         self._crc = 0
 
-    def note(self, found: Found) -> str | None:
+    def note(self, found: SegmentEntry) -> str | None:
         """Takes the next entry, and returns a description of any mismatch before it."""
         what = None
         index = self._index

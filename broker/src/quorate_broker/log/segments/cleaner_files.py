@@ -50,7 +50,7 @@ class CleanedSegment:
 
 
 @dataclass(frozen=True, slots=True)
-class Cleaned:
+class CleanerResult:
     """The result of a cleaning, for `Log.swap`.
 
     `segments` is empty if nothing had to be removed, but `clean_to` still advances. If retention

@@ -38,11 +38,11 @@ def load_index(disk: Disk, path: str, segment: Segment, layout: Layout) -> Spars
     if segment.index is None:
         data = read_if_there(disk, f"{path}/{index_name(segment.base_offset)}") or b""
         count, interval = segment.index_entries, layout.index_interval
-        segment.index = SparseIndex.of_file(data, count, interval, segment.tail)
+        segment.index = SparseIndex.from_file(data, count, interval, segment.tail)
     return build_index(disk, segment, layout) if segment.index is None else segment.index
 
 
-def load_sound_index(disk: Disk, path: str, segment: Segment, layout: Layout) -> SparseIndex:
+def load_or_rebuild_index(disk: Disk, path: str, segment: Segment, layout: Layout) -> SparseIndex:
     """Loads an index for writing, and rebuilds it if it is damaged."""
     index = load_index(disk, path, segment, layout)
     return index if index.check() else build_index(disk, segment, layout)
@@ -66,7 +66,7 @@ def write_index_entries(disk: Disk, path: str, base_offset: int, first: int, dat
         disk.sync(handle)
 
 
-def carry_out(disk: Disk, path: str, swaps: Sequence[Swap]) -> None:
+def apply_swaps(disk: Disk, path: str, swaps: Sequence[Swap]) -> None:
     """Durably replace old segments with their compacted files. This function is idempotent."""
     for swap in swaps:
         for name in (segment_name(swap.base_offset), index_name(swap.base_offset)):

@@ -40,7 +40,7 @@ class DamagedIndexError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class BatchLocation:
     """Where a batch begins."""
 
     offset: int
@@ -61,8 +61,8 @@ class IndexEntry(NamedTuple):
     crc: int
 
     @property
-    def place(self) -> Place:
-        return Place(self.offset, self.raft_index, self.position)
+    def place(self) -> BatchLocation:
+        return BatchLocation(self.offset, self.raft_index, self.position)
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +87,7 @@ class SparseIndex:
     def __len__(self) -> int:
         return len(self._entries) // ENTRY_SIZE
 
-    def note(self, place: Place, header: Buffer, max_timestamp: int) -> None:
+    def note(self, place: BatchLocation, header: Buffer, max_timestamp: int) -> None:
         """Adds the batch at `place`. `header` is its first 61 bytes.
 
         Pass NO_TIME as `max_timestamp` for Raft's internal entries, which hold no records.
@@ -98,7 +98,7 @@ class SparseIndex:
         if max_timestamp > self.max_timestamp:
             self.max_timestamp = max_timestamp
 
-    def _add(self, place: Place) -> None:
+    def _add(self, place: BatchLocation) -> None:
         assert isinstance(self._entries, bytearray), "call `check` before modifying the index"
         fields = _FIELDS.pack(
             place.offset, place.index, self.max_timestamp, place.position, self.header_crc
@@ -133,7 +133,7 @@ class SparseIndex:
         """Returns the number of the last entry at or before a Raft index, or -1."""
         return bisect_right(range(len(self)), index, key=lambda at: self.entry(at).raft_index) - 1
 
-    def begin_of(self, index: int) -> int:
+    def position_before(self, index: int) -> int:
         """Returns a file position at or before the log entry with this Raft index."""
         number = self.floor_of_index(index)
         return self.entry(number).position if number >= 0 else 0
@@ -149,7 +149,7 @@ class SparseIndex:
         after = bisect_left(range(len(self)), timestamp_ms, key=lambda at: self.entry(at).time)
         return self.entry(max(0, after - 1))
 
-    def cut(self, position: int) -> Place | None:
+    def cut(self, position: int) -> BatchLocation | None:
         """Remove the entries at or after `position`, and also the last entry before `position`.
         Returns the place of that last entry.
 
@@ -177,7 +177,9 @@ class SparseIndex:
         return bytes(self._entries[first * ENTRY_SIZE : end * ENTRY_SIZE])
 
     @classmethod
-    def of_file(cls, data: bytes, count: int, interval: int, tail: IndexTail) -> SparseIndex | None:
+    def from_file(
+        cls, data: bytes, count: int, interval: int, tail: IndexTail
+    ) -> SparseIndex | None:
         """Loads the first `count` entries for reading. Returns None if any is missing."""
         if len(data) < count * ENTRY_SIZE:
             return None
@@ -191,7 +193,7 @@ class SparseIndex:
         """Whether all entries are valid. If they are, the index becomes writable."""
         if isinstance(self._entries, bytearray):
             return True
-        if not _are_sound(self._entries):
+        if not _are_valid(self._entries):
             return False
         if self._entries:
             self.next_position = self.entry(len(self) - 1).position + self.interval
@@ -201,11 +203,11 @@ class SparseIndex:
     @classmethod
     def decode(cls, data: bytes, count: int, interval: int, tail: IndexTail) -> SparseIndex | None:
         """Loads the first `count` entries. Returns None if any is missing or invalid."""
-        index = cls.of_file(data, count, interval, tail)
+        index = cls.from_file(data, count, interval, tail)
         return index if index is not None and index.check() else None
 
 
-def _are_sound(entries: bytes) -> bool:
+def _are_valid(entries: bytes) -> bool:
     """Whether all checksums match and positions increase, without unpacking each entry.
 
     The check uses a property of CRCs: data followed by its own little-endian CRC always has the
@@ -216,10 +218,10 @@ def _are_sound(entries: bytes) -> bool:
     turned = bytearray(entries)
     for at in range(_FIELDS.size, ENTRY_SIZE):
         turned[at::ENTRY_SIZE] = entries[_FIELDS.size + ENTRY_SIZE - 1 - at :: ENTRY_SIZE]
-    if crc32c(turned) != crc32c(_SOUND * count):
+    if crc32c(turned) != crc32c(_VALID_ZERO_ENTRY * count):
         return False
     positions = [(-1,), *_POSITION.iter_unpack(entries)]
     return all(map(lt, positions, positions[1:]))
 
 
-_SOUND = bytes(_FIELDS.size) + crc32c(bytes(_FIELDS.size)).to_bytes(4, "little")
+_VALID_ZERO_ENTRY = bytes(_FIELDS.size) + crc32c(bytes(_FIELDS.size)).to_bytes(4, "little")

@@ -17,7 +17,7 @@ from operator import attrgetter
 
 from quorate_broker.log.disk import Buffer
 from quorate_broker.log.segments.control_state import ControlState
-from quorate_broker.log.segments.index import NO_TIME, IndexTail, Place, SparseIndex
+from quorate_broker.log.segments.index import NO_TIME, BatchLocation, IndexTail, SparseIndex
 from quorate_broker.log.segments.offset_translator import OffsetTranslator
 from quorate_broker.log.segments.terms import TermTable
 from quorate_broker.wire import batch
@@ -155,10 +155,10 @@ class Layout:
         )
         return is_due and self.may_roll
 
-    def place(self, header: BatchHeader, data: Buffer) -> Place:
+    def place(self, header: BatchHeader, data: Buffer) -> BatchLocation:
         """Append an entry, whose bytes are `data`."""
         segment = self.segments[-1]
-        place = Place(self.next_offset, self.next_index, segment.size)
+        place = BatchLocation(self.next_offset, self.next_index, segment.size)
         assert header.base_offset == place.offset, "offsets are contiguous"
         self.terms.note(header.leader_epoch, place.index)
         if header.last_offset_delta < 0:
@@ -261,7 +261,7 @@ class Layout:
         return dropped
 
 
-def note(segment: Segment, place: Place, header: BatchHeader, head: Buffer) -> None:
+def note(segment: Segment, place: BatchLocation, header: BatchHeader, head: Buffer) -> None:
     """Add an entry to its segment's index. `head` begins with the entry's header bytes."""
     assert segment.index is not None, "the active segment's index is in memory"
     with memoryview(head) as view, view[:HEADER_SIZE] as covered:

@@ -10,7 +10,7 @@ from quorate_broker.log.segments.files import build_index, load_index
 from quorate_broker.log.segments.index import SparseIndex
 from quorate_broker.log.segments.layout import Layout, Segment
 from quorate_broker.log.segments.prefetch import Prefetch
-from quorate_broker.log.segments.reader import LEAST_READ, SegmentReader
+from quorate_broker.log.segments.reader import MIN_READ, SegmentReader
 
 _SEALED_KEPT_OPEN = 4
 
@@ -43,7 +43,7 @@ class OpenFiles:
         Blocking."""
         return self.prepare(segment) if segment.index is None else segment.index
 
-    def sound_index(self, segment: Segment) -> SparseIndex:
+    def writable_index(self, segment: Segment) -> SparseIndex:
         """Returns a segment's index for writing, and rebuilds it if it is damaged. Blocking."""
         index = self.index(segment)
         return index if index.check() else self.build_index(segment)
@@ -69,7 +69,7 @@ class OpenFiles:
             tail=segment.index_tail,
             from_index=from_index,
             begin=begin,
-            size=max(max_bytes + interval, LEAST_READ),
+            size=max(max_bytes + interval, MIN_READ),
             end=min(segment.size, segment.written),
         )
 

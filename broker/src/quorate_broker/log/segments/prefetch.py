@@ -50,8 +50,8 @@ class Prefetch:
 
     def _load(self) -> int:
         data = read_whole(self.disk, f"{self.path}/{index_name(self.segment.base_offset)}")
-        self.index = SparseIndex.of_file(data, self.index_entries, self.interval, self.tail)
+        self.index = SparseIndex.from_file(data, self.index_entries, self.interval, self.tail)
         if self.index is not None:
             with suppress(DamagedIndexError):
-                return self.index.begin_of(self.from_index)
+                return self.index.position_before(self.from_index)
         return self.end  # the reader will rebuild the index

@@ -17,21 +17,21 @@ from crc32c import crc32c
 
 from quorate_broker.log.disk import Disk
 from quorate_broker.log.errors import CorruptLogError
-from quorate_broker.log.segments.index import IndexEntry, Place, SparseIndex
+from quorate_broker.log.segments.index import BatchLocation, IndexEntry, SparseIndex
 from quorate_broker.log.segments.layout import Segment
 from quorate_broker.log.segments.terms import TermTable
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import HEADER_SIZE, BatchHeader
 
-LEAST_READ = 16 << 10
+MIN_READ = 16 << 10
 _REBUILD_STEP = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class SegmentEntry:
     """A whole entry in a segment."""
 
-    place: Place
+    place: BatchLocation
     header: BatchHeader
     data: memoryview
 
@@ -48,15 +48,17 @@ class Found:
         return self.place.position + self.header.size
 
 
-def follow(place: Place, header: BatchHeader) -> Place:
+def follow(place: BatchLocation, header: BatchHeader) -> BatchLocation:
     """Returns the place where the next entry begins."""
     delta = header.last_offset_delta
-    return Place(
+    return BatchLocation(
         place.offset + delta + 1, place.index + max(1, delta + 1), place.position + header.size
     )
 
 
-def why_not_next(place: Place, header: BatchHeader, data: memoryview) -> str | None:
+def explain_invalid_entry(
+    place: BatchLocation, header: BatchHeader, data: memoryview
+) -> str | None:
     """Returns why an entry is not the valid next entry at `place`, or None if it is."""
     if header.base_offset != place.offset:
         return f"offset {header.base_offset} where {place.offset} was expected"
@@ -80,10 +82,12 @@ class SegmentReader:
         self._index = segment.index
         self._terms = terms
         self._end = min(segment.size, segment.written)
-        self._begin = Place(segment.base_offset, segment.base_index, 0)
+        self._begin = BatchLocation(segment.base_offset, segment.base_index, 0)
         self._name = segment.name
 
-    def entries(self, wanted_from: int, read_bytes: int, taken: Sized = ()) -> Iterator[Found]:
+    def entries(
+        self, wanted_from: int, read_bytes: int, taken: Sized = ()
+    ) -> Iterator[SegmentEntry]:
         """Yields the entries from Raft index `wanted_from` to the end of the segment's written
         data.
 
@@ -98,7 +102,7 @@ class SegmentReader:
         place = self._index.entry(number).place if number >= 0 else self._begin
         due = self._due(number + 1)  # the index entry whose CRC is being computed
         crc = 0
-        step = max(read_bytes, LEAST_READ)
+        step = max(read_bytes, MIN_READ)
         while place.position < self._end and not taken:
             chunk = memoryview(self._read(place, step))
             at = 0
@@ -115,23 +119,23 @@ class SegmentReader:
                 after = follow(place, header)
                 if after.index > wanted_from:
                     self._check(place, header, data)
-                    yield Found(place, header, data)
+                    yield SegmentEntry(place, header, data)
                 at += header.size
                 place = after
             if at == 0:
-                step = self._larger(chunk, place)
+                step = self._read_size_for(chunk, place)
 
     def _due(self, number: int) -> IndexEntry | None:
         return self._index.entry(number) if number < len(self._index) else None
 
-    def _read(self, place: Place, step: int) -> bytes:
+    def _read(self, place: BatchLocation, step: int) -> bytes:
         wanted = min(step, self._end - place.position)
         data = self._disk.pread(self._handle, wanted, place.position)
         if len(data) < wanted:
             raise self._corrupt(place, "the file ends too early")
         return data
 
-    def _larger(self, chunk: memoryview, place: Place) -> int:
+    def _read_size_for(self, chunk: memoryview, place: BatchLocation) -> int:
         """Returns the read size for the entry at `place`, which is longer than `chunk`."""
         if len(chunk) < HEADER_SIZE:
             raise self._corrupt(place, "a batch header is cut short")
@@ -140,15 +144,15 @@ class SegmentReader:
             raise self._corrupt(place, "a batch is cut short")
         return size
 
-    def _header(self, chunk: memoryview, at: int, place: Place) -> BatchHeader:
+    def _header(self, chunk: memoryview, at: int, place: BatchLocation) -> BatchHeader:
         try:
             return batch.parse_header(chunk, at)
         except batch.BatchError as error:
             raise self._corrupt(place, str(error)) from error
 
-    def _check(self, place: Place, header: BatchHeader, data: memoryview) -> None:
+    def _check(self, place: BatchLocation, header: BatchHeader, data: memoryview) -> None:
         try:
-            reason = why_not_next(place, header, data)
+            reason = explain_invalid_entry(place, header, data)
         except batch.BatchError as error:
             raise self._corrupt(place, str(error)) from error
         if reason is None and self._terms.at(place.index) != header.leader_epoch:
@@ -160,7 +164,7 @@ class SegmentReader:
         if crc != due.header_crc:
             raise self._corrupt(due.place, "the checksum over the headers before it does not match")
 
-    def _corrupt(self, place: Place, reason: str) -> CorruptLogError:
+    def _corrupt(self, place: BatchLocation, reason: str) -> CorruptLogError:
         return CorruptLogError(f"{self._name} at {place.position}, offset {place.offset}: {reason}")
 
 

@@ -21,7 +21,7 @@ def between(layout: Layout, cache: EntryCache, offset: int, end_offset: int) -> 
     """
     if offset >= end_offset:
         return 0
-    segment, begin = _begin_of(layout, cache, offset)
+    segment, begin = _locate(layout, cache, offset)
     last, end = _end_before(layout, cache, end_offset)
     if last is segment:
         return max(0, end - begin)
@@ -32,7 +32,7 @@ def between(layout: Layout, cache: EntryCache, offset: int, end_offset: int) -> 
     return whole - begin + end
 
 
-def _begin_of(layout: Layout, cache: EntryCache, offset: int) -> tuple[Segment, int]:
+def _locate(layout: Layout, cache: EntryCache, offset: int) -> tuple[Segment, int]:
     entry = cache.entry_of_offset(offset)
     if entry is not None:
         return entry.segment, entry.position

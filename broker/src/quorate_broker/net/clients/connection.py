@@ -128,7 +128,7 @@ class Connection(asyncio.BufferedProtocol):
         if self._closed:  # the connection stayed open only so that the client could read an error
             self._transport.close()
             return
-        self._received.wrote(nbytes)
+        self._received.record_written(nbytes)
         self.active = True
         self._start_requests()
 

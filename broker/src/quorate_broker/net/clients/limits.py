@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-LEAST_IDLE_MS = 1_000
+MIN_IDLE_MS = 1_000
 _NEVER_IDLE_MS = 2**63 - 1
 
 
@@ -58,4 +58,4 @@ def choose_max_idle_ms(wanted: int) -> int:
     The timeout is at least one second. The server scans all connections four times per timeout, so
     a shorter timeout would waste CPU.
     """
-    return _NEVER_IDLE_MS if wanted < 0 else max(LEAST_IDLE_MS, wanted)
+    return _NEVER_IDLE_MS if wanted < 0 else max(MIN_IDLE_MS, wanted)

@@ -113,7 +113,7 @@ class ReceiveBuffer:
         assert self._end < len(self._buffer)
         return self._view[self._end :]
 
-    def wrote(self, count: int) -> None:
+    def record_written(self, count: int) -> None:
         """Record that the transport has written `count` bytes into `space`."""
         self._end += count
         self._filled = self._end == len(self._buffer)

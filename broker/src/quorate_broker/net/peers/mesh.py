@@ -118,7 +118,7 @@ class Mesh:
                     await asyncio.sleep(CHECK_INTERVAL_S)
                     self.close_dead_connections()
                     if self.tls is not None:
-                        self.tls.look(*self._registry.tls_in_use())
+                        self.tls.reload_if_changed(*self._registry.tls_in_use())
                         self._dialer.replace_outdated(tasks)
         finally:
             self._tasks = self._server.tasks = None

@@ -35,7 +35,7 @@ from quorate_broker.tcp import certificates, tls, x509
 from quorate_broker.tcp.certificates import CertificateError
 from quorate_broker.tcp.optional_tls import OptionalTls
 from quorate_broker.tcp.record_layers import allow_native_records
-from quorate_broker.tcp.reloading import LoadedFile, Reloading
+from quorate_broker.tcp.reloading import FileReloader, LoadedFile
 
 log = logging.getLogger("quorate_broker.net.peer_tls")
 
@@ -101,11 +101,12 @@ class PeerTls:
         self._files = files
         self._contexts = None if files is None else self._load(files)
         self._refused: tuple[str, TlsFiles | None] | None = None
-        """A pending change whose certificate files could not be loaded. `look` retries it."""
+        """A pending change whose certificate files could not be loaded. `reload_if_changed` retries
+        it."""
         self._problem = ""
 
-    def _load(self, files: TlsFiles) -> Reloading[PeerContexts]:
-        return Reloading("TLS between brokers", files, self._build)
+    def _load(self, files: TlsFiles) -> FileReloader[PeerContexts]:
+        return FileReloader("TLS between brokers", files, self._build)
 
     @property
     def dials_tls(self) -> bool:
@@ -136,14 +137,14 @@ class PeerTls:
         else:
             self._refused, self._problem, self._wanted = None, "", mode
 
-    def look(self, dialled: Collection[bool], accepted: Collection[bool]) -> None:
+    def reload_if_changed(self, dialled: Collection[bool], accepted: Collection[bool]) -> None:
         """Reload the files if they have changed, and continue a change of the mode.
 
         The arguments say whether each connection to another broker uses TLS. The new mode takes
         effect only when all connections that the mode would reject have been closed.
         """
         if self._contexts is not None:
-            self._contexts.look()
+            self._contexts.reload_if_changed()
         if self._refused is not None:
             self.change(*self._refused)
         before, self.mode = self.mode, reached_mode(self._wanted, dialled, accepted)

@@ -18,7 +18,7 @@ from quorate_broker.groups.group_report import Position, ReportGroup
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import unread_records
-from quorate_broker.node.consumer_lag.unread_records import Query, Unread
+from quorate_broker.node.consumer_lag.unread_records import Query, UnreadRecords
 from quorate_broker.node.settings.component_settings import topic_retention
 
 METHOD = "explain-group"
@@ -102,7 +102,9 @@ def _retention_bytes(parts: BrokerComponents, topic: Topic) -> int:
     return topic_retention(topic.effective_config(parts.settings)).bytes
 
 
-def _describe(position: Position, unread: Unread | None, retention_bytes: int) -> PartitionLag:
+def _describe(
+    position: Position, unread: UnreadRecords | None, retention_bytes: int
+) -> PartitionLag:
     return PartitionLag(
         topic=position.topic,
         partition=position.partition,

@@ -22,7 +22,7 @@ from quorate_broker.groups.group_report import ListPositions, Position
 from quorate_broker.groups.history import LogEnd
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import unread_records
-from quorate_broker.node.consumer_lag.unread_records import Query, Unread
+from quorate_broker.node.consumer_lag.unread_records import Query, UnreadRecords
 
 INTERVAL_S = 30
 MAX_POSITIONS = 10_000
@@ -92,7 +92,7 @@ class LagMonitor:
             if all(query in unread for _, query in group)
         }
         await self._look_up_times(behind.values())
-        lags = [self._sum_up(group_id, group) for group_id, group in behind.items()]
+        lags = [self._summarize(group_id, group) for group_id, group in behind.items()]
         lags += [one for one in self.groups if one.group_id in queries.keys() - behind.keys()]
         lags.sort(key=lambda one: (one.first_unread_ms < 0, one.first_unread_ms, -one.total))
         self.groups = tuple(lags[:MAX_GROUPS])
@@ -114,7 +114,9 @@ class LagMonitor:
             if one.topic in topics:
                 yield one, Query(str(topics[one.topic].id), one.partition, one.offset)
 
-    async def _look_up_times(self, groups: Iterable[list[tuple[Position, Query, Unread]]]) -> None:
+    async def _look_up_times(
+        self, groups: Iterable[list[tuple[Position, Query, UnreadRecords]]]
+    ) -> None:
         """Look up the timestamps of the first unread records, unless they are cached."""
         wanted: dict[Query, None] = {}
         for group in groups:
@@ -129,7 +131,9 @@ class LagMonitor:
         )
         self._first_ms = known
 
-    def _sum_up(self, group_id: str, group: list[tuple[Position, Query, Unread]]) -> GroupLag:
+    def _summarize(
+        self, group_id: str, group: list[tuple[Position, Query, UnreadRecords]]
+    ) -> GroupLag:
         counts = [unread.behind(query.offset) for _, query, unread in group]
         times = [self._first_ms.get(query, -1) for _, query, _ in group]
         return GroupLag(

@@ -45,7 +45,7 @@ class Query(NamedTuple):
     with_time: bool = False
 
 
-class Unread(NamedTuple):
+class UnreadRecords(NamedTuple):
     """The answer to a `Query`. Times are wall-clock milliseconds, or -1 if unknown or absent."""
 
     start_offset: int
@@ -71,7 +71,7 @@ async def serve(parts: BrokerComponents, body: bytes) -> bytes:
     return msgspec.msgpack.encode([await _answer(parts, query) for query in queries])
 
 
-async def _answer(parts: BrokerComponents, query: Query) -> Unread | None:
+async def _answer(parts: BrokerComponents, query: Query) -> UnreadRecords | None:
     topic = parts.controller.image.topics_by_id.get(uuid.UUID(query.topic_id))
     partition = topic and parts.replica_manager.get(topic.id, query.partition)
     if topic is None or not partition or not partition.is_leader:
@@ -82,7 +82,7 @@ async def _answer(parts: BrokerComponents, query: Query) -> Unread | None:
     retention_ms = topic_retention(topic.effective_config(parts.settings)).ms
     if retention_ms >= 0 and offset < partition.state.high_watermark:
         kept_until_ms = log.newest_ms_around(offset) + retention_ms
-    found = Unread(
+    found = UnreadRecords(
         start_offset=log.start_offset,
         high_watermark=partition.state.high_watermark,
         newest_ms=log.segments[-1].max_timestamp if log.segments else -1,
@@ -114,13 +114,13 @@ async def _find_first_ms(partition: Partition, offset: int) -> int:
     return -1
 
 
-async def ask(parts: BrokerComponents, queries: Iterable[Query]) -> dict[Query, Unread]:
+async def ask(parts: BrokerComponents, queries: Iterable[Query]) -> dict[Query, UnreadRecords]:
     """Send the queries to the partition leaders. Unanswered queries are left out of the result."""
     by_leader: dict[int, list[Query]] = collections.defaultdict(list)
     for query in queries:
         group = group_name(uuid.UUID(query.topic_id), query.partition)
         by_leader[parts.leaders.get(group).leader_id].append(query)
-    found: dict[Query, Unread] = {}
+    found: dict[Query, UnreadRecords] = {}
 
     async def ask_one(node_id: int) -> None:
         for some in _split(by_leader[node_id]):
@@ -147,13 +147,13 @@ def _split(queries: Sequence[Query]) -> Iterator[Sequence[Query]]:
 
 async def _request(
     parts: BrokerComponents, node_id: int, queries: Sequence[Query]
-) -> Sequence[Unread | None]:
+) -> Sequence[UnreadRecords | None]:
     body = msgspec.msgpack.encode(queries)
     try:
         if node_id == parts.peers.me.node_id:
             answer = await serve(parts, body)
         else:
             answer = await parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
-        return msgspec.msgpack.decode(answer, type=list[Unread | None])
+        return msgspec.msgpack.decode(answer, type=list[UnreadRecords | None])
     except (PeerLost, TimeoutError, KafkaError, msgspec.MsgspecError):
         return ()

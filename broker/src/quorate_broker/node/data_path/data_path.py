@@ -48,7 +48,7 @@ QUIET_REPORTS = 4
 """The maximum number of logs with non-urgent changes that one round reports. Python requests the
 report of any other log when it needs that log's state."""
 ROUNDS_PER_TIMEOUT = 4
-AMPLE_BYTES = 256 << 20
+SPACE_MARGIN_BYTES = 256 << 20
 """Logs are lent only if the free space exceeds the threshold for scarce space by this amount. A
 broker cannot write this much between two checks of the free space."""
 MAX_AUTOMATIC_THREADS = 16
@@ -222,7 +222,7 @@ class DataPath:
     def _has_ample_space(self) -> bool:
         space = self._disk_space
         scarce_bytes = SCARCE_RESERVES * space.reserve_bytes
-        return not space.is_short and space.free_bytes >= scarce_bytes + AMPLE_BYTES
+        return not space.is_short and space.free_bytes >= scarce_bytes + SPACE_MARGIN_BYTES
 
     def _socket_closed(self, link: int) -> None:
         if self._links.pop(link, None) is None:
@@ -324,7 +324,7 @@ class DataPath:
         self._timer.record_other_sync(partition.replica.log.active_handle, ended.sync_ms)
         number = ended.sync_errno or (0 if ended.write_errno in RETRIED else ended.write_errno)
         if number in FULL:
-            self._ballast.met_end()
+            self._ballast.on_full()
         error = OSError(number, os.strerror(number)) if number else None
         if error is not None and ended.sync_errno and self._journal.is_running:
             self._journal.fail(error)

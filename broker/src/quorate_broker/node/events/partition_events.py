@@ -29,7 +29,7 @@ election takes less time."""
 
 
 @dataclass(slots=True)
-class _Known:
+class _LastState:
     """The last known state of a local replica."""
 
     term: int = -1
@@ -56,7 +56,7 @@ class PartitionEvents:
         self._node_id = node_id
         self._event_log = event_log
         self._alive = alive
-        self._known: dict[str, _Known] = {}
+        self._known: dict[str, _LastState] = {}
         self._leaderless: dict[str, Partition] = {}
         self._brokers = LogRateLimit(2 * LINES, WINDOW_MS)
 
@@ -69,12 +69,12 @@ class PartitionEvents:
         """Log the events that follow from a change of a local replica's term, leader or role."""
         now_ms = self._clock.monotonic_ms()
         group, state = partition.group, partition.state
-        known = self._known.setdefault(group, _Known(since_ms=now_ms))
+        known = self._known.setdefault(group, _LastState(since_ms=now_ms))
         term, leader_id, serves = state.term, state.leader_id, state.serving
         if leader_id == NO_LEADER:
             if known.leader_id != NO_LEADER:
                 known.since_ms = now_ms
-            if known.leader_id != NO_LEADER and term == known.term and not partition.is_out:
+            if known.leader_id != NO_LEADER and term == known.term and not partition.is_stopped:
                 self._report_leader_lost(partition, known)
             self._leaderless[group] = partition
         else:
@@ -87,7 +87,7 @@ class PartitionEvents:
                 known.last_leader_id = leader_id
         known.term, known.leader_id, known.serves = term, leader_id, serves
 
-    def _report_leader(self, group: str, known: _Known, leader_id: int, term: int) -> None:
+    def _report_leader(self, group: str, known: _LastState, leader_id: int, term: int) -> None:
         before = known.last_leader_id
         was = "" if before == NO_LEADER else f" (was broker {before})"
         if before == leader_id:
@@ -95,7 +95,7 @@ class PartitionEvents:
         what = f"broker {leader_id} is leader in term {term}{was}"
         self._event_log.report(Kind.LEADER, group, what)
 
-    def _report_leader_lost(self, partition: Partition, known: _Known) -> None:
+    def _report_leader_lost(self, partition: Partition, known: _LastState) -> None:
         voters = sorted(peer.node_id for peer in partition.state.members.voters)
         if known.leader_id != self._node_id:
             known.is_reported = True
@@ -145,8 +145,8 @@ class PartitionEvents:
                 self._report_no_quorum(self._leaderless.pop(group), known)
         self._event_log.tick(now_ms)
 
-    def _report_no_quorum(self, partition: Partition, known: _Known) -> None:
-        if partition.is_out:
+    def _report_no_quorum(self, partition: Partition, known: _LastState) -> None:
+        if partition.is_stopped:
             return
         voters = sorted(peer.node_id for peer in partition.state.members.voters)
         away = [one for one in voters if one != self._node_id and not self._alive(one)]

@@ -36,7 +36,7 @@ DISK_SHARE_DIVISOR = 10
 """The files of deleted topics may take at most a tenth of a disk."""
 PURGE_TIMEOUT_S = 5.0
 """How long `free` waits for the metadata leader to commit a purge."""
-FREED_S = 5.0
+DELETION_TIMEOUT_S = 5.0
 """How long `free` waits after a purge until the local files are deleted."""
 WAIT_S = 0.01
 
@@ -137,7 +137,7 @@ class DeletedTopicFiles:
             # There is no metadata leader, so the caller must find other data to delete.
             chosen = []
         going = {*chosen, *self._find_purged()}
-        deadline_ms = self._parts.clock.monotonic_ms() + int(FREED_S * 1000)
+        deadline_ms = self._parts.clock.monotonic_ms() + int(DELETION_TIMEOUT_S * 1000)
         while any(topic_id in going for topic_id, _ in self._folders):
             if self._parts.clock.monotonic_ms() >= deadline_ms:
                 break

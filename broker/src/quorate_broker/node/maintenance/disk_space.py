@@ -39,6 +39,7 @@ from quorate_broker import config
 from quorate_broker.api.produce.produce_gate import ProduceGate
 from quorate_broker.clock import Clock
 from quorate_broker.errors import KafkaError
+from quorate_broker.log.disk import UNLIMITED_BYTES
 from quorate_broker.log.disk_layers.ballast import BallastDisk
 from quorate_broker.log_rate_limit import LogRateLimit
 from quorate_broker.net.peers.peers import Peers
@@ -52,9 +53,9 @@ log = logging.getLogger(__name__)
 
 CHECK_INTERVAL_S = 0.25
 MIN_CHECK_BYTES = 64 << 10
-HAND_OVER_EVERY_MS = 1_000
-HAND_OVER_AT_ONCE = 16
-MOST_RESERVE_BYTES = 1 << 30
+HAND_OVER_INTERVAL_MS = 1_000
+MAX_TRANSFERS_PER_CHECK = 16
+MAX_RESERVE_BYTES = 1 << 30
 RESERVE_DIVISOR = 20
 HYSTERESIS_DIVISOR = 10
 """Space counts as available again only at 110% of the reserve, so that the state does not flap."""
@@ -63,9 +64,6 @@ SCARCE_RESERVES = 2
 MAX_HOLD_MS = 10_000
 """The maximum time for which produce requests wait for space. The clients' default request timeout
 is 30 s."""
-ENDLESS_BYTES = 1 << 62
-"""A file system that reports at least this size (4 EiB) has no fixed capacity. Its reserve is a
-fixed number of bytes instead of a percentage."""
 
 
 class DiskSpaceMonitor:
@@ -110,8 +108,8 @@ class DiskSpaceMonitor:
         self._expected_bytes = 0
         """The free space that is expected when the next measurement is due."""
         loop = asyncio.get_running_loop()
-        disk.met_end = lambda: _call_soon(loop, self._on_disk_full)
-        disk.wrote = lambda: _call_soon(loop, self._measure_soon)
+        disk.on_full = lambda: _call_soon(loop, self._on_disk_full)
+        disk.on_written = lambda: _call_soon(loop, self._measure_soon)
 
     def _on_disk_full(self) -> None:
         """Handle a write that found the disk full."""
@@ -149,7 +147,7 @@ class DiskSpaceMonitor:
     def reserve_bytes(self) -> int:
         wanted = self._dynamic_config.current.storage_min_free_bytes
         if wanted < 0:
-            wanted = min(MOST_RESERVE_BYTES, self.total_bytes // RESERVE_DIVISOR)
+            wanted = min(MAX_RESERVE_BYTES, self.total_bytes // RESERVE_DIVISOR)
         return max(wanted, self._least_bytes)
 
     @property
@@ -180,7 +178,7 @@ class DiskSpaceMonitor:
                 self._set_short(True)
             await self.measure()
             now_ms = self._clock.monotonic_ms()
-            if self.is_short and now_ms - handed_over_ms >= HAND_OVER_EVERY_MS:
+            if self.is_short and now_ms - handed_over_ms >= HAND_OVER_INTERVAL_MS:
                 handed_over_ms = now_ms
                 transfer_leaders(replica_manager, peers, leaders)
             await self._pause_until_due()
@@ -255,7 +253,7 @@ class DiskSpaceMonitor:
         path = self._dynamic_config.file.data_dir
         self.is_whole = self._disk.refill()
         total = self._disk.total_bytes(path)
-        self.total_bytes = 0 if total >= ENDLESS_BYTES else total
+        self.total_bytes = 0 if total >= UNLIMITED_BYTES else total
         self.free_bytes = self._disk.free_bytes(path)
 
     async def wait_until_scarce(self) -> None:
@@ -336,7 +334,7 @@ def transfer_leaders(replica_manager: ReplicaManager, peers: Peers, leaders: Lea
             except KafkaError:
                 continue
             asked += 1
-        if asked >= HAND_OVER_AT_ONCE:
+        if asked >= MAX_TRANSFERS_PER_CHECK:
             return
 
 

@@ -12,9 +12,9 @@ import uuid
 
 from quorate_broker.admin.view import DroppedRange
 
-PUBLISH_EVERY_MS = 60_000
-SHOW_FOR_MS = 600_000
-MOST_LISTED = 16
+PUBLISH_INTERVAL_MS = 60_000
+REPORT_RETENTION_MS = 600_000
+MAX_LISTED = 16
 """`recent` lists only the partitions that lost the most records. The broker's log lists all
 partitions."""
 
@@ -41,12 +41,12 @@ class DropReport:
     def tick(self, now_ms: int) -> bool:
         """Update `recent`, and return whether it has changed."""
         age_ms = None if self._published_ms is None else now_ms - self._published_ms
-        if self._new and (age_ms is None or age_ms >= PUBLISH_EVERY_MS):
+        if self._new and (age_ms is None or age_ms >= PUBLISH_INTERVAL_MS):
             largest = sorted(self._new.values(), key=lambda one: one.count, reverse=True)
-            self.recent, self._new = tuple(largest[:MOST_LISTED]), {}
+            self.recent, self._new = tuple(largest[:MAX_LISTED]), {}
             self._published_ms = now_ms
             return True
-        if self.recent and age_ms is not None and age_ms >= SHOW_FOR_MS:
+        if self.recent and age_ms is not None and age_ms >= REPORT_RETENTION_MS:
             self.recent = ()
             return True
         return False

@@ -43,10 +43,10 @@ log = logging.getLogger(__name__)
 RETRY_S = 1.0
 """The pause after an attempt that freed no space."""
 POLL_S = 0.01
-FREED_S = 5.0
+DELETION_TIMEOUT_S = 5.0
 """How long one attempt to free space waits until the files are deleted."""
 TIMEOUT_MS = 2_000
-EXPIRED_EVERY_MS = 5_000
+EXPIRED_INTERVAL_MS = 5_000
 SKIP_MS = 10_000
 """How long a partition is skipped after its leader did not answer, or refused to drop records."""
 
@@ -109,7 +109,7 @@ class SpaceReclaimer:
     async def _delete_expired(self) -> bool:
         """Apply retention ahead of schedule, and return whether that deleted anything."""
         now_ms = self._parts.clock.monotonic_ms()
-        if now_ms - self._expired_ms < EXPIRED_EVERY_MS:
+        if now_ms - self._expired_ms < EXPIRED_INTERVAL_MS:
             return False
         self._expired_ms = now_ms
         moved = self._retention.apply(check_all=True)
@@ -146,7 +146,11 @@ class SpaceReclaimer:
                 continue
             for info in topic.partitions:
                 partition = self._parts.replica_manager.get(topic.id, info.index)
-                if partition is None or partition.is_out or partition.state.leader_id == NO_LEADER:
+                if (
+                    partition is None
+                    or partition.is_stopped
+                    or partition.state.leader_id == NO_LEADER
+                ):
                     continue
                 if partition.group not in self._refused_ms:
                     yield topic, info.index, partition
@@ -180,7 +184,7 @@ class SpaceReclaimer:
 
     async def _wait_until_freed(self, starts: dict[Partition, int]) -> None:
         """Wait until the local files are deleted, so that the next attempt does not count them."""
-        deadline_ms = self._parts.clock.monotonic_ms() + int(FREED_S * 1000)
+        deadline_ms = self._parts.clock.monotonic_ms() + int(DELETION_TIMEOUT_S * 1000)
         while starts and self._parts.clock.monotonic_ms() < deadline_ms:
             await asyncio.sleep(POLL_S)
             starts = {one: start for one, start in starts.items() if not _is_freed(one, start)}
@@ -188,4 +192,4 @@ class SpaceReclaimer:
 
 def _is_freed(partition: Partition, start: int) -> bool:
     found = partition.replica.log
-    return partition.is_out or (found.start_offset >= start and not found.removing)
+    return partition.is_stopped or (found.start_offset >= start and not found.removing)

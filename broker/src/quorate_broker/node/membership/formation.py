@@ -18,7 +18,7 @@ import msgspec
 from quorate_broker import config
 from quorate_broker.clock import new_uuid
 from quorate_broker.cluster import genesis as rules
-from quorate_broker.cluster.genesis import Answer, Genesis, Phase
+from quorate_broker.cluster.genesis import Genesis, Phase, SeedState
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.datadir import DataDir, NodeFile
@@ -28,9 +28,9 @@ from quorate_broker.node.membership import joining
 log = logging.getLogger(__name__)
 
 METHOD = "probe"
-ASK_EVERY_S = 0.1
+ASK_INTERVAL_S = 0.1
 ASK_TIMEOUT_MS = 1_000
-REPORT_EVERY = 50
+WAITS_PER_LOG_LINE = 50
 
 
 class Formation:
@@ -53,10 +53,10 @@ class Formation:
         self._seeds = tuple(seed.node_id for seed in settings.seeds)
 
     @property
-    def state(self) -> Answer:
+    def state(self) -> SeedState:
         node = self._datadir.node
         phase = Phase(node.phase) if self._datadir.copied is None else Phase.COPIED
-        return Answer(
+        return SeedState(
             node.node_id, node.incarnation, phase, self.genesis, self._seeds, node.resumed
         )
 
@@ -82,20 +82,20 @@ class Formation:
             match step:
                 case rules.Wait():
                     reason = step.reason
-                case rules.AskToJoin():
+                case rules.RequestJoin():
                     reason = await self._join(step, peers)
                 case _:
                     await self._apply(step)
             if reason is not None:
-                if waits % REPORT_EVERY == 0:
+                if waits % WAITS_PER_LOG_LINE == 0:
                     log.info("Waiting to join or form a cluster: %s", reason)
                 waits += 1
-                await asyncio.sleep(ASK_EVERY_S)
+                await asyncio.sleep(ASK_INTERVAL_S)
         found = self.genesis
         assert found is not None
         return found
 
-    async def _join(self, step: rules.AskToJoin, peers: Peers) -> str | None:
+    async def _join(self, step: rules.RequestJoin, peers: Peers) -> str | None:
         """Ask to join the cluster. Returns None on success, or the reason for the failure."""
         answer = await joining.request_admission(self._settings, self.state, step, peers)
         if isinstance(answer, str):
@@ -108,7 +108,7 @@ class Formation:
         await self._save(dataclasses.replace(joined, phase=Phase.FORMED.value))
         return None
 
-    async def _request_answers(self, peers: Peers) -> list[Answer]:
+    async def _request_answers(self, peers: Peers) -> list[SeedState]:
         others = [seed for seed in self._seeds if seed != self._settings.node_id]
         answers = await asyncio.gather(*(request_answer(peers, node_id) for node_id in others))
         return [answer for answer in answers if answer is not None]
@@ -141,11 +141,11 @@ class Formation:
                 await self._save(dataclasses.replace(node, phase=Phase.FORMED.value))
 
 
-async def request_answer(peers: Peers, node_id: int) -> Answer | None:
+async def request_answer(peers: Peers, node_id: int) -> SeedState | None:
     """Return the state of another broker's disk, or None if that broker does not answer."""
     try:
         body = await peers.request(node_id, METHOD, b"", timeout_ms=ASK_TIMEOUT_MS)
-        return msgspec.msgpack.decode(body, type=Answer)
+        return msgspec.msgpack.decode(body, type=SeedState)
     except (PeerLost, TimeoutError, KafkaError):
         return None
     except msgspec.MsgspecError as error:

@@ -21,7 +21,7 @@ import msgspec
 
 from quorate_broker import config
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.genesis import Answer, AskToJoin, Phase
+from quorate_broker.cluster.genesis import Phase, RequestJoin, SeedState
 from quorate_broker.cluster.records import Member, known
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost, Peers
@@ -47,7 +47,7 @@ class JoinRequest(msgspec.Struct, frozen=True):
 
 
 async def request_admission(
-    settings: config.Settings, state: Answer, step: AskToJoin, peers: Peers
+    settings: config.Settings, state: SeedState, step: RequestJoin, peers: Peers
 ) -> commands.Admitted | str:
     """Ask to join. Returns the cluster's answer, or the reason for the failure as log text."""
     rpc = settings.rpc_advertised

@@ -20,7 +20,7 @@ from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_n
 from quorate_broker.partition.partition import Partition
 
 CHECK_INTERVAL_S = 0.5
-AT_ONCE = 32
+MAX_TRANSFERS_PER_CHECK = 32
 """The maximum number of leadership transfers that one check starts."""
 RETRY_MS = 2_000
 """How long to wait before retrying a transfer. By then the previous attempt has ended."""
@@ -46,7 +46,7 @@ class MaintenanceMode:
         self._asked_ms = {g: at for g, at in self._asked_ms.items() if now_ms < at + RETRY_MS}
         begun = 0
         for partition in self._parts.replica_manager:
-            if begun == AT_ONCE:
+            if begun == MAX_TRANSFERS_PER_CHECK:
                 break
             if not partition.is_leader or partition.group in self._asked_ms:
                 continue

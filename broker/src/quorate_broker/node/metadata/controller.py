@@ -41,7 +41,7 @@ log = logging.getLogger("quorate_broker.node.controller")
 METHOD = "controller"
 TIMEOUT_MS = 10_000
 RETRY_S = 0.05
-FORM_AGAIN_S = 0.5
+FORMATION_RETRY_S = 0.5
 RETRIED = (
     ErrorCode.NOT_CONTROLLER,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -287,7 +287,7 @@ class Controller:
                 await self.command(forming, peers)
             except KafkaError as error:
                 log.info("the cluster is not formed yet: %s", error)
-                await asyncio.sleep(FORM_AGAIN_S)
+                await asyncio.sleep(FORMATION_RETRY_S)
             else:
                 return
 

@@ -4,9 +4,9 @@ Idle partitions use no CPU, because no loop polls them. Postponing a deadline mu
 because every heartbeat postpones a follower's election timeout. The heap is therefore not updated
 at that moment. Instead, when the outdated entry fires, it is added again with the new time.
 
-Timers are rounded up to multiples of `GRAIN_MS`. Partitions that are due at about the same time
-then run in one event loop iteration, and their messages to a broker share one network frame. Read
-next: `replica_manager`, which owns the partitions.
+Timers are rounded up to multiples of `RESOLUTION_MS`. Partitions that are due at about the same
+time then run in one event loop iteration, and their messages to a broker share one network frame.
+Read next: `replica_manager`, which owns the partitions.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from collections.abc import Callable
 from quorate_broker.clock import Clock
 from quorate_broker.partition.partition import Partition
 
-GRAIN_MS = 10
-FAR_MS = 2**61
+RESOLUTION_MS = 10
+NO_DEADLINE_MS = 2**61
 """A time at or after this value means that there is no deadline."""
 
 
@@ -40,12 +40,12 @@ class Deadlines:
         self._entered: dict[Partition, int] = {}
         """The time of each partition's valid heap entry. Its other entries are stale."""
         self._timer: asyncio.TimerHandle | None = None
-        self._timer_ms = FAR_MS
+        self._timer_ms = NO_DEADLINE_MS
 
     def update(self, partition: Partition) -> None:
         """Reschedules a partition whose deadline may have changed."""
         due_ms = partition.deadline_ms
-        if due_ms >= FAR_MS or due_ms >= self._entered.get(partition, FAR_MS):
+        if due_ms >= NO_DEADLINE_MS or due_ms >= self._entered.get(partition, NO_DEADLINE_MS):
             return
         self._entered[partition] = due_ms
         heapq.heappush(self._heap, (due_ms, next(self._tie), partition))
@@ -82,7 +82,7 @@ class Deadlines:
             return
         if self._timer is not None:
             self._timer.cancel()
-        self._timer_ms = -(-first_ms // GRAIN_MS) * GRAIN_MS
+        self._timer_ms = -(-first_ms // RESOLUTION_MS) * RESOLUTION_MS
         delay_ms = self._timer_ms - self._clock.monotonic_ms()
         self._timer = self._loop.call_later(delay_ms / 1000, self._fire)
 

@@ -17,7 +17,7 @@ METADATA_TOPIC = uuid.UUID(int=1)
 METADATA_GROUP = f"{METADATA_TOPIC}-0"
 METADATA_NAME = "__cluster_metadata-0"
 """Kafka's name for the metadata partition."""
-MOST_DELETED = 1_000
+MAX_DELETED = 1_000
 
 Topics = Mapping[uuid.UUID, Topic]
 
@@ -28,7 +28,7 @@ class GroupNames:
 
     def __init__(self, topics: Callable[[], Topics] = dict) -> None:
         self._topics = topics
-        self._deleted: BoundedMap[uuid.UUID, str] = BoundedMap(MOST_DELETED)
+        self._deleted: BoundedMap[uuid.UUID, str] = BoundedMap(MAX_DELETED)
 
     def retain_deleted(self, topic_id: uuid.UUID, name: str) -> None:
         """Remember the name of a deleted topic, because log lines may still mention it."""

@@ -32,8 +32,8 @@ CHECK_INTERVAL_S = 1.0
 MAX_TRANSFERS = 8
 """The maximum number of leadership transfers that one check starts."""
 ALIVE_MS = 5_000
-LED_MS = 5_000
-BY_HAND_MS = 300_000
+MIN_LEADERSHIP_MS = 5_000
+MANUAL_HOLD_MS = 300_000
 RETRY_MS = 15_000
 """The minimum wait before a failed transfer is retried."""
 
@@ -98,7 +98,8 @@ class LeaderBalancer:
         node_id = preferred.node_id
         return (
             node_id != parts.peers.me.node_id
-            and led_ms >= (BY_HAND_MS if self._was_moved_by_user(partition) else LED_MS)
+            and led_ms
+            >= (MANUAL_HOLD_MS if self._was_moved_by_user(partition) else MIN_LEADERSHIP_MS)
             and info.target is None
             and partition.group not in self._asked_ms
             and node_id in partition.state.in_sync

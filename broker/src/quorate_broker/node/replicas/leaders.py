@@ -16,14 +16,14 @@ from collections.abc import Iterable
 import msgspec
 
 from quorate_broker.admin.flanking_registry import FlankingNode
-from quorate_broker.admin.view import Standing
+from quorate_broker.admin.view import AppliedSettings
 from quorate_broker.api.context import Leadership
 from quorate_broker.bounded_map import BoundedMap
 
 MAX_DELETED = 20_000
 
 
-class Lead(msgspec.Struct, frozen=True, array_like=True):
+class LeaderClaim(msgspec.Struct, frozen=True, array_like=True):
     """A broker's claim to lead a group."""
 
     group: str
@@ -51,18 +51,18 @@ class Gossip(msgspec.Struct, frozen=True):
     - `stopping`: whether the broker is shutting down.
     """
 
-    leads: tuple[Lead, ...] = ()
+    leads: tuple[LeaderClaim, ...] = ()
     flanking: tuple[FlankingNode, ...] | None = None
     term: int = -1
     full: bool = False
     short: bool = False
     address: tuple[str, int] | None = None
-    standing: Standing | None = None
+    standing: AppliedSettings | None = None
     lost: tuple[str, ...] = ()
     stopping: bool = False
 
 
-_NOBODY = Leadership()
+_NO_LEADER = Leadership()
 
 
 class Leaders:
@@ -74,7 +74,7 @@ class Leaders:
 
     def __init__(self) -> None:
         self._table: dict[str, Leadership] = {}
-        self._deleted: BoundedMap[str, Lead | None] = BoundedMap(MAX_DELETED)
+        self._deleted: BoundedMap[str, LeaderClaim | None] = BoundedMap(MAX_DELETED)
         """The groups of deleted topics, each with the latest claim received since the deletion.
 
         The claim is kept in case the topic has been restored and this broker does not know yet.
@@ -87,26 +87,26 @@ class Leaders:
         self.stopping: set[int] = set()
         """Brokers that are stopping. Other stopping brokers transfer no leadership to them."""
         self.held: dict[str, int] = {}
-        """For each group, the offset up to which all replicas have the log (`Lead.held`)."""
+        """For each group, the offset up to which all replicas have the log (`LeaderClaim.held`)."""
         self.by_hand: dict[str, int] = {}
         """The groups whose leadership a user moved to this broker, with the resulting term."""
-        self.standings: dict[int, Standing] = {}
+        self.standings: dict[int, AppliedSettings] = {}
         """The status of each broker's settings, as last received."""
 
     def __len__(self) -> int:
         return len(self._table)
 
     def get(self, group: str) -> Leadership:
-        return self._table.get(group, _NOBODY)
+        return self._table.get(group, _NO_LEADER)
 
-    def update_from_leader(self, lead: Lead) -> bool:
+    def update_from_leader(self, lead: LeaderClaim) -> bool:
         """Apply a leader's claim, and return whether the table changed."""
         if lead.group in self._deleted:
             former = self._deleted[lead.group]
             if former is None or lead.term >= former.term:
                 self._deleted[lead.group] = lead
             return False
-        known = self._table.get(lead.group, _NOBODY)
+        known = self._table.get(lead.group, _NO_LEADER)
         claimed = Leadership(lead.leader, lead.term, lead.isr)
         if lead.term >= known.epoch and lead.held:
             self.held[lead.group] = lead.held
@@ -124,7 +124,7 @@ class Leaders:
         shows no leader until the leader is ready. A client that was sent to the leader too early
         would be rejected, and with acks=0 it would lose its records.
         """
-        known = self._table.get(group, _NOBODY)
+        known = self._table.get(group, _NO_LEADER)
         if self._serves.get(group) != term:
             leader = -1
         if term < known.epoch or (term == known.epoch and leader == known.leader_id):

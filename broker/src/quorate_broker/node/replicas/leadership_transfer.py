@@ -24,13 +24,13 @@ from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.partition.partition import Partition
 
 METHOD = "transfer-leadership"
-BY_HAND = "moved-by-hand"
+MANUAL_TRANSFER = "moved-by-hand"
 TIMEOUT_MS = 5_000
-ANSWER_MS = 1_000
+FORWARDING_MARGIN_MS = 1_000
 """Extra time that a forwarding broker waits, so that it receives the leader's error message instead
 of timing out first."""
-LOOK_EVERY_S = 0.02
-AGAIN_MS = 2_000
+POLL_INTERVAL_S = 0.02
+RETRY_DELAY_MS = 2_000
 """How long to wait before retrying a transfer. By then the previous attempt has ended."""
 
 
@@ -39,7 +39,7 @@ class Transfer(msgspec.Struct, frozen=True):
     target: int | None
 
 
-class ByHand(msgspec.Struct, frozen=True):
+class ManualTransfer(msgspec.Struct, frozen=True):
     """Notifies a new leader that a user requested the transfer."""
 
     group: str
@@ -69,14 +69,16 @@ class Transfers:
             return
         body = msgspec.msgpack.encode(Transfer(group, target))
         try:
-            await self._peers.request(leader_id, METHOD, body, timeout_ms=TIMEOUT_MS + ANSWER_MS)
+            await self._peers.request(
+                leader_id, METHOD, body, timeout_ms=TIMEOUT_MS + FORWARDING_MARGIN_MS
+            )
         except (PeerLost, TimeoutError) as error:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, str(error)) from error
 
     async def serve(self, method: str, body: bytes) -> bytes:
         """Serve a transfer request as the leader, or record that a user moved a leadership here."""
-        if method == BY_HAND:
-            moved = msgspec.msgpack.decode(body, type=ByHand)
+        if method == MANUAL_TRANSFER:
+            moved = msgspec.msgpack.decode(body, type=ManualTransfer)
             self._leaders.by_hand[moved.group] = moved.term
         else:
             await self._transfer_local(msgspec.msgpack.decode(body, type=Transfer))
@@ -98,7 +100,7 @@ class Transfers:
                 with contextlib.suppress(KafkaError):  # the target has not responded recently
                     partition.transfer_leadership(asked.target)
                     has_begun = True
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
         leader_id = partition.state.leader_id
         if asked.target not in (None, leader_id):
             raise KafkaError(
@@ -120,10 +122,10 @@ class Transfers:
 
         If this fails, the leader balancer may move the leadership back sooner, which is harmless.
         """
-        notice = msgspec.msgpack.encode(ByHand(partition.group, partition.state.term))
+        notice = msgspec.msgpack.encode(ManualTransfer(partition.group, partition.state.term))
         with contextlib.suppress(PeerLost, TimeoutError, KafkaError):
             await self._peers.request(
-                partition.state.leader_id, BY_HAND, notice, timeout_ms=TIMEOUT_MS
+                partition.state.leader_id, MANUAL_TRANSFER, notice, timeout_ms=TIMEOUT_MS
             )
 
     async def transfer_all(self, timeout_ms: int) -> None:
@@ -139,13 +141,13 @@ class Transfers:
             if not waiting:
                 return
             for partition in waiting:
-                again_ms = asked_ms.get(partition.group, now_ms - AGAIN_MS) + AGAIN_MS
+                again_ms = asked_ms.get(partition.group, now_ms - RETRY_DELAY_MS) + RETRY_DELAY_MS
                 if not partition.is_leader or now_ms < again_ms:
                     continue
                 asked_ms[partition.group] = now_ms
                 with contextlib.suppress(KafkaError):
                     partition.transfer_leadership(None)
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
     def _needs_transfer(self, partition: Partition, asked_ms: dict[str, int]) -> bool:
         if partition.is_leader:

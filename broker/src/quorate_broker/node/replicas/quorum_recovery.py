@@ -30,11 +30,11 @@ from quorate_broker.cluster import commands, quorum_loss
 from quorate_broker.cluster.genesis import Phase
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.quorum_loss import (
-    Answers,
     Findings,
     Partition,
     Recoverability,
     ReplicaState,
+    SurveyResponses,
 )
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -54,7 +54,7 @@ TIMEOUT_MS = 15_000
 OPEN_TIMEOUT_S = 40.0
 """How long to wait for a broker to open its replicas. This is shorter than the CLI's timeout."""
 POLL_S = 0.1
-GROUPS_AT_ONCE = 500
+GROUPS_PER_BATCH = 500
 EVERY_PARTITION = "*"
 
 
@@ -177,7 +177,7 @@ async def survey_losses(parts: BrokerComponents, lost: Collection[int]) -> Findi
     )
     if newest is None or not images[newest].cluster_id:
         raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker does not know its cluster yet")
-    answers = Answers(replicas, replaced, empty, reasons)
+    answers = SurveyResponses(replicas, replaced, empty, reasons)
     judge = functools.partial(quorum_loss.assess_cluster, images[newest], answers, lost)
     return await parts.disks.call(lambda: judge(METADATA_GROUP, group_name))
 
@@ -281,7 +281,7 @@ async def _retire_lost_disks(parts: BrokerComponents, found: Findings) -> None:
     gone = tuple(quorum_loss.disks_to_retire(found))
     if gone:
         log.warning("Disks of brokers %s are retired as lost", [one.node_id for one in gone])
-        await parts.controller.command(commands.GiveUpDisks(gone), parts.peers)
+        await parts.controller.command(commands.RetireLostDisks(gone), parts.peers)
 
 
 async def _send_steps(
@@ -289,8 +289,8 @@ async def _send_steps(
 ) -> None:
     """Send each broker its recovery steps. If a broker fails, the next recovery pass retries it."""
     for node_id, some in steps.items():
-        for first in range(0, len(some), GROUPS_AT_ONCE):
-            piece = tuple(some[first : first + GROUPS_AT_ONCE])
+        for first in range(0, len(some), GROUPS_PER_BATCH):
+            piece = tuple(some[first : first + GROUPS_PER_BATCH])
             if node_id == parts.peers.me.node_id:
                 _recover_local(parts, piece)
                 await asyncio.sleep(0)

@@ -328,7 +328,7 @@ class ReplicaManager:
                 await self._parts.disks.call(lambda: self._set_aside(wanted, partition.replica))
             recover = lambda: run_steps(self._parts.disk, self._recovery_steps(wanted))  # noqa: E731
             replica = await self._parts.disks.call(recover)
-            partition.begin_again(replica)
+            partition.replace_replica(replica)
             partition.report_failure()
             return True
 

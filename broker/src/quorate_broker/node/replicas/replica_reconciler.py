@@ -45,14 +45,14 @@ from quorate_broker.raft.progress import NEVER_MS
 
 log = logging.getLogger(__name__)
 
-OPEN_TOGETHER = 32
+OPEN_BATCH_SIZE = 32
 """The maximum number of replicas that are opened in one disk job and share their syncs."""
 THREADS = 4
 """The number of threads that open replicas. More would not help, because only the syncs run in
 parallel."""
 RETRY_S = 1.0
 POLL_S = 0.02
-REPORT_AGAIN_MS = 60_000
+REPORT_INTERVAL_MS = 60_000
 
 
 class ReplicaReconciler:
@@ -165,7 +165,7 @@ class ReplicaReconciler:
             and self._may_open((topic.id, info.index))
         ]
         gate = asyncio.Semaphore(THREADS)
-        size = min(OPEN_TOGETHER, -(-len(missing) // THREADS))
+        size = min(OPEN_BATCH_SIZE, -(-len(missing) // THREADS))
         async with asyncio.TaskGroup() as tasks:
             for first in range(0, len(missing), max(1, size)):
                 tasks.create_task(self._open_batch(gate, missing[first : first + size]))
@@ -225,7 +225,7 @@ class ReplicaReconciler:
         """Log the failure at most once a minute per replica, because opening is retried every
         second."""
         now_ms = self._parts.clock.monotonic_ms()
-        if now_ms - self._reported_ms.get(group, NEVER_MS) >= REPORT_AGAIN_MS:
+        if now_ms - self._reported_ms.get(group, NEVER_MS) >= REPORT_INTERVAL_MS:
             self._reported_ms[group] = now_ms
             what = f"replica cannot be opened, trying every {RETRY_S:g} s: {error}"
             self._parts.replica_manager.event_log.report(Kind.NOT_OPENED, group, what)

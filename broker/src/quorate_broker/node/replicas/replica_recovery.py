@@ -28,10 +28,10 @@ from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica import CorruptReplica
 
-OPEN_AGAIN_MS = 30_000
+MIN_REOPEN_INTERVAL_MS = 30_000
 """If a log fails on a full disk twice within this time, it waits for free space before it is
 reopened. The same value is the timeout of that wait."""
-REFILL_AGAIN_MS = 10 * 60 * 1000
+MIN_REFILL_INTERVAL_MS = 10 * 60 * 1000
 """A replica that is corrupted again within this time stays offline, because the cause is likely to
 persist."""
 
@@ -63,21 +63,21 @@ class ReplicaRecovery:
             return True
         if not isinstance(error, CorruptReplica | CorruptLogError):
             return False
-        if not self._has_others(partition) or self._was_refilled_lately(partition):
+        if not self._has_others(partition) or self._was_refilled_recently(partition):
             return False
         self._refilled_ms[partition.group] = self._clock.monotonic_ms()
         self._queue.put_nowait((partition, True))
         return True
 
-    def _was_refilled_lately(self, partition: Partition) -> bool:
+    def _was_refilled_recently(self, partition: Partition) -> bool:
         last_ms = self._refilled_ms.get(partition.group)
-        return last_ms is not None and self._clock.monotonic_ms() - last_ms < REFILL_AGAIN_MS
+        return last_ms is not None and self._clock.monotonic_ms() - last_ms < MIN_REFILL_INTERVAL_MS
 
-    def _was_opened_lately(self, partition: Partition) -> bool:
+    def _was_opened_recently(self, partition: Partition) -> bool:
         now_ms = self._clock.monotonic_ms()
         last_ms = self._opened_ms.get(partition.group)
         self._opened_ms[partition.group] = now_ms
-        return last_ms is not None and now_ms - last_ms < OPEN_AGAIN_MS
+        return last_ms is not None and now_ms - last_ms < MIN_REOPEN_INTERVAL_MS
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
@@ -87,11 +87,11 @@ class ReplicaRecovery:
                 tasks.create_task(self._recover(partition, is_corrupt), name=name)
 
     async def _recover(self, partition: Partition, is_corrupt: bool) -> None:
-        has_space = is_corrupt or not self._was_opened_lately(partition)
+        has_space = is_corrupt or not self._was_opened_recently(partition)
         while True:
             if not has_space:
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(OPEN_AGAIN_MS / 1000):
+                    async with asyncio.timeout(MIN_REOPEN_INTERVAL_MS / 1000):
                         await self._disk_space.wait_for_space(
                             self._replica_manager.is_internal(partition)
                         )

@@ -27,7 +27,7 @@ from quorate_broker.config.loading import users_file
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.quotas.quotas import Entity
 from quorate_broker.security import passwords, verifiers
-from quorate_broker.security.acls import ANYBODY, Acl
+from quorate_broker.security.acls import WILDCARD_PRINCIPAL, Acl
 from quorate_broker.security.principal import Client
 from quorate_broker.security.verifiers import ScramMechanism, Verifier
 
@@ -56,7 +56,7 @@ class Users:
         acls: dict[str, list[Acl]] = {}
         for acl in sorted(image.acls):
             kind, _, name = acl.principal.partition(":")
-            if kind == "User" and acl.principal != ANYBODY:
+            if kind == "User" and acl.principal != WILDCARD_PRINCIPAL:
                 acls.setdefault(name, []).append(acl)
         limited = {one.user for one in image.client_quotas if one.user and one == Entity(one.user)}
         return [

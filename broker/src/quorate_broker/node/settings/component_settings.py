@@ -46,7 +46,8 @@ def topic_write_caching(topic: config.TopicConfig) -> write_caching.WriteCaching
     if not topic.write_caching:
         return None
     return write_caching.WriteCaching(
-        min(topic.flush_ms, write_caching.MOST_MS), min(topic.flush_bytes, write_caching.MOST_BYTES)
+        min(topic.flush_ms, write_caching.MAX_SYNC_DELAY_MS),
+        min(topic.flush_bytes, write_caching.MAX_BYTES),
     )
 
 

@@ -21,7 +21,7 @@ log = logging.getLogger("quorate_broker.node.config_cache")
 NAME = "settings.json"
 
 
-class _Kept(msgspec.Struct, frozen=True, omit_defaults=True):
+class _CacheFile(msgspec.Struct, frozen=True, omit_defaults=True):
     cluster_id: str
     version: int
     everybody: dict[str, str]
@@ -31,7 +31,7 @@ class _Kept(msgspec.Struct, frozen=True, omit_defaults=True):
 
 class _File(msgspec.Struct, frozen=True):
     checksum: str
-    kept: _Kept
+    kept: _CacheFile
 
 
 _decoder = msgspec.json.Decoder(_File)
@@ -39,7 +39,7 @@ _decoder = msgspec.json.Decoder(_File)
 
 def encode(cluster: config.ClusterConfig, cluster_id: str) -> bytes:
     """Encode the settings as readable JSON with a checksum."""
-    kept = _Kept(
+    kept = _CacheFile(
         cluster_id,
         cluster.version,
         dict(cluster.all_brokers),
@@ -74,5 +74,5 @@ def read(disk: Disk, path: str, cluster_id: str) -> config.ClusterConfig:
     return config.ClusterConfig(kept.version, kept.everybody, kept.own, kept.defaults)
 
 
-def _checksum(kept: _Kept) -> str:
+def _checksum(kept: _CacheFile) -> str:
     return f"{crc32c(msgspec.json.encode(kept)):08x}"

@@ -6,7 +6,8 @@ When the settings in the metadata change, the broker takes three steps:
 1. `DynamicConfig.update` stores the new values and runs the callbacks. Settings that require a
    restart are listed in `needs_restart`.
 2. The settings are saved to settings.json for the next start.
-3. The broker announces its status (`Standing`): its settings version, and the settings that it
+3. The broker announces its status (`AppliedSettings`): its settings version, and the settings that
+it
    cannot apply. This step comes last because the status may trigger a restart, which must find the
    new values in settings.json.
 
@@ -24,7 +25,7 @@ import logging
 from collections.abc import Callable
 
 from quorate_broker import config
-from quorate_broker.admin.view import Standing
+from quorate_broker.admin.view import AppliedSettings
 from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
 from quorate_broker.config import dynamic_config
@@ -172,7 +173,7 @@ class ConfigPublisher:
 
     def _gossip_status(self) -> None:
         dynamic_config, me = self._parts.dynamic_config, self._parts.settings.node_id
-        standing = Standing(
+        standing = AppliedSettings(
             dynamic_config.cluster.version,
             dynamic_config.needs_restart,
             dynamic_config.invalid,

@@ -71,7 +71,7 @@ class UsersContext(DeclaredContext[DeclaredUser]):
     def prefixes(self, namespace: str) -> tuple[str, ...]:
         return self.allowed(namespace).users
 
-    def allowed(self, namespace: str) -> declarations.Allowed:
+    def allowed(self, namespace: str) -> declarations.AllowedPrefixes:
         assert self.spec is not None
         return declarations.find_allowed(self.spec, self.key.namespace, namespace)
 

@@ -17,7 +17,7 @@ from typing import Final
 from quorate_operator.facts import Acl
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.user import AclResource, BrokerUserSpec
-from quorate_operator.plan.declared.declarations import Allowed
+from quorate_operator.plan.declared.declarations import AllowedPrefixes
 
 SUPER_USERS: Final = "super.users"
 RESERVED: Final = frozenset({"ANONYMOUS", "*", "quorate-operator", "quorate-flanking"})
@@ -37,7 +37,7 @@ def _super_users(setting: str) -> frozenset[str]:
 
 
 def find_problems(
-    spec: BrokerUserSpec, user: str, allowed: Allowed, reserved: frozenset[str]
+    spec: BrokerUserSpec, user: str, allowed: AllowedPrefixes, reserved: frozenset[str]
 ) -> Iterator[str]:
     """Yields an error message for each part of the `BrokerUser` that is not allowed."""
     if user in reserved:
@@ -51,12 +51,12 @@ def find_problems(
             )
 
 
-def find_permitted(acls: frozenset[Acl], allowed: Allowed) -> frozenset[Acl]:
+def find_permitted(acls: frozenset[Acl], allowed: AllowedPrefixes) -> frozenset[Acl]:
     """Returns the user's current ACLs that its namespace may still declare."""
     return frozenset(one for one in acls if one.permission == "DENY" or _permits(allowed, one))
 
 
-def _permits(allowed: Allowed, acl: Acl) -> bool:
+def _permits(allowed: AllowedPrefixes, acl: Acl) -> bool:
     kinds = {"TOPIC": "topic", "GROUP": "group", "TRANSACTIONAL_ID": "transactionalId"}
     resource = {
         "type": kinds.get(acl.resource, "cluster"),
@@ -66,7 +66,7 @@ def _permits(allowed: Allowed, acl: Acl) -> bool:
     return _covers(allowed, AclResource.model_construct(None, **resource))
 
 
-def _covers(allowed: Allowed, resource: AclResource) -> bool:
+def _covers(allowed: AllowedPrefixes, resource: AclResource) -> bool:
     """Whether every name that the ACL's pattern matches begins with an allowed prefix."""
     match resource.type:
         case "cluster":

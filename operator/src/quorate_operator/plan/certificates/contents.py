@@ -45,7 +45,7 @@ class OwnCertificate:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Wanted:
+class CertificateInputs:
     """The inputs on which the certificates of a cluster depend."""
 
     names: Names
@@ -118,7 +118,7 @@ def create_authorities(key: Key, now: datetime.datetime, random: Randomness) -> 
 
 
 def find_contents(
-    wanted: Wanted,
+    wanted: CertificateInputs,
     authorities: Authorities,
     now: datetime.datetime,
     random: Randomness,
@@ -182,7 +182,7 @@ def _find_anchors(own: OwnCertificate | None) -> str:
 
 
 def _find_listener_certificate(
-    wanted: Wanted, name: str, issuer: Issuer, present: Files
+    wanted: CertificateInputs, name: str, issuer: Issuer, present: Files
 ) -> dict[str, str]:
     """Returns the certificate that the user provided, or else one signed by the cluster's CA."""
     file, own = f"listener-{name}", wanted.own.get(name)
@@ -194,7 +194,7 @@ def _find_listener_certificate(
 
 
 def _find_peer_certificates(
-    wanted: Wanted, authorities: Authorities, cluster: Issuer, present: Files
+    wanted: CertificateInputs, authorities: Authorities, cluster: Issuer, present: Files
 ) -> dict[str, str]:
     """Returns the certificates for connections between brokers. Each certificate contains its
     broker's id, which the peer verifies."""

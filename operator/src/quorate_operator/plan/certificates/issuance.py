@@ -32,7 +32,7 @@ from quorate_operator.names import (
 from quorate_operator.plan import cluster_state
 from quorate_operator.plan.certificates import authorities, contents, hosts, rotation
 from quorate_operator.plan.certificates.authorities import CaStates
-from quorate_operator.plan.certificates.contents import Wanted
+from quorate_operator.plan.certificates.contents import CertificateInputs
 from quorate_operator.plan.certificates.own import OwnCertificates
 from quorate_operator.plan.certificates.rotation import CaState, Confirmation
 from quorate_operator.plan.context import ReconcileContext
@@ -75,12 +75,12 @@ def secret_names(names: Names) -> tuple[str, ...]:
     )
 
 
-def collect_inputs(context: ReconcileContext, own: OwnCertificates) -> Wanted:
+def collect_inputs(context: ReconcileContext, own: OwnCertificates) -> CertificateInputs:
     """Collects the inputs for the certificates, including brokers that are leaving or joining."""
     there = [pod.ordinal + 1 for pod in context.observed.pods_of("broker")]
     brokers = max(context.spec.replicas, cluster_state.derive(context).brokers, *there, 1)
     assigned = addresses.certificate_hosts(context)
-    return Wanted(
+    return CertificateInputs(
         context.names,
         brokers,
         {

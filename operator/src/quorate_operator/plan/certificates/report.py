@@ -20,7 +20,9 @@ from quorate_operator.plan.certificates.rotation import Confirmation
 from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT, Verdict, list_some
 from quorate_operator.plan.context import ReconcileContext
 
-KEPT: Final = "The previous certificate stays in use, or one issued by the cluster's own CA."
+FALLBACK_MESSAGE: Final = (
+    "The previous certificate stays in use, or one issued by the cluster's own CA."
+)
 POLL_S: Final = 30.0
 """The polling interval while the operator waits for manual action, for cert-manager, or for brokers
 to load new files."""
@@ -85,7 +87,7 @@ def _find_problem(
         )
     if brought.unusable:
         reason = "CertificateUnusable" if brought.problems else "CertificatePending"
-        return reason, " ".join((*brought.unusable.values(), KEPT))
+        return reason, " ".join((*brought.unusable.values(), FALLBACK_MESSAGE))
     if brought.incomplete:
         effect = "Clients that verify host names cannot connect there: issue a new certificate."
         return "HostsNotCovered", " ".join((*brought.incomplete.values(), effect))

@@ -16,7 +16,7 @@ from quorate_operator.model.cluster import BrokerClusterSpec
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Allowed:
+class AllowedPrefixes:
     """The name prefixes that a namespace may declare in a cluster. An empty prefix allows all."""
 
     users: tuple[str, ...] = ()
@@ -27,16 +27,16 @@ class Allowed:
     """Whether the namespace may grant permissions on the cluster itself."""
 
 
-ALL: Final = Allowed(users=("",), topics=("",), groups=("",), cluster=True)
+ALL: Final = AllowedPrefixes(users=("",), topics=("",), groups=("",), cluster=True)
 
 
-def find_allowed(spec: BrokerClusterSpec, home: str, namespace: str) -> Allowed:
+def find_allowed(spec: BrokerClusterSpec, home: str, namespace: str) -> AllowedPrefixes:
     """Returns what `namespace` may declare; `home` is the cluster's own namespace."""
     for one in spec.declarations:
         if one.namespace == namespace:
-            return Allowed(
+            return AllowedPrefixes(
                 users=tuple(one.user_prefixes),
                 topics=tuple(one.topic_prefixes),
                 groups=tuple(one.group_prefixes),
             )
-    return ALL if namespace == home else Allowed()
+    return ALL if namespace == home else AllowedPrefixes()

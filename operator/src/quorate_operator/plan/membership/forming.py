@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator
 from quorate_operator.plan.actions import Apply, Recreate, Reseed, Restart
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import size
-from quorate_operator.plan.rollout.outdated import Why
+from quorate_operator.plan.rollout.outdated import RestartReason
 
 
 def is_due(context: ReconcileContext) -> bool:
@@ -50,7 +50,7 @@ def plan_reseeding(
     if last is None:
         return
     restarts = tuple(
-        Restart(pod.name, pod.uid, pod.resource_version, Why.CONFIG)
+        Restart(pod.name, pod.uid, pod.resource_version, RestartReason.CONFIG)
         for pod in context.observed.pods_of("broker")
         if pod.node and not pod.terminating
     )

@@ -27,7 +27,7 @@ from quorate_operator.plan import identity
 from quorate_operator.plan.context import ReconcileContext, memoize
 
 NOW: Final = datetime.timedelta(0)
-TOGETHER: Final = datetime.timedelta(seconds=5)
+MIN_FORMATION_TIME: Final = datetime.timedelta(seconds=5)
 """A lower bound on the time that a broker needs to start, form a cluster and exit."""
 
 
@@ -153,8 +153,10 @@ def _had_a_volume(context: ReconcileContext, pod: Pod) -> bool:
         for one in context.observed.volumes
         if one.ordinal in answering
     ]
-    is_of_this_pod = NOW <= pod.created - made <= TOGETHER
-    return not (is_of_this_pod or any(one and abs(made - one) <= TOGETHER for one in others))
+    is_of_this_pod = NOW <= pod.created - made <= MIN_FORMATION_TIME
+    return not (
+        is_of_this_pod or any(one and abs(made - one) <= MIN_FORMATION_TIME for one in others)
+    )
 
 
 def _find_empty_creation_time(

@@ -28,7 +28,7 @@ from quorate_operator.names import (
     RPC_SSL_MODE_ANNOTATION,
     SCALED_BY_ANNOTATION,
 )
-from quorate_operator.plan.actions import Apply, LendReplicas, Remove
+from quorate_operator.plan.actions import Apply, HandOverReplicasField, Remove
 from quorate_operator.plan.objects.differences import find_differences, is_by_admission
 
 _ALWAYS_REAPPLIED: Final = (".spec.replicas",)
@@ -110,7 +110,7 @@ def _is_written_by_us(metadata: Json) -> bool:
 
 def plan_autoscaler_handover(
     seen: Iterable[Json], desired: Iterable[Json], live: Mapping[tuple[str, str], Json]
-) -> Iterator[LendReplicas]:
+) -> Iterator[HandOverReplicasField]:
     """Plans to hand over `replicas` of each StatefulSet that an autoscaler will control after the
     next apply.
 
@@ -132,7 +132,9 @@ def plan_autoscaler_handover(
             continue
         before = (found["metadata"].get("annotations") or {}).get(SCALED_BY_ANNOTATION)
         if before != manifest["metadata"]["annotations"][SCALED_BY_ANNOTATION]:
-            yield LendReplicas(name, max(found["spec"].get("replicas", 0), least.get(name, 0)))
+            yield HandOverReplicasField(
+                name, max(found["spec"].get("replicas", 0), least.get(name, 0))
+            )
 
 
 def explain_difference(manifest: Json, found: Json) -> str:

@@ -23,7 +23,7 @@ from quorate_operator.plan.cluster_state import ClusterState
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.rollout import images
 
-REMEMBERED: Final = 8
+MAX_SEEN_IMAGES: Final = 8
 
 
 def plan_upgrade(
@@ -92,4 +92,4 @@ def list_seen_images(context: ReconcileContext, cluster: ClusterState) -> list[S
         if found.get(image) != seen_image:
             found.pop(image, None)
             found[image] = seen_image
-    return list(found.values())[-REMEMBERED:]
+    return list(found.values())[-MAX_SEEN_IMAGES:]

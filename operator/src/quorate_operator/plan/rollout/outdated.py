@@ -20,7 +20,7 @@ from quorate_operator.plan.rollout import config, revisions
 from quorate_operator.plan.volumes import volumes
 
 
-class Why(enum.StrEnum):
+class RestartReason(enum.StrEnum):
     """The reasons for a restart. Each restart emits one event with its reason."""
 
     IMAGE = "ImageChanged"
@@ -33,7 +33,9 @@ class Why(enum.StrEnum):
 
 
 @memoize
-def find_outdated(context: ReconcileContext, cluster: ClusterState) -> list[tuple[Pod, Why]]:
+def find_outdated(
+    context: ReconcileContext, cluster: ClusterState
+) -> list[tuple[Pod, RestartReason]]:
     """Returns the outdated brokers with the reasons, sorted by ordinal."""
     if not is_known(context):
         return []
@@ -47,9 +49,9 @@ def find_outdated(context: ReconcileContext, cluster: ClusterState) -> list[tupl
         if pod.revision not in ("", current) and not revisions.is_equivalent(context, pod.revision):
             found.append((pod, _restart_reason(pod, workload["spec"]["template"])))
         elif pod.name in behind:
-            found.append((pod, Why.CONFIG))
+            found.append((pod, RestartReason.CONFIG))
         elif volumes.find_claim_to_replace(context, pod) is not None:
-            found.append((pod, Why.VOLUME))
+            found.append((pod, RestartReason.VOLUME))
     return found
 
 
@@ -63,15 +65,15 @@ def is_known(context: ReconcileContext) -> bool:
     return bool(status.get("updateRevision")) and is_seen
 
 
-def _restart_reason(pod: Pod, template: Json) -> Why:
+def _restart_reason(pod: Pod, template: Json) -> RestartReason:
     annotations = template.get("metadata", {}).get("annotations") or {}
     container = managed_fields.container(template["spec"], "broker")
     if pod.image != container.get("image"):
-        return Why.IMAGE
+        return RestartReason.IMAGE
     if pod.config_hash != annotations.get(CONFIG_HASH_ANNOTATION, ""):
-        return Why.CONFIG
+        return RestartReason.CONFIG
     if pod.restart != annotations.get(RESTART_ANNOTATION, ""):
-        return Why.REQUESTED
+        return RestartReason.REQUESTED
     if pod.resources != canonical(container.get("resources")):
-        return Why.RESOURCES
-    return Why.TEMPLATE
+        return RestartReason.RESOURCES
+    return RestartReason.TEMPLATE

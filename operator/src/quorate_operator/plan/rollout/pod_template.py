@@ -20,10 +20,10 @@ from quorate_operator.facts import Json
 from quorate_operator.manifests import managed_fields
 from quorate_operator.names import (
     APPLIED_ANNOTATION,
-    ASKED_ANNOTATION,
     MANAGER,
     RENDERED_BY_ANNOTATION,
     ROLE_LABEL,
+    TEMPLATE_INPUTS_ANNOTATION,
 )
 from quorate_operator.plan.objects import children
 
@@ -50,7 +50,7 @@ def _can_keep(manifest: Json, found: Json) -> bool:
     wanted = manifest["metadata"]["annotations"]
     there = found["metadata"].get("annotations") or {}
     return bool(
-        there.get(ASKED_ANNOTATION) == wanted[ASKED_ANNOTATION]
+        there.get(TEMPLATE_INPUTS_ANNOTATION) == wanted[TEMPLATE_INPUTS_ANNOTATION]
         and there.get(RENDERED_BY_ANNOTATION) != wanted[RENDERED_BY_ANNOTATION]
     )
 

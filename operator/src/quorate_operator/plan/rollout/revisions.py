@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from quorate_operator.facts import Json, Template
 from quorate_operator.manifests import managed_fields
-from quorate_operator.names import ASKED_ANNOTATION, CONFIG_HASH_ANNOTATION, MANAGER
+from quorate_operator.names import CONFIG_HASH_ANNOTATION, MANAGER, TEMPLATE_INPUTS_ANNOTATION
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.objects.differences import find_differences
 
@@ -34,7 +34,7 @@ def is_equivalent(context: ReconcileContext, revision: str) -> bool:
     """Whether the revision's template differs from the current template only in changes by
     admission webhooks or policies."""
     workload, before = context.workload("broker"), context.observed.templates.get(revision)
-    asked = _annotation(workload, ASKED_ANNOTATION)
+    asked = _annotation(workload, TEMPLATE_INPUTS_ANNOTATION)
     if before is None or not asked or before.asked != asked:
         return False
     both = (before.content, workload["spec"]["template"])

@@ -47,7 +47,7 @@ from quorate_operator.plan.rollout import (
     revisions,
     windows,
 )
-from quorate_operator.plan.rollout.outdated import Why
+from quorate_operator.plan.rollout.outdated import RestartReason
 from quorate_operator.plan.volumes import volumes
 
 
@@ -55,7 +55,7 @@ from quorate_operator.plan.volumes import volumes
 class Rollout:
     """The state of a rolling restart."""
 
-    remaining: tuple[tuple[str, Why], ...] = ()
+    remaining: tuple[tuple[str, RestartReason], ...] = ()
     """The outdated pods, each with the reason for its restart."""
     steps: tuple[Step, ...] = ()
     blocked: tuple[Blocked, ...] = ()
@@ -98,7 +98,7 @@ def restarts_automatically(context: ReconcileContext) -> bool:
 
 
 def _next_restart(
-    context: ReconcileContext, cluster: ClusterState, older: list[tuple[Pod, Why]]
+    context: ReconcileContext, cluster: ClusterState, older: list[tuple[Pod, RestartReason]]
 ) -> Rollout:
     """Chooses the next broker to restart, and the next step."""
     if not restarts_automatically(context):
@@ -133,7 +133,7 @@ def _has_timed_out(context: ReconcileContext, pod: str) -> bool:
 def _restart_unavailable(
     context: ReconcileContext,
     cluster: ClusterState,
-    down: list[tuple[Pod, Why]],
+    down: list[tuple[Pod, RestartReason]],
     granted: tuple[permit.Permit, Pod] | None,
 ) -> Rollout:
     """The next step for brokers that serve no clients."""
@@ -180,14 +180,14 @@ def may_restart(context: ReconcileContext) -> bool:
 
 
 def _restart_step(
-    context: ReconcileContext, cluster: ClusterState, pod: Pod, why: Why, *, granted: bool
+    context: ReconcileContext, cluster: ClusterState, pod: Pod, why: RestartReason, *, granted: bool
 ) -> Rollout:
     """Returns the next step for a broker that serves clients or whose restart deletes its data."""
     number = node_id("broker", pod.ordinal)
     risks = restart_safety.find_single_replica_partitions(context.survey, number)
     claim = volumes.find_claim_to_replace(context, pod)
     lost = _is_lost(context, pod)
-    if why is not Why.VOLUME and not (claim and claim.terminating) and not lost:
+    if why is not RestartReason.VOLUME and not (claim and claim.terminating) and not lost:
         # Restart now, and replace the volume in a later restart. A replacement has stricter safety
         # checks, which must not delay this restart.
         claim = None
@@ -290,9 +290,9 @@ def _is_approved(context: ReconcileContext, asked: str) -> bool:
 def _choose_next(
     context: ReconcileContext,
     cluster: ClusterState,
-    older: list[tuple[Pod, Why]],
+    older: list[tuple[Pod, RestartReason]],
     granted: Pod | None,
-) -> tuple[Pod, Why]:
+) -> tuple[Pod, RestartReason]:
     """Chooses the next broker.
 
     Brokers that do not serve come first, because they block all other restarts; then the broker
@@ -305,7 +305,7 @@ def _choose_next(
         key=lambda one: (
             _can_restart_later(context, one[0]),
             granted is None or one[0].uid != granted.uid,
-            one[1] is Why.VOLUME,
+            one[1] is RestartReason.VOLUME,
             one[0].ready,
             node_id("broker", one[0].ordinal) == leader,
             one[0].ordinal,
@@ -347,7 +347,7 @@ def _successor(context: ReconcileContext, cluster: ClusterState, leader: int) ->
     return min(others, key=lambda n: (n > wanted, n - 1 in older, n), default=0)
 
 
-def _is_down(context: ReconcileContext, pod: Pod, why: Why) -> bool:
+def _is_down(context: ReconcileContext, pod: Pod, why: RestartReason) -> bool:
     """Whether the broker is already down, so that it can be restarted without the safety check.
 
     The result is False if the restart would delete data, either from ephemeral storage or by
@@ -356,7 +356,9 @@ def _is_down(context: ReconcileContext, pod: Pod, why: Why) -> bool:
     if _has_ephemeral_data(context):
         return _is_empty(context, pod)
     claim = volumes.find_claim_to_replace(context, pod)
-    if claim and (why is Why.VOLUME or not volumes.can_defer_replacement(context, pod, claim)):
+    if claim and (
+        why is RestartReason.VOLUME or not volumes.can_defer_replacement(context, pod, claim)
+    ):
         return False
     view = context.observed.views.get(pod.name)
     return not (pod.ready or pod.serves) and (view is None or not view.cluster_id)

@@ -19,16 +19,16 @@ def is_open(several: Iterable[Window], now: datetime.datetime) -> bool:
 
 def _is_open(one: Window, now: datetime.datetime) -> bool:
     length = datetime.timedelta(minutes=one.minutes)
-    return any(opens <= now < opens + length for opens in _openings(one, now))
+    return any(opens <= now < opens + length for opens in _start_times(one, now))
 
 
 def seconds_until_open(several: Iterable[Window], now: datetime.datetime) -> float:
     """Returns the seconds until the next maintenance window begins."""
-    later = (opens - now for one in several for opens in _openings(one, now) if opens > now)
+    later = (opens - now for one in several for opens in _start_times(one, now) if opens > now)
     return min(later).total_seconds()
 
 
-def _openings(one: Window, now: datetime.datetime) -> Iterator[datetime.datetime]:
+def _start_times(one: Window, now: datetime.datetime) -> Iterator[datetime.datetime]:
     """Yields the start times from yesterday to a week from today; at least one is in the future."""
     hour, minute = one.start.split(":")
     for days in range(-1, 8):

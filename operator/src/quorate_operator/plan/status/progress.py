@@ -47,7 +47,7 @@ from quorate_operator.plan.volumes import volumes
 PROGRESS_DEADLINE: Final = datetime.timedelta(minutes=10)
 """The progress deadline, which equals a Deployment's default `progressDeadlineSeconds`."""
 NOT_STALLED: Final = Verdict("Stalled", "False", "Free", "No manual action is needed.")
-UNDER_WAY: Final = frozenset(
+IN_PROGRESS: Final = frozenset(
     {
         "Retrying",
         Reason.UNSEEN.value,
@@ -73,7 +73,7 @@ def build_verdicts(
 ) -> tuple[Verdict, Verdict]:
     """Returns Reconciling and Stalled. `others` has the conditions Ready and FullyReplicated."""
     reason, message = _describe_activity(context, cluster, passed)
-    is_moving = reason in UNDER_WAY
+    is_moving = reason in IN_PROGRESS
     state: ConditionState = "True" if is_moving else "False"
     reconciling = Verdict("Reconciling", state, reason, message[:MESSAGE_LIMIT])
     stalled = _check_stalled(context, passed, held)
@@ -86,7 +86,7 @@ def build_verdicts(
 def may_restart(status: BrokerClusterStatus) -> bool:
     """Whether the change in progress may lead to restarts, even if it is stalled."""
     found = status.condition("Reconciling")
-    return found is not None and found.reason in UNDER_WAY - {"Filling", "Growing"}
+    return found is not None and found.reason in IN_PROGRESS - {"Filling", "Growing"}
 
 
 def find_last_progress(
@@ -114,7 +114,7 @@ def _find_tracked_condition(
     found = {one.type: one for one in conditions}
     reconciling, ready = found.get("Reconciling"), found.get("Ready")
     replicated = found.get("FullyReplicated")
-    if reconciling is not None and reconciling.reason in UNDER_WAY:
+    if reconciling is not None and reconciling.reason in IN_PROGRESS:
         return reconciling
     if ready is not None and ready.reason == "Hibernated":
         return None

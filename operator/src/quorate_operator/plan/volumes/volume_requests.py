@@ -17,12 +17,12 @@ from decimal import Decimal
 from quorate_operator.facts import VolumeClaim
 from quorate_operator.names import GROWN_ANNOTATION
 from quorate_operator.plan import quantity
-from quorate_operator.plan.actions import AskForLess
+from quorate_operator.plan.actions import ReduceVolumeRequest
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.volumes import volumes
 
 
-def plan_smaller_requests(context: ReconcileContext) -> Iterator[AskForLess]:
+def plan_smaller_requests(context: ReconcileContext) -> Iterator[ReduceVolumeRequest]:
     storage = context.spec.storage
     wanted = quantity.parse(storage.size)
     if storage.type == "ephemeral" or storage.replace == "Guided" or wanted is None:
@@ -33,7 +33,7 @@ def plan_smaller_requests(context: ReconcileContext) -> Iterator[AskForLess]:
             continue
         least = storage.size if wanted > there else str(int(there) + 1)
         if there < asked and Decimal(quantity.parse(least) or 0) < asked:
-            yield AskForLess(one.name, one.uid, least)
+            yield ReduceVolumeRequest(one.name, one.uid, least)
 
 
 def _is_ours(context: ReconcileContext, claim: VolumeClaim) -> bool:

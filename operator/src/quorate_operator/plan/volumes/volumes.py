@@ -38,7 +38,7 @@ from quorate_operator.facts import Holder, Json, Pod, VolumeClaim
 from quorate_operator.model.base import seconds
 from quorate_operator.names import UNBIND_ANNOTATION, node_id
 from quorate_operator.plan import cluster_state, identity, quantity
-from quorate_operator.plan.actions import GrowVolume, MarkVolume, NoteNodeGone, Recreate
+from quorate_operator.plan.actions import GrowVolume, MarkNodeMissing, MarkVolume, Recreate
 from quorate_operator.plan.blocked import Blocked, Reason
 from quorate_operator.plan.cluster_state import ClusterState
 from quorate_operator.plan.context import ReconcileContext, memoize
@@ -194,7 +194,7 @@ def find_claims_to_check(context: ReconcileContext) -> list[tuple[Pod, VolumeCla
     ]
 
 
-def plan_node_loss_marks(context: ReconcileContext) -> Iterator[NoteNodeGone]:
+def plan_node_loss_marks(context: ReconcileContext) -> Iterator[MarkNodeMissing]:
     """Annotates the claims whose Kubernetes node is missing, and removes the annotation once the
     node no longer counts as missing."""
     for one in context.observed.volumes:
@@ -202,7 +202,7 @@ def plan_node_loss_marks(context: ReconcileContext) -> Iterator[NoteNodeGone]:
         if holder.trouble or one.terminating:
             continue
         if holder.gone != (one.node_gone_since is not None):
-            yield NoteNodeGone(
+            yield MarkNodeMissing(
                 one.name, one.uid, stamp(context.observed.now) if holder.gone else ""
             )
 

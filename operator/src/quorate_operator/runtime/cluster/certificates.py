@@ -205,7 +205,7 @@ class CertificateIssuer:
             manifest = secrets.build(key, one.name, one.files, one.annotations, one.owners)
             WRITES.labels("secret").inc()
             if one.onto is None:
-                manifest["metadata"]["resourceVersion"] = kube.NOT_THERE
+                manifest["metadata"]["resourceVersion"] = kube.CREATE_ONLY_VERSION
                 written = await self._kube.apply(manifest, MANAGER, force=True)
             else:
                 patch = secrets.build_patch(one.onto, manifest)

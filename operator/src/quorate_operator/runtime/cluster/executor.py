@@ -30,24 +30,24 @@ from quorate_operator.plan.actions import (
     Action,
     AnnotatePod,
     Apply,
-    AskForLess,
     Call,
     Configure,
     Decommission,
     DeleteVolume,
     DropClaim,
-    EndConsent,
     GrowVolume,
-    LendReplicas,
+    HandOverReplicasField,
     MarkDrained,
     MarkLeader,
+    MarkNodeMissing,
     MarkVolume,
-    NoteNodeGone,
     OwnVolume,
     RaiseLevel,
     Readmit,
     Recreate,
+    ReduceVolumeRequest,
     Remove,
+    RemoveApprovals,
     Replace,
     Reseed,
     Restart,
@@ -58,7 +58,7 @@ from quorate_operator.plan.actions import (
 from quorate_operator.plan.condition_inputs import ExecutionResult
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.planner import leader_pod
-from quorate_operator.plan.rollout.outdated import Why
+from quorate_operator.plan.rollout.outdated import RestartReason
 from quorate_operator.plan.status.events import Event
 from quorate_operator.runtime import event_objects
 from quorate_operator.runtime.cluster import reseeding, reverted_writes
@@ -67,10 +67,10 @@ LOGGER = logging.getLogger("quorate_operator.runtime.executor")
 CLAIM = "PersistentVolumeClaim"
 ClaimAction = (
     GrowVolume
-    | AskForLess
+    | ReduceVolumeRequest
     | MarkVolume
     | MarkDrained
-    | NoteNodeGone
+    | MarkNodeMissing
     | OwnVolume
     | DropClaim
     | DeleteVolume
@@ -113,7 +113,7 @@ class PlanExecutor:
                 if error.leaving:
                     raise
                 LOGGER.warning("%s: cannot %s: %s", observed.key, action, error.message)
-                if isinstance(action, LendReplicas):
+                if isinstance(action, HandOverReplicasField):
                     unlent.add(action.workload)
                 sentence = f"cannot {action}: {error.message}"
                 (refused if error.final else failed).append(sentence)
@@ -136,15 +136,15 @@ class PlanExecutor:
             case MarkLeader() | AnnotatePod():
                 WRITES.labels("label").inc()
                 await self._label(observed, action)
-            case LendReplicas():
+            case HandOverReplicasField():
                 WRITES.labels("child").inc()
                 await self._hand_over_replicas(observed, action)
             case (
                 GrowVolume()
-                | AskForLess()
+                | ReduceVolumeRequest()
                 | MarkVolume()
                 | MarkDrained()
-                | NoteNodeGone()
+                | MarkNodeMissing()
                 | OwnVolume()
                 | DropClaim()
                 | DeleteVolume()
@@ -158,12 +158,12 @@ class PlanExecutor:
                 await self._reseed(context, action)
             case Restart() | Replace() | Remove() | Recreate():
                 await self._remove(observed, action)
-            case EndConsent():
+            case RemoveApprovals():
                 WRITES.labels("label").inc()
                 return await self._end_consent(observed, action)
         return ""
 
-    async def _end_consent(self, observed: Observed, action: EndConsent) -> str:
+    async def _end_consent(self, observed: Observed, action: RemoveApprovals) -> str:
         annotations = {name: value or None for name, value in action.annotations.items()}
         metadata = {"resourceVersion": action.resource_version, "annotations": annotations}
         namespace, name = observed.key.namespace, observed.key.name
@@ -222,7 +222,7 @@ class PlanExecutor:
                     # Restart the pod first, because a broker process that has left the cluster does
                     # not rejoin until it is restarted.
                     await self._restart(
-                        context.observed, Restart(pod, uid, version, Why.READMITTED)
+                        context.observed, Restart(pod, uid, version, RestartReason.READMITTED)
                     )
                 host = context.names.pod_host(leader_pod(context))
                 await self._admin.decommission(host, node_id, leave=False)
@@ -236,7 +236,7 @@ class PlanExecutor:
         match action:
             case GrowVolume(name, uid, size):
                 await self._resize(observed, name, uid, size)
-            case AskForLess():
+            case ReduceVolumeRequest():
                 await self._lower_request(observed, action)
             case MarkVolume(name, uid, cluster_id):
                 noted = {CLUSTER_ID_ANNOTATION: cluster_id}
@@ -250,7 +250,7 @@ class PlanExecutor:
                 await self._merge(observed, CLAIM, name, metadata)
             case DropClaim(name, uid, version) | DeleteVolume(name, uid, version):
                 await self._delete(observed, CLAIM, name, Preconditions(uid, version))
-            case NoteNodeGone() | OwnVolume():
+            case MarkNodeMissing() | OwnVolume():
                 await self._update_claim_metadata(observed, action)
 
     async def _resize(self, observed: Observed, name: str, uid: str, size: str) -> None:
@@ -258,7 +258,7 @@ class PlanExecutor:
         spec = {"resources": {"requests": {"storage": size}}}
         await self._merge(observed, CLAIM, name, metadata, spec)
 
-    async def _lower_request(self, observed: Observed, action: AskForLess) -> None:
+    async def _lower_request(self, observed: Observed, action: ReduceVolumeRequest) -> None:
         """Lowers a claim's storage request. Kubernetes before 1.32 rejects the change, and the
         claim then keeps the larger request."""
         try:
@@ -271,10 +271,10 @@ class PlanExecutor:
             await self._merge(observed, CLAIM, action.name, metadata)
 
     async def _update_claim_metadata(
-        self, observed: Observed, action: NoteNodeGone | OwnVolume
+        self, observed: Observed, action: MarkNodeMissing | OwnVolume
     ) -> None:
         match action:
-            case NoteNodeGone(name, uid, since):
+            case MarkNodeMissing(name, uid, since):
                 metadata: Json = {"uid": uid, "annotations": {NODE_GONE_ANNOTATION: since or None}}
             case OwnVolume(name, uid, version, owners):
                 metadata = {
@@ -324,7 +324,7 @@ class PlanExecutor:
         await self._delete(observed, "Pod", action.pod, only)
         RESTARTS.labels(action.why).inc()
 
-    async def _hand_over_replicas(self, observed: Observed, action: LendReplicas) -> None:
+    async def _hand_over_replicas(self, observed: Observed, action: HandOverReplicasField) -> None:
         version, _ = kube.KINDS["StatefulSet"]
         body: Json = {
             "apiVersion": version,
@@ -356,7 +356,7 @@ class PlanExecutor:
         """Applies without force first. On a conflict, reports the other managers and applies again
         with force."""
         manifest = _require_observed_object(observed, manifest)
-        is_new = manifest["metadata"].get("resourceVersion") == kube.NOT_THERE
+        is_new = manifest["metadata"].get("resourceVersion") == kube.CREATE_ONLY_VERSION
         try:
             found = await self._kube.apply(manifest, MANAGER, force=is_new)
         except Conflict as conflict:
@@ -394,7 +394,7 @@ def _require_observed_object(observed: Observed, manifest: Json) -> Json:
     metadata = manifest["metadata"]
     found = observed.children.get((manifest["kind"], metadata["name"]))
     if found is None and "uid" not in metadata:
-        return _require_version(manifest, kube.NOT_THERE)
+        return _require_version(manifest, kube.CREATE_ONLY_VERSION)
     uid = metadata.get("uid") or (found or {})["metadata"]["uid"]
     return {**manifest, "metadata": {**metadata, "uid": uid}}
 

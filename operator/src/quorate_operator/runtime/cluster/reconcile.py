@@ -22,7 +22,7 @@ from quorate_operator.clients import kube
 from quorate_operator.clients.admin import Admin
 from quorate_operator.clients.kube import KubeClient, KubeError
 from quorate_operator.clock import Clock, stamp
-from quorate_operator.facts import DefaultImage, Json, Observed, Place, Pod, Subject, View
+from quorate_operator.facts import DefaultImage, Json, NodeLabels, Observed, Pod, Subject, View
 from quorate_operator.manifests import managed_users, ownership, parsing, render
 from quorate_operator.metrics import WRITES
 from quorate_operator.model.cluster import BrokerClusterSpec
@@ -84,7 +84,7 @@ LOGGER: Final = logging.getLogger("quorate_operator.runtime.reconcile")
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Managed:
+class ManagedCluster:
     """The part of a cluster's state that is needed to reconcile its topics and users. It exists
     only for a cluster with a valid spec."""
 
@@ -155,7 +155,7 @@ class Result:
     """The maximum delay until the next pass, for example until a maintenance window opens."""
     next_to_roll: Key | None = None
     """Another cluster that was waiting for a slot in the rollout budget and may now ask again."""
-    managed: Managed | None = None
+    managed: ManagedCluster | None = None
     """The input for reconciling topics and users. None if the cluster is gone, or if the pass ended
     before planning.
     """
@@ -267,10 +267,10 @@ class Reconciler:
             try:
                 node = await self._kube.get("Node", "", name)
             except KubeError as error:
-                places[name] = Place({}, error.message)
+                places[name] = NodeLabels({}, error.message)
             else:
                 labels = node["metadata"].get("labels") or {} if node else {}
-                places[name] = Place(labels)
+                places[name] = NodeLabels(labels)
         observed = dataclasses.replace(context.observed, places=places)
         return dataclasses.replace(context, observed=observed)
 
@@ -509,7 +509,7 @@ def _context(observed: Observed) -> ReconcileContext:
         return dataclasses.replace(context, unreadable=_describe_validation_error(error))
 
 
-def _build_managed_state(context: ReconcileContext, status: BrokerClusterStatus) -> Managed:
+def _build_managed_state(context: ReconcileContext, status: BrokerClusterStatus) -> ManagedCluster:
     view, pod = cluster_state.derive(context).view, leader_pod(context)
     host = context.names.pod_host(pod) if pod else ""
     versions = (
@@ -522,7 +522,7 @@ def _build_managed_state(context: ReconcileContext, status: BrokerClusterStatus)
     observed = context.observed
     record = observed.children.get(("ConfigMap", context.names.managed_users))
     uid = observed.cluster["metadata"]["uid"]
-    return Managed(
+    return ManagedCluster(
         context.spec,
         host,
         versions,

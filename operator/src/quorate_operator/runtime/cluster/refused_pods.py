@@ -47,7 +47,7 @@ async def find(kube_client: KubeClient, context: ReconcileContext) -> dict[str, 
 def refusal(events: Iterable[Json], there: Iterable[str]) -> str:
     """Returns the message for the first missing pod whose last event is a rejection."""
     last: dict[str, Json] = {}
-    for one in sorted(events, key=lambda one: (_moment(one), one.get("reason") != _REFUSED)):
+    for one in sorted(events, key=lambda one: (_event_time(one), one.get("reason") != _REFUSED)):
         pod = _POD.search(one.get("note", ""))
         if pod:
             last[pod[1]] = one
@@ -59,7 +59,7 @@ def refusal(events: Iterable[Json], there: Iterable[str]) -> str:
     return refused[0] if refused else ""
 
 
-def _moment(event: Json) -> str:
+def _event_time(event: Json) -> str:
     """Returns the event's time, truncated to whole seconds."""
     times = (
         (event.get("series") or {}).get("lastObservedTime"),

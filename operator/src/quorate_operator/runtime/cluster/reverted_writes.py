@@ -20,7 +20,7 @@ from quorate_operator.plan.objects import children
 _PRECONDITIONS: Final = ("uid", "resourceVersion")
 
 
-class Undone(KubeError):
+class RevertedWriteError(KubeError):
     """An admission webhook or policy reverted a write. The error is permanent, like a rejection."""
 
     def __init__(self, path: str) -> None:
@@ -28,19 +28,19 @@ class Undone(KubeError):
 
 
 def check(manifest: Json, answer: Json) -> None:
-    """Raises Undone if the next pass would apply the manifest again."""
+    """Raises RevertedWriteError if the next pass would apply the manifest again."""
     metadata = {k: v for k, v in manifest["metadata"].items() if k not in _PRECONDITIONS}
     kind = {name: manifest[name] for name in ("apiVersion", "kind")}
     found = children.explain_difference({**manifest, "metadata": metadata}, {**answer, **kind})
     if found:
-        raise Undone(_path(found))
+        raise RevertedWriteError(_path(found))
 
 
 def check_merge(body: Json, answer: Json) -> None:
-    """Raises Undone if a field of the merge patch did not take effect."""
+    """Raises RevertedWriteError if a field of the merge patch did not take effect."""
     for path, wanted, found in _leaves(body, answer, ""):
         if wanted != found:
-            raise Undone(path)
+            raise RevertedWriteError(path)
 
 
 def _path(reason: str) -> str:

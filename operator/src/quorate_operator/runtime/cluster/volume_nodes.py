@@ -18,7 +18,9 @@ from quorate_operator.clients.kube import KubeClient, KubeError
 from quorate_operator.facts import Holder, Json
 from quorate_operator.manifests import parsing
 
-_OF_ONE_NODE: Final = frozenset({"hostname", "node", "nodename", "node-name", "metadata.name"})
+_NODE_LABEL_SUFFIXES: Final = frozenset(
+    {"hostname", "node", "nodename", "node-name", "metadata.name"}
+)
 """The suffixes of the labels that storage drivers use to identify a single node, not a zone or
 region."""
 VolumeQuery = tuple[str, str, str]
@@ -78,7 +80,7 @@ def _find_node_labels(volume: Json) -> list[tuple[str, str]]:
 
 
 def _names_a_node(label: str) -> bool:
-    return label.rpartition("/")[2] in _OF_ONE_NODE
+    return label.rpartition("/")[2] in _NODE_LABEL_SUFFIXES
 
 
 def _matches_label(node: Json, place: tuple[str, str]) -> bool:

@@ -39,13 +39,13 @@ from quorate_operator.runtime.cluster.reconcile import Result
 
 LOGGER: Final = logging.getLogger("quorate_operator.runtime.claims")
 MANAGER: Final = "quorate-operator-claim"
-ANSWER_S: Final = 60.0
+RESPONSE_TIMEOUT_S: Final = 60.0
 """The time that the current operator has to respond to a candidate."""
 CHECK_S: Final = 15.0
 """The interval at which a long reconcile pass checks for a candidate."""
-ASK_EVERY_S: Final = 300.0
+ASK_INTERVAL_S: Final = 300.0
 """The interval at which a rejected candidate asks again, since the other operator may be gone."""
-TAKEN: Final = "this operator manages the cluster from now on"
+TAKEOVER_MESSAGE: Final = "this operator manages the cluster from now on"
 UNDECLARED: Final = "not declared in schema"
 """The API server's error text if the installed CRD is too old to have `status.operator`. The
 operator then manages clusters without that field.
@@ -69,32 +69,32 @@ class Step(enum.Enum):
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Other:
+class ObservedClaim:
     """The operator that manages a cluster, the candidate, and when both were first observed."""
 
     operator: str
     candidate: str
     since_s: float
 
-    def is_same(self, other: Other | None) -> bool:
+    def is_same(self, other: ObservedClaim | None) -> bool:
         return other is not None and (self.operator, self.candidate) == (
             other.operator,
             other.candidate,
         )
 
 
-def choose(seen: Other | None, found: Other) -> Step:
+def choose(seen: ObservedClaim | None, found: ObservedClaim) -> Step:
     """Chooses the next step. `seen` is the earlier observation, `found` is the current one."""
     if found.candidate:
-        is_over = found.is_same(seen) and found.since_s - _since(seen) >= ANSWER_S
+        is_over = found.is_same(seen) and found.since_s - _since(seen) >= RESPONSE_TIMEOUT_S
         return Step.TAKE if is_over else Step.WAIT
     if seen is None or seen.operator != found.operator:
         return Step.ASK
-    is_due = not seen.candidate and found.since_s - seen.since_s >= ASK_EVERY_S
+    is_due = not seen.candidate and found.since_s - seen.since_s >= ASK_INTERVAL_S
     return Step.ASK if is_due else Step.WAIT
 
 
-def _since(seen: Other | None) -> float:
+def _since(seen: ObservedClaim | None) -> float:
     return seen.since_s if seen else 0.0
 
 
@@ -109,7 +109,7 @@ class Claims:
         self._me = me
         self._clock = clock
         self._budget = budget
-        self._others: dict[Key, Other] = {}
+        self._others: dict[Key, ObservedClaim] = {}
 
     def describe(self) -> list[str]:
         """Describes which clusters another operator manages."""
@@ -124,7 +124,7 @@ class Claims:
         if not await self._try_claim(key):
             self._budget.release(key)
             is_asking = bool(self._others[key].candidate)
-            return Result(exists=True, busy=is_asking, due_in_s=ASK_EVERY_S, outcome="elsewhere")
+            return Result(exists=True, busy=is_asking, due_in_s=ASK_INTERVAL_S, outcome="elsewhere")
         async with asyncio.TaskGroup() as group:
             checking = group.create_task(self._check(key))
             try:
@@ -155,15 +155,15 @@ class Claims:
             await self._write(key, found, self._me)
             return self._record_other_operator(key, None)
         return await self._handle_other_operator(
-            key, found, Other(operator, candidate, self._now_s)
+            key, found, ObservedClaim(operator, candidate, self._now_s)
         )
 
-    async def _handle_other_operator(self, key: Key, cluster: Json, found: Other) -> bool:
+    async def _handle_other_operator(self, key: Key, cluster: Json, found: ObservedClaim) -> bool:
         seen = self._others.get(key)
         match choose(seen, found):
             case Step.TAKE:
                 LOGGER.warning(
-                    "%s: the operator %s did not respond: %s", key, found.operator, TAKEN
+                    "%s: the operator %s did not respond: %s", key, found.operator, TAKEOVER_MESSAGE
                 )
                 await self._write(key, cluster, self._me)
                 return self._record_other_operator(key, None)
@@ -180,7 +180,7 @@ class Claims:
     def _now_s(self) -> float:
         return self._clock.monotonic()
 
-    def _record_other_operator(self, key: Key, other: Other | None) -> bool:
+    def _record_other_operator(self, key: Key, other: ObservedClaim | None) -> bool:
         """Records which other operator manages the cluster. Returns True if there is none."""
         before = self._others.pop(key, None)
         if other is not None:

@@ -19,8 +19,8 @@ from typing import Final, Protocol
 from quorate_operator.clock import Clock
 from quorate_operator.facts import Pod, View
 from quorate_operator.names import Key
-from quorate_operator.runtime.cluster.reconcile import Managed, Result
-from quorate_operator.runtime.health import Pulse
+from quorate_operator.runtime.cluster.reconcile import ManagedCluster, Result
+from quorate_operator.runtime.health import HealthMonitor
 from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredResult
 
 CHECK_S: Final = 1500.0
@@ -41,7 +41,7 @@ class DeclaredPasses(Protocol):
     def count_changes(self, key: Key) -> int: ...
 
     async def reconcile(
-        self, key: Key, cluster: Managed | None, after: str = ""
+        self, key: Key, cluster: ManagedCluster | None, after: str = ""
     ) -> DeclaredResult: ...
 
     async def report_invalid_cluster(self, key: Key) -> None: ...
@@ -67,10 +67,12 @@ class _Round:
 class PassesWithDeclared:
     """Reconciles a cluster, and then the resources that refer to it."""
 
-    def __init__(self, passes: Passes, kinds: Kinds, pulse: Pulse, clock: Clock) -> None:
+    def __init__(
+        self, passes: Passes, kinds: Kinds, health_monitor: HealthMonitor, clock: Clock
+    ) -> None:
         self._passes = passes
         self._kinds = kinds
-        self._pulse = pulse
+        self._health_monitor = health_monitor
         self._clock = clock
         self._rounds: dict[tuple[Key, str], _Round] = {}
 
@@ -81,7 +83,7 @@ class PassesWithDeclared:
         result = await self._passes.reconcile(key, views)
         if result.managed is None and result.outcome != "gone":
             for plural, kind in self._kinds.items():
-                if result.outcome == "invalid" and self._pulse.versions(plural, key):
+                if result.outcome == "invalid" and self._health_monitor.versions(plural, key):
                     self._rounds.pop((key, plural), None)
                     await kind.report_invalid_cluster(key)
             return result
@@ -110,9 +112,9 @@ class PassesWithDeclared:
             again=result.again or bool(done.after),
         )
 
-    def _begin(self, key: Key, plural: str, managed: Managed | None) -> _Round | None:
+    def _begin(self, key: Key, plural: str, managed: ManagedCluster | None) -> _Round | None:
         """Returns the round to continue or to begin, or None if nothing has changed."""
-        declared = self._pulse.versions(plural, key)
+        declared = self._health_monitor.versions(plural, key)
         changes = self._kinds[plural].count_changes(key)
         if not (declared or changes or (managed and managed.has_record(plural))):
             return None

@@ -36,7 +36,7 @@ from quorate_operator.plan.declared.context import D, DeclaredContext
 from quorate_operator.plan.declared.owners import Problem, find_owners
 from quorate_operator.plan.status.events import Event
 from quorate_operator.runtime import event_objects, failures
-from quorate_operator.runtime.cluster.reconcile import Managed
+from quorate_operator.runtime.cluster.reconcile import ManagedCluster
 
 LOGGER: Final = logging.getLogger("quorate_operator.runtime.declared_pass")
 PART: Final = 100
@@ -45,7 +45,7 @@ CONCURRENT_WRITES: Final = 8
 CONCURRENT_URGENT_WRITES: Final = 32
 """The concurrency limit while a namespace is being deleted. The limit is higher, because the
 operator has only a few seconds before its Role in that namespace is deleted."""
-EVERYWHERE: Final = "all namespaces"
+ALL_NAMESPACES: Final = "all namespaces"
 
 X = TypeVar("X", bound=DeclaredContext[Any])
 A = TypeVar("A", bound=Assessment[Any, Any])
@@ -84,7 +84,7 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
     async def _observe(
         self,
         key: Key,
-        cluster: Managed | None,
+        cluster: ManagedCluster | None,
         found: tuple[D, ...],
         unseen: frozenset[str],
     ) -> X:
@@ -114,7 +114,7 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
     def _stop_watching(self, key: Key) -> None:
         """Called when no resource refers to the cluster any more."""
 
-    def _needs_pass(self, cluster: Managed | None) -> bool:
+    def _needs_pass(self, cluster: ManagedCluster | None) -> bool:
         """Whether a cluster needs a pass although no resource refers to the cluster."""
         return False
 
@@ -159,7 +159,9 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
         """Resumes normal reconciliation of a namespace that was deleted and then recreated."""
         self._released.pop(namespace, None)
 
-    async def reconcile(self, key: Key, cluster: Managed | None, after: str = "") -> DeclaredResult:
+    async def reconcile(
+        self, key: Key, cluster: ManagedCluster | None, after: str = ""
+    ) -> DeclaredResult:
         """Runs one pass. `cluster` is None if the cluster does not exist."""
         try:
             return await self._reconcile(key, cluster, after)
@@ -186,12 +188,14 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
             except KubeError as error:
                 LOGGER.warning("%s %s: %s", self.KIND, one, error.message)
 
-    async def _reconcile(self, key: Key, cluster: Managed | None, after: str) -> DeclaredResult:
+    async def _reconcile(
+        self, key: Key, cluster: ManagedCluster | None, after: str
+    ) -> DeclaredResult:
         leader = cluster.leader if cluster else ""
         found, unseen = await self._list(key)
         if not (found or unseen):
             self._stop_watching(key)
-        if not found and (EVERYWHERE in unseen or not self._needs_pass(cluster)):
+        if not found and (ALL_NAMESPACES in unseen or not self._needs_pass(cluster)):
             return DeclaredResult(failed=bool(unseen))
         context = await self._begin(await self._observe(key, cluster, found, unseen), leader)
         part, last = self._next_part(context, after)
@@ -226,7 +230,7 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
             try:
                 found += await self._kube.each(self.KIND, namespace, take)
             except KubeError as error:
-                where = namespace or EVERYWHERE
+                where = namespace or ALL_NAMESPACES
                 LOGGER.warning(
                     "%s: cannot list %ss in %s: %s", key, self.KIND, where, error.message
                 )

@@ -24,7 +24,7 @@ from quorate_operator.plan.status.events import Event
 from quorate_operator.plan.topics import status as status_plan
 from quorate_operator.plan.topics.assessment import TopicAssessment, assess
 from quorate_operator.plan.topics.context import TopicsContext
-from quorate_operator.runtime.cluster.reconcile import Managed
+from quorate_operator.runtime.cluster.reconcile import ManagedCluster
 from quorate_operator.runtime.topics_and_users import batches
 from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredReconciler
 
@@ -51,7 +51,7 @@ class TopicReconciler(DeclaredReconciler[DeclaredTopic, TopicsContext, TopicAsse
     async def _observe(
         self,
         key: Key,
-        cluster: Managed | None,
+        cluster: ManagedCluster | None,
         found: tuple[DeclaredTopic, ...],
         unseen: frozenset[str],
     ) -> TopicsContext:

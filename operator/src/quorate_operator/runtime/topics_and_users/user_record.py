@@ -63,6 +63,8 @@ class UserRecord:
         self, context: UsersContext, holders: Mapping[str, str], owners: Owners
     ) -> Record:
         manifest = managed_users.build(context.key, holders, owners)
-        manifest["metadata"]["resourceVersion"] = context.record.resource_version or kube.NOT_THERE
+        manifest["metadata"]["resourceVersion"] = (
+            context.record.resource_version or kube.CREATE_ONLY_VERSION
+        )
         WRITES.labels("child").inc()
         return managed_users.read(await self._kube.apply(manifest, MANAGER, force=True))

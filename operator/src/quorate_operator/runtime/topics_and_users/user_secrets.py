@@ -104,7 +104,7 @@ class UserSecrets:
             own = user_secret.find_own(context, one)
             password = identities.generate_random_text(self._random.choice)
             manifest = binding_secret.with_stores(manifest, own.data if own else {}, password)
-        version = change.before.resource_version if change.before else kube.NOT_THERE
+        version = change.before.resource_version if change.before else kube.CREATE_ONLY_VERSION
         metadata = {**manifest["metadata"], "resourceVersion": version}
         WRITES.labels("secret").inc()
         found = await self._kube.apply({**manifest, "metadata": metadata}, MANAGER, force=True)

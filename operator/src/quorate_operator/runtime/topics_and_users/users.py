@@ -32,7 +32,7 @@ from quorate_operator.plan.access.assessment import (
 from quorate_operator.plan.access.context import UsersContext
 from quorate_operator.plan.declared.owners import Problem
 from quorate_operator.plan.status.events import Event
-from quorate_operator.runtime.cluster.reconcile import Managed
+from quorate_operator.runtime.cluster.reconcile import ManagedCluster
 from quorate_operator.runtime.topics_and_users import batches, user_secrets
 from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredReconciler
 from quorate_operator.runtime.topics_and_users.user_record import UserRecord
@@ -68,7 +68,7 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
     def _stop_watching(self, key: Key) -> None:
         self._secrets.versions.record(key, {})
 
-    def _needs_pass(self, cluster: Managed | None) -> bool:
+    def _needs_pass(self, cluster: ManagedCluster | None) -> bool:
         return cluster is not None and cluster.has_record(model.USER_PLURAL)
 
     def _parse(self, raw: Json) -> DeclaredUser:
@@ -77,7 +77,7 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
     async def _observe(
         self,
         key: Key,
-        cluster: Managed | None,
+        cluster: ManagedCluster | None,
         found: tuple[DeclaredUser, ...],
         unseen: frozenset[str],
     ) -> UsersContext:

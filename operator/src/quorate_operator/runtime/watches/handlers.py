@@ -23,7 +23,7 @@ from quorate_operator.runtime.watches import watch_events
 from quorate_operator.runtime.watches.watch_events import DECLARED, WATCHED
 
 FIRST_PAUSE_S: Final = 1.0
-LONGEST_PAUSE_S: Final = 60.0
+MAX_PAUSE_S: Final = 60.0
 
 
 class Receiver(Protocol):
@@ -110,7 +110,7 @@ class EndlessBackoff:
         pause_s = FIRST_PAUSE_S
         while True:
             yield pause_s
-            pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
+            pause_s = min(2 * pause_s, MAX_PAUSE_S)
 
 
 def settings() -> kopf.OperatorSettings:

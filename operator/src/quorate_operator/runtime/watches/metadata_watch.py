@@ -16,7 +16,7 @@ from quorate_operator.facts import Json
 
 LOGGER: Final = logging.getLogger(__name__)
 FIRST_PAUSE_S: Final = 1.0
-LONGEST_PAUSE_S: Final = 15.0
+MAX_PAUSE_S: Final = 15.0
 Receive = Callable[[str, Json], None]
 
 
@@ -35,7 +35,7 @@ async def follow(watcher: Watcher, kind: str, namespace: str, receive: Receive) 
         except KubeError as error:
             if pause_s == FIRST_PAUSE_S:
                 LOGGER.warning("cannot watch %ss in %s: %s", kind, namespace, error.message)
-            pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
+            pause_s = min(2 * pause_s, MAX_PAUSE_S)
         else:
             pause_s = FIRST_PAUSE_S
         await asyncio.sleep(pause_s)

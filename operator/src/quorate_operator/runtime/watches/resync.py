@@ -30,13 +30,13 @@ from quorate_operator.facts import Json
 from quorate_operator.metrics import UNSEEN_NAMESPACES
 from quorate_operator.names import CLUSTER_LABEL, Key
 from quorate_operator.runtime.budget import Budget
-from quorate_operator.runtime.health import ObjectRef, Pulse
+from quorate_operator.runtime.health import HealthMonitor, ObjectRef
 from quorate_operator.runtime.watches import watch_events
 
 LOGGER: Final = logging.getLogger("quorate_operator.runtime.resync")
 RESYNC_S: Final = 120.0
 RETRY_S: Final = 2.0
-PACE_S: Final = 0.05
+FIRST_PASS_DELAY_S: Final = 0.05
 """The delay between the first passes of two clusters. The delay keeps a starting operator from
 sending a burst of requests. During a burst, requests to the brokers could time out before the
 operator reads the responses."""
@@ -76,7 +76,7 @@ class Resync:
         kube_client: Lister,
         namespaces: tuple[str, ...],
         workers: WorkerPool,
-        pulse: Pulse,
+        health_monitor: HealthMonitor,
         budget: Budget,
     ) -> None:
         self._kube = kube_client
@@ -86,7 +86,7 @@ class Resync:
         self._versions: dict[str, dict[ObjectRef, str]] = {}
         """The versions in the last list, for each resource type that is not watched."""
         self._workers = workers
-        self._pulse = pulse
+        self._health_monitor = health_monitor
         self._budget = budget
 
     async def run(self, listed: asyncio.Event) -> None:
@@ -103,7 +103,7 @@ class Resync:
             listed.set()
             for key in sorted(absent if first else missed, key=str):
                 self._workers.wake(key)
-            pause_s = min(PACE_S, SPREAD_S / max(1, len(clusters)))
+            pause_s = min(FIRST_PASS_DELAY_S, SPREAD_S / max(1, len(clusters)))
             for key in clusters:
                 if self._workers.ensure_worker(key):
                     await asyncio.sleep(pause_s)
@@ -116,7 +116,7 @@ class Resync:
         clusters, unseen = await self._list(model.PLURAL, frozenset())
         UNSEEN_NAMESPACES.set(len(unseen))
         late = await self._restore_rollouts(unseen)
-        self._pulse.record_success()
+        self._health_monitor.record_success()
         missed = late | self._find_missed_changes(model.PLURAL, clusters, unseen)
         named: dict[Key, None] = {}
         for plural in (*watch_events.DECLARED, *(plural for _, plural in watch_events.WATCHED)):
@@ -185,7 +185,7 @@ class Resync:
         for namespace in self._namespaces:
             if namespace in without:
                 continue
-            self._pulse.record_attempt()
+            self._health_monitor.record_attempt()
             try:
                 if plural in watch_events.DECLARED:
                     take = functools.partial(watch_events.summary, plural)
@@ -214,4 +214,4 @@ class Resync:
             for one in found
         }
         hidden = {namespace for namespace in unseen if namespace is not None}
-        return {thing.key for thing in self._pulse.record_list(plural, versions, hidden)}
+        return {thing.key for thing in self._health_monitor.record_list(plural, versions, hidden)}

@@ -25,7 +25,7 @@ from quorate_operator.runtime.watches.metadata_watch import Watcher
 
 LOGGER: Final = logging.getLogger("quorate_operator.runtime.secret_versions")
 PAUSE_S: Final = 120.0
-PACE_S: Final = 1.0
+MIN_LIST_INTERVAL_S: Final = 1.0
 """Minimum time between two lists."""
 RETRY_S: Final = 10.0
 """The delay before a rejected write is retried. The operator has to poll, because it gets no event
@@ -109,7 +109,7 @@ class SecretVersions:
                 self._report(due)
                 for key in sorted(due | await self.find_changed(suspect), key=str):
                     wake(key)
-                await asyncio.sleep(PACE_S)
+                await asyncio.sleep(MIN_LIST_INTERVAL_S)
 
     async def _watch(self, watcher: Watcher, namespace: str) -> NoReturn:
         receive = functools.partial(self._receive, namespace)

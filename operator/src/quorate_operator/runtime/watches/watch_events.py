@@ -5,7 +5,8 @@
 This module does no I/O and does not depend on the operator framework (kopf), so the simulator can
 use it too.
 
-Read next: `health.py` for the `Pulse`, which records the versions; `handlers.py`, `resync.py`.
+Read next: `health.py` for the `HealthMonitor`, which records the versions; `handlers.py`,
+`resync.py`.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from quorate_operator import model
 from quorate_operator.facts import Json
 from quorate_operator.manifests import declared
 from quorate_operator.names import CLUSTER_LABEL, Key
-from quorate_operator.runtime.health import ObjectRef, Pulse
+from quorate_operator.runtime.health import HealthMonitor, ObjectRef
 
 WATCHED: Final = (
     ("v1", "pods"),
@@ -41,15 +42,15 @@ DECLARED: Final = (model.TOPIC_PLURAL, model.USER_PLURAL)
 class WatchEventFilter:
     """Receives watch events, and wakes a cluster's worker for each new change."""
 
-    def __init__(self, pulse: Pulse, wake: Callable[[Key], None]) -> None:
-        self._pulse = pulse
+    def __init__(self, health_monitor: HealthMonitor, wake: Callable[[Key], None]) -> None:
+        self._health_monitor = health_monitor
         self._wake = wake
 
     def deliver(self, plural: str, what: str | None, metadata: Json) -> None:
         """Handles an event. `what` is ADDED, MODIFIED, DELETED, or None for the initial list."""
         found = object_ref(plural, metadata)
         version = "" if what == "DELETED" else str(metadata.get("resourceVersion", ""))
-        if self._pulse.record_event(found, version):
+        if self._health_monitor.record_event(found, version):
             self._wake(found.key)
 
 

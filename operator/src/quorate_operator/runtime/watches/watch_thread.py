@@ -19,11 +19,11 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Final, NoReturn
 
 from quorate_operator.facts import Json
-from quorate_operator.runtime.watches.handlers import FIRST_PAUSE_S, LONGEST_PAUSE_S
+from quorate_operator.runtime.watches.handlers import FIRST_PAUSE_S, MAX_PAUSE_S
 from quorate_operator.runtime.watches.watch_events import WatchEventFilter
 
 LOGGER: Final = logging.getLogger("quorate_operator.runtime.watch_thread")
-CALM_S: Final = 600.0
+BACKOFF_RESET_S: Final = 600.0
 """The time without an error after which the restart delay is reset."""
 Run = Callable[[], Coroutine[Any, Any, None]]
 
@@ -53,10 +53,10 @@ async def watch(run: Run, listed: asyncio.Event) -> NoReturn:
         ended: asyncio.Future[str] = loop.create_future()
         threading.Thread(target=_run, args=(run, loop, ended), name="kopf", daemon=True).start()
         why = await ended
-        pause_s = FIRST_PAUSE_S if loop.time() - began_s > CALM_S else pause_s
+        pause_s = FIRST_PAUSE_S if loop.time() - began_s > BACKOFF_RESET_S else pause_s
         LOGGER.warning("the watches have ended and restart in %g s: %s", pause_s, why)
         await asyncio.sleep(pause_s)
-        pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
+        pause_s = min(2 * pause_s, MAX_PAUSE_S)
 
 
 def _run(run: Run, loop: asyncio.AbstractEventLoop, ended: asyncio.Future[str]) -> None:

@@ -19,6 +19,7 @@ from quorate_broker import config
 from quorate_broker.admin import app
 from quorate_broker.admin.flanking_registry import FlankingNode
 from quorate_broker.admin.view import (
+    AppliedSettings,
     BrokerInfo,
     Counters,
     Decommission,
@@ -29,7 +30,6 @@ from quorate_broker.admin.view import (
     Overview,
     PartitionState,
     SecurityStatus,
-    Standing,
 )
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image, PartitionInfo, Topic
@@ -55,7 +55,7 @@ def member(node_id: int, alive: bool = True) -> BrokerInfo:
         disks=(DiskSpace("/data", 50, 100),),
         feature_level=3,
         filling=node_id == 3,
-        standing=Standing(4, True, ("a",), ("b",), ("c",)) if node_id == 1 else None,
+        standing=AppliedSettings(4, True, ("a",), ("b",), ("c",)) if node_id == 1 else None,
     )
 
 

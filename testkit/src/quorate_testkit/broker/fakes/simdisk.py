@@ -20,8 +20,10 @@ import random
 from collections import Counter
 from collections.abc import Callable, Sequence
 
-from quorate_broker.log.disk import Buffer, Unsynced, sync_each
+from quorate_broker.log.disk import UNLIMITED_BYTES, Buffer, Unsynced, sync_each
 
+DEFAULT_CAPACITY = 1 << 40
+"""A disk of this capacity reports that it has no size limit."""
 Fault = Callable[[str, str], int | None]
 """Takes an operation and a path, and returns an errno or None."""
 Misread = Callable[[str, int], int | None]
@@ -37,8 +39,8 @@ class PowerCutError(Exception):
 class _File:
     """An inode: the content that reads return, the durable content, and the changes in between."""
 
-    def __init__(self, birthmark: str) -> None:
-        self.birthmark = birthmark
+    def __init__(self, file_identity: str) -> None:
+        self.file_identity = file_identity
         self.content = bytearray()
         self.modified_ms = 0
         self.durable = bytearray()
@@ -70,7 +72,7 @@ def _apply(content: bytearray, at: int, data: bytes | None) -> None:
 class SimDisk:
     """Implements `log.disk.Disk`. `seen` counts operations and crash effects, for coverage."""
 
-    def __init__(self, source: random.Random, capacity: int = 1 << 40) -> None:
+    def __init__(self, source: random.Random, capacity: int = DEFAULT_CAPACITY) -> None:
         self.fault: Fault | None = None
         self.misread: Misread | None = None
         self.cut_power_after: int | None = None
@@ -302,12 +304,12 @@ class SimDisk:
         self._before("exists", path)
         return path in self._names or path in self._folders
 
-    def birthmark(self, path: str) -> str:
+    def file_identity(self, path: str) -> str:
         path = posixpath.normpath(path)
-        self._before("birthmark", path)
+        self._before("file_identity", path)
         if path not in self._names:
             raise _error(errno.ENOENT, path)
-        return self._names[path].birthmark
+        return self._names[path].file_identity
 
     def free_bytes(self, path: str) -> int:
         self._before("free_bytes", path)
@@ -315,7 +317,7 @@ class SimDisk:
 
     def total_bytes(self, path: str) -> int:
         self._before("total_bytes", path)
-        return 1 << 62 if self.capacity == 1 << 40 else self.capacity  # the default is unlimited
+        return UNLIMITED_BYTES if self.capacity == DEFAULT_CAPACITY else self.capacity
 
     def lock(self, path: str) -> int | None:
         path = posixpath.normpath(path)
@@ -443,7 +445,7 @@ class SimDisk:
 
     @property
     def _has_end(self) -> bool:
-        return self.capacity < 1 << 40 or self.foreign_bytes > 0
+        return self.capacity < DEFAULT_CAPACITY or self.foreign_bytes > 0
 
     def _missing(self, file: _File, end: int) -> int:
         """How many bytes of space are missing for the file to reach `end`."""

@@ -23,11 +23,11 @@ from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import size
 from quorate_operator.plan.objects import children
 from quorate_operator.plan.rollout import permit, restart_safety, rollout
-from quorate_operator.plan.rollout.outdated import Why
+from quorate_operator.plan.rollout.outdated import RestartReason
 from quorate_operator.plan.rollout.rollout import Rollout
 from quorate_operator.plan.volumes import volume_owners, volumes
 from quorate_operator.runtime import workers
-from quorate_operator.runtime.health import ObjectRef, Pulse
+from quorate_operator.runtime.health import HealthMonitor, ObjectRef
 from quorate_operator.runtime.watches import handlers
 from quorate_operator.runtime.watches.resync import Resync
 from quorate_testkit.operator.objects import Json, copied
@@ -61,7 +61,12 @@ def _leader_not_last(patch: Patch) -> None:
     before = rollout._restart_step
 
     def one(
-        context: ReconcileContext, cluster: ClusterState, pod: Pod, why: Why, *, granted: bool
+        context: ReconcileContext,
+        cluster: ClusterState,
+        pod: Pod,
+        why: RestartReason,
+        *,
+        granted: bool,
     ) -> Rollout:
         found = before(context, cluster, pod, why, granted=granted)
         if not any(isinstance(step, Transfer) for step in found.steps):
@@ -120,13 +125,15 @@ def _volumes_of_the_set(patch: Patch) -> None:
 
 def _no_waking(patch: Patch) -> None:
     """Events of watches are recorded but trigger no pass, so that lists find no change either."""
-    before = Pulse.record_event
+    before = HealthMonitor.record_event
 
-    def record_without_waking(pulse: Pulse, thing: ObjectRef, version: str) -> bool:
-        before(pulse, thing, version)
+    def record_without_waking(
+        health_monitor: HealthMonitor, thing: ObjectRef, version: str
+    ) -> bool:
+        before(health_monitor, thing, version)
         return False
 
-    patch.setattr(Pulse, "record_event", record_without_waking)
+    patch.setattr(HealthMonitor, "record_event", record_without_waking)
 
 
 def _no_resync(patch: Patch) -> None:
@@ -136,7 +143,7 @@ def _no_resync(patch: Patch) -> None:
 
 def _no_farewell(patch: Patch) -> None:
     """Lists no longer detect deleted objects."""
-    patch.setattr(Pulse, "_find_deleted", lambda *_: [])
+    patch.setattr(HealthMonitor, "_find_deleted", lambda *_: [])
 
 
 def _no_second_look(patch: Patch) -> None:

@@ -23,7 +23,7 @@ from quorate_operator.facts import DefaultImage, Pod, View
 from quorate_operator.names import Key
 from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.cluster.reconcile import Reconciler, Result
-from quorate_operator.runtime.health import Pulse
+from quorate_operator.runtime.health import HealthMonitor
 from quorate_operator.runtime.leadership.claims import Claims
 from quorate_operator.runtime.leadership.lease import Lease, LeaseLost
 from quorate_operator.runtime.topics_and_users.declared import Kinds, PassesWithDeclared
@@ -124,7 +124,7 @@ class Operator:
     async def _active(self) -> None:
         clock = loop.VirtualClock()
         sources, admin = self._brokers.connect(self.life)
-        budget, pulse, listed = Budget(), Pulse(clock), asyncio.Event()
+        budget, health_monitor, listed = Budget(), HealthMonitor(clock), asyncio.Event()
         image = DefaultImage("quorate-broker", "0.1.0")
         topics = TopicReconciler(self.api, admin, self.namespaces, clock)
         reconciler = Reconciler(self.api, admin, image, clock, budget)
@@ -132,34 +132,34 @@ class Operator:
         secrets = UserSecrets(self.api, self.life.random, certificates.seeded(1), versions)
         users = UserReconciler(self.api, admin, self.namespaces, clock, secrets)
         kinds: Kinds = {model.TOPIC_PLURAL: topics, model.USER_PLURAL: users}
-        passes: Passes = PassesWithDeclared(reconciler, kinds, pulse, clock)
+        passes: Passes = PassesWithDeclared(reconciler, kinds, health_monitor, clock)
         if self.release:
             passes = Claims(passes, self.api, self.release, clock, budget)
         async with asyncio.TaskGroup() as group:
             reporting_passes = _ReportedPasses(self, passes)
             workers = Workers(group, reporting_passes, sources, clock, LIMITS)
             wakers = Wakers(workers, self._watcher.saw)
-            resync = Resync(self.api, self.namespaces, wakers, pulse, budget)
+            resync = Resync(self.api, self.namespaces, wakers, health_monitor, budget)
             group.create_task(resync.run(listed))
             group.create_task(versions.run(self.api, wakers.wake))
-            group.create_task(self._probe(pulse))
+            group.create_task(self._probe(health_monitor))
             await listed.wait()
             watches = Watches(
                 self.namespaces,
                 self._cluster,
                 self.api,
-                WatchEventFilter(pulse, wakers.wake_by_watch),
+                WatchEventFilter(health_monitor, wakers.wake_by_watch),
             )
             with contextlib.closing(watches) as self.watches:
                 await watches.run()
 
-    async def _probe(self, pulse: Pulse) -> None:
+    async def _probe(self, health_monitor: HealthMonitor) -> None:
         """The kubelet's liveness probe (`/livez`)."""
-        while not pulse.trouble:
+        while not health_monitor.trouble:
             await asyncio.sleep(PROBE_S)
-            pulse.beat()
+            health_monitor.beat()
         self._watcher.saw("an operator missed events and was restarted")
-        self._watcher.note(f"{self.name}: {pulse.trouble}")
+        self._watcher.note(f"{self.name}: {health_monitor.trouble}")
         self.kill()
 
     # Called by `_ReportedPasses`.

@@ -1,7 +1,7 @@
 """Cluster-wide settings of the simulated brokers, which all brokers receive simultaneously.
 
 The settings are part of the metadata. One setting takes effect only at startup, and a broker that
-runs with another value reports that (`Standing`).
+runs with another value reports that (`AppliedSettings`).
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from quorate_operator.facts import Standing
+from quorate_operator.facts import AppliedSettings
 
 NEEDS_RESTART: Final = "raft.heartbeat.interval.ms"
 
@@ -33,5 +33,5 @@ class Shared:
         """The startup-only setting of a broker that starts now."""
         return self.values.get(NEEDS_RESTART, "")
 
-    def standing(self, began_with: str) -> Standing:
-        return Standing(self.version, restart=began_with != self.at_start())
+    def standing(self, began_with: str) -> AppliedSettings:
+        return AppliedSettings(self.version, restart=began_with != self.at_start())

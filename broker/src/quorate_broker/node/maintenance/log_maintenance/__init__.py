@@ -23,7 +23,7 @@ from quorate_broker.node.maintenance.log_maintenance.scrubbing import LogScrubbi
 log = logging.getLogger(__name__)
 """The level of this logger applies to all three tasks."""
 
-LISTENED = (
+WATCHED_SETTINGS = (
     *(row.name for row in config.TOPIC_SETTINGS.values()),
     "log.cleaner.backoff.ms",
     "log.cleaner.enable",
@@ -43,7 +43,7 @@ class LogMaintenance:
         self.retention = LogRetention(parts, disk_space)
         self.compaction = LogCompaction(parts, disks, disk_space)
         self.scrubbing = LogScrubbing(parts, disks)
-        parts.dynamic_config.on_change(LISTENED, self._apply_settings)
+        parts.dynamic_config.on_change(WATCHED_SETTINGS, self._apply_settings)
 
     async def run(self) -> None:
         try:

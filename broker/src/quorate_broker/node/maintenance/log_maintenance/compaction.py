@@ -80,7 +80,7 @@ class LogCompaction(MaintenanceTask):
 
     async def clean(self, topic: Topic, partition: Partition) -> bool:
         """Compact one log if it is due, and return whether it was compacted."""
-        if partition.is_out:
+        if partition.is_stopped:
             return False
         given_up = self._failed_cleanings.get(partition)
         if given_up is not None and given_up.is_current:
@@ -109,7 +109,7 @@ class LogCompaction(MaintenanceTask):
             log.exception("%s: compaction failed, and waits for new segments", partition.name)
             self._failed_cleanings[partition] = cleaning
             return False
-        if cleaned is None or partition.is_out or partition.replica.log is not found:
+        if cleaned is None or partition.is_stopped or partition.replica.log is not found:
             return False
         taken = found.swap(cleaned)
         partition.kick()
@@ -134,11 +134,11 @@ class LogCompaction(MaintenanceTask):
 
     async def _run_cleaning(
         self, partition: Partition, cleaning: cleaner.Cleaning, throttle: ByteRateLimit
-    ) -> cleaner.Cleaned | None:
+    ) -> cleaner.CleanerResult | None:
         """Compact in the background thread. Stops if the replica is closed or fails."""
 
         def look() -> None:
-            if partition.is_out:
+            if partition.is_stopped:
                 cleaning.stop()
 
         partition.add_waiter(look)
@@ -154,7 +154,7 @@ class LogCompaction(MaintenanceTask):
     def _cleaning_failed(
         self, partition: Partition, cleaning: cleaner.Cleaning, error: OSError | CorruptLogError
     ) -> None:
-        if partition.is_out or not cleaning.is_current:
+        if partition.is_stopped or not cleaning.is_current:
             return  # the error is harmless: retention or recovery has deleted the input files
         if isinstance(error, OSError) and error.errno in FULL:
             log.warning("%s: compaction postponed: %s", partition.name, error)
@@ -162,7 +162,7 @@ class LogCompaction(MaintenanceTask):
             take_offline(partition, error)
 
 
-def _log_cleaning(partition: Partition, cleaned: cleaner.Cleaned) -> None:
+def _log_cleaning(partition: Partition, cleaned: cleaner.CleanerResult) -> None:
     log.info(
         "%s: compacted up to offset %d: %d KiB became %d, %d records and %d tombstones removed",
         partition.name,

@@ -36,7 +36,7 @@ SEGMENTS_PER_DISK = 64
 SEGMENTS_PER_PARTITION = 8
 """With `drop-oldest`, segments are sized so that the disk has room for this many segments per
 partition. The active segments then take at most an eighth of the disk."""
-LEAST_SEGMENT_BYTES = 64 << 10
+MIN_SEGMENT_BYTES = 64 << 10
 
 
 class LogRetention(MaintenanceTask):
@@ -102,7 +102,7 @@ class LogRetention(MaintenanceTask):
         if self._settings.storage_full_policy != DROP_OLDEST or not total_bytes:
             return NO_LIMIT
         count = SEGMENTS_PER_PARTITION * len(tuple(self._parts.replica_manager))
-        return max(LEAST_SEGMENT_BYTES, total_bytes // max(SEGMENTS_PER_DISK, count))
+        return max(MIN_SEGMENT_BYTES, total_bytes // max(SEGMENTS_PER_DISK, count))
 
     def limit_segment(self, partition: Partition) -> None:
         """Limit the segment size of a newly opened log, without waiting for the next check."""

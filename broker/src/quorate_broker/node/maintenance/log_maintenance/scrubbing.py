@@ -62,18 +62,18 @@ class LogScrubbing(MaintenanceTask):
         """Read and verify the sealed segments of one log."""
         found = partition.replica.log
         round_ = Scrub(found)
-        while partition.replica.log is found and not partition.is_out:
+        while partition.replica.log is found and not partition.is_stopped:
             before = round_.bytes_read
             try:
                 with partition.busy():
                     damage = await self._disks.call(lambda: round_.step(STEP_BYTES), WorkQueue.SLOW)
             except OSError as error:
-                if not partition.is_out:
+                if not partition.is_stopped:
                     take_offline(partition, error)
                 return
             if damage is None:
                 return
-            if partition.replica.log is found and not partition.is_out:
+            if partition.replica.log is found and not partition.is_stopped:
                 _handle_damage(partition, [one for one in damage if round_.is_current(one)])
             rate = self._settings.log_scrub_max_bytes_per_second
             await asyncio.sleep((round_.bytes_read - before) / rate)

@@ -45,7 +45,7 @@ class MaintenanceTask:
         for topic in tuple(self._parts.controller.image.topics.values()):
             for info in topic.partitions:
                 partition = replica_manager.peek(topic.id, info.index)
-                if partition is not None and not partition.is_out:
+                if partition is not None and not partition.is_stopped:
                     yield topic, partition
 
 

@@ -25,7 +25,7 @@ from quorate_broker.net.clients import server
 from quorate_broker.net.clients.limits import ConnectionLimits
 from quorate_broker.net.peers.peers import Handler
 from quorate_broker.node.components import BrokerComponents
-from quorate_broker.node.environment import LEAST_RESERVE_BYTES, Environment
+from quorate_broker.node.environment import MIN_RESERVE_BYTES, Environment
 from quorate_broker.node.main import Node
 from quorate_broker.node.workers import WorkQueue
 from quorate_broker.partition.partition import Partition
@@ -193,7 +193,7 @@ class Machine:
             native=native_path.make_environment(cluster, self) if self.is_native else None,
             ballast_bytes=BALLAST_BYTES,
             least_reserve_bytes=(
-                RESERVE_BYTES if cluster.options.short_disk else LEAST_RESERVE_BYTES
+                RESERVE_BYTES if cluster.options.short_disk else MIN_RESERVE_BYTES
             ),
         )
         with loop.entered():
