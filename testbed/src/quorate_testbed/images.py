@@ -13,7 +13,7 @@ import shutil
 import threading
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from quorate_testbed import base, binaries, charts, cluster, native, oci, paths
@@ -21,6 +21,7 @@ from quorate_testbed.progress import step
 from quorate_testbed.shell import run
 
 PYTHON = "3.13"
+SITE_PACKAGES = f"/opt/quorate/lib/python{PYTHON}/site-packages"
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 """By the names that container engines have for them."""
 LIBC = "manylinux_2_28"
@@ -90,7 +91,7 @@ def build_and_load(target: cluster.Cluster, names: Sequence[str] = EVERY) -> Non
     guides' commands work as they stand.
     """
     for image, archive in build_all(names).items():
-        with step(f"Load {image.short}") as shown:
+        with _LAYOUT, step(f"Load {image.short}") as shown:
             if not target.load_image(archive, image.reference):
                 shown.note = "already there"
             if image.package:
@@ -119,22 +120,49 @@ def build(image: Image) -> Path:
     stamp = _stamp(image.name)
     layout = paths.cache() / "images" / "layout"
     key = _key(image, root)
-    if not (stamp.exists() and stamp.read_text() == key and _in_layout(layout, image)):
-        context = make_context(image, paths.cache() / "contexts" / image.name)
-        base.make()
-        with step(f"Build {image.short}"):
-            base.buildah(
-                *("bud", "--layers", "--isolation=chroot", "--network=host", "--pull-never"),
-                *("--build-arg", f"BASE={root}", "--tag", image.short),
-                *("--file", paths.REPOSITORY / image.dockerfile, context),
-            )
-            source = f"localhost/{image.short}"
-            with _LAYOUT:
-                layout.parent.mkdir(exist_ok=True)
-                base.buildah("push", "-q", *CHEAPLY, source, f"oci:{layout}:{image.reference}")
-                oci.Layout(layout).prune()
-            stamp.write_text(key)
+    is_compiled = not (image.has_extension and native.needs_compiling())
+    if is_compiled and _has_stamp(image, key) and _in_layout(layout, image):
+        return layout
+    context = paths.cache() / "contexts" / image.name
+    make_context(replace(image, has_extension=False), context)
+    base.make()
+    with step(f"Build {image.short}"):
+        # Caching each layer takes time, which pays off only for images with our own code.
+        base.buildah(
+            *("bud", f"--layers={bool(image.package)}", "--isolation=chroot", "--network=host"),
+            *("--pull-never", "--build-arg", f"BASE={root}", "--tag", image.short),
+            *("--file", paths.REPOSITORY / image.dockerfile, context),
+        )
+        source, extension = f"localhost/{image.short}", _extension_key(image)
+        if image.has_extension and extension:
+            _add_extension(source)
+        with _LAYOUT:
+            layout.parent.mkdir(exist_ok=True)
+            base.buildah("push", "-q", *CHEAPLY, source, f"oci:{layout}:{image.reference}")
+            oci.Layout(layout).prune()
+        stamp.write_text(key + extension)
     return layout
+
+
+def _add_extension(name: str) -> None:
+    """The extension is the last layer, so that the others can be built while cargo compiles it."""
+    container = base.buildah("from", "--pull-never", name).strip()
+    try:
+        base.buildah("copy", "-q", container, native.build(), f"{SITE_PACKAGES}/")
+        base.buildah("commit", "-q", container, name)
+    finally:
+        base.buildah("rm", container)
+
+
+def _has_stamp(image: Image, key: str) -> bool:
+    """Whether the image was last built from these inputs and from the current extension."""
+    stamp = _stamp(image.name)
+    return stamp.exists() and stamp.read_text() == key + _extension_key(image)
+
+
+def _extension_key(image: Image) -> str:
+    """Waits until the image's extension is compiled. Returns "" for an image without it."""
+    return native.identify() if IMAGES[image.on or image.name].has_extension else ""
 
 
 def build_key(name: str) -> str:
@@ -185,7 +213,7 @@ def _build_with_docker(image: Image) -> Path:
         _build_with_docker(IMAGES[image.on])
     stamp = _stamp(image.name)
     key = _key(image, "docker")
-    if not (stamp.exists() and stamp.read_text() == key and _in_engine(image)):
+    if not (_has_stamp(image, key) and _in_engine(image)):
         with step(f"Build {image.short} with Docker"):
             context = make_context(image, paths.cache() / "contexts" / image.name)
             dockerfile = paths.REPOSITORY / image.dockerfile
@@ -193,7 +221,7 @@ def _build_with_docker(image: Image) -> Path:
             command = ["docker", "build", "--tag", image.short, "--file", dockerfile, *under]
             run([*command, context], timeout_s=1800)
             stamp.parent.mkdir(exist_ok=True)
-            stamp.write_text(key)
+            stamp.write_text(key + _extension_key(image))
     return stamp
 
 
@@ -203,7 +231,7 @@ def _in_engine(image: Image) -> bool:
 
 
 def _key(image: Image, root: str) -> str:
-    """A hash of everything that goes into the image."""
+    """A hash of everything that goes into the image, except the extension."""
     files = [paths.REPOSITORY / image.dockerfile]
     if image.package:
         files += list(_sources(paths.REPOSITORY / image.package.split("_")[1]))
@@ -212,8 +240,7 @@ def _key(image: Image, root: str) -> str:
     if image.program:
         return paths.hash_files(files, paths.REPOSITORY, root, binaries.program(image.program).name)
     recipe = (SCRIPT, PYTHON, f"{native.MACHINE}-{LIBC}", root, _requirements(image))
-    extension = [native.identify()] if image.has_extension else []
-    return paths.hash_files(files, paths.REPOSITORY, *recipe, *extension)
+    return paths.hash_files(files, paths.REPOSITORY, *recipe)
 
 
 def _sources(member: Path) -> Iterator[Path]:
@@ -274,7 +301,8 @@ def _copy_tree(source: Path, target: Path) -> None:
 
 def _in_layout(layout: Path, image: Image) -> bool:
     try:
-        oci.Layout(layout).find(image.reference)
+        with _LAYOUT:
+            oci.Layout(layout).find(image.reference)
     except Exception:  # noqa: BLE001 - whatever is wrong with it, it is built again
         return False
     return True

@@ -49,13 +49,18 @@ def allow_secrets(kubectl: kube.Kubectl) -> None:
 def ready(name: str, *, nodes: int = 1, wanted: Sequence[str] = images.EVERY) -> cluster.Cluster:
     """Returns a running cluster of that name with the images and the operator, from any state.
 
-    The images are built in parallel with the creation of the cluster.
+    The images are built in parallel with the creation of the cluster. The operator starts
+    without waiting for the other images, because the broker's extension takes longest.
     """
     target = cluster.connect(name)
+    others = [image for image in wanted if image != "operator"]
     with ThreadPoolExecutor() as beside:
         creation = beside.submit(target.create, nodes=nodes)
-        images.build_all(wanted)
+        building = beside.submit(images.build_all, others)
+        images.build_all(["operator"])
         creation.result()
-    images.build_and_load(target, wanted)
-    install(target)
+        images.build_and_load(target, ["operator"])
+        install(target)
+        building.result()
+    images.build_and_load(target, others)
     return target

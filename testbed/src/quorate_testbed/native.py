@@ -42,14 +42,23 @@ def cargo_variables() -> dict[str, str]:
 
 def build(machine: str = MACHINE, sources: Path = SOURCES) -> Path:
     """Builds the library for `x86_64` or `aarch64`. Raises BedError with the reason."""
-    files = [sources / "Cargo.toml", sources / "Cargo.lock", *sources.glob("src/**/*.rs")]
-    library = paths.cache() / "native" / paths.hash_files(files, sources, machine) / FILE
+    library = _locate(machine, sources)
     library.parent.mkdir(parents=True, exist_ok=True)
     with (library.parent.parent / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # all checkouts share cargo's folder
         if not library.exists():
             _replace(_compile(machine, sources), library)
     return library
+
+
+def needs_compiling() -> bool:
+    """Whether `build` would have to wait for cargo."""
+    return shutil.which("cargo") is not None and not _locate(MACHINE, SOURCES).exists()
+
+
+def _locate(machine: str, sources: Path) -> Path:
+    files = [sources / "Cargo.toml", sources / "Cargo.lock", *sources.glob("src/**/*.rs")]
+    return paths.cache() / "native" / paths.hash_files(files, sources, machine) / FILE
 
 
 def _compile(machine: str, sources: Path) -> Path:
