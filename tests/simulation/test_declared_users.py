@@ -32,6 +32,7 @@ def test_every_action_occurred():
     assert WANTED_WITH_USERS - seen.keys() == set()
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("name", user_mutations.MUTATIONS)
 def test_a_safeguard_that_is_taken_away_breaks_its_law(name, monkeypatch):
     mutation = user_mutations.MUTATIONS[name]

@@ -153,6 +153,7 @@ def test_a_broker_that_does_not_replay_its_append_journal_is_caught(
     assert is_caught("it has None", 36)
 
 
+@pytest.mark.quick
 def test_a_broker_that_lends_no_log_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DataPath, "lend", lambda *_: None)
     monkeypatch.setattr(run, "HEAL_US", 5_000_000)
@@ -160,6 +161,7 @@ def test_a_broker_that_lends_no_log_is_caught(monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.mark.usefixtures("pure_python")
+@pytest.mark.quick
 def test_a_restored_topic_whose_open_replicas_announce_no_leader_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
