@@ -42,6 +42,7 @@ def test_no_write_waits_for_one_slow_disk(tmp_path: pathlib.Path) -> None:
 
 
 @pytest.mark.full
+@pytest.mark.alone
 def test_one_slow_disk_at_most_doubles_the_p99_of_the_others(
     tmp_path: pathlib.Path, record_property: Callable[[str, object], None]
 ) -> None:
@@ -52,6 +53,7 @@ def test_one_slow_disk_at_most_doubles_the_p99_of_the_others(
 
 
 @pytest.mark.full
+@pytest.mark.alone
 def test_producers_wait_at_most_two_seconds_for_a_killed_leader_and_one_for_a_stopped_one(
     tmp_path: pathlib.Path, record_property: Callable[[str, object], None]
 ) -> None:

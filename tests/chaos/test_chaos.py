@@ -66,6 +66,7 @@ def test_the_native_data_path_loses_nothing_in_power_cuts_and_partitions(
 
 
 @pytest.mark.full
+@pytest.mark.alone
 @pytest.mark.timeout(900)
 def test_240_partitions_with_small_batches_lose_nothing_in_the_append_journal(
     tmp_path: pathlib.Path,

@@ -75,7 +75,9 @@ def test_each_test_runs_in_exactly_one_part_and_no_part_is_empty(
         source = (paths.REPOSITORY / file).read_text(encoding="utf-8")
         found = [part for part in parts.PARTS if selects(part, file, [*markers], source)]
         assert len(found) == 1, f"{file} with {set(markers)}: add a part in suite/parts.py"
-        used[found[0].label, found[0].tier] += 1
+        name, tier = found[0].name, found[0].tier
+        sharing = parts.select([name], [tier]) if tiers.is_split_by_test(name, tier) else found
+        used.update((part.label, tier) for part in sharing)
     required = [one for one in parts.PARTS if one.name in tiers.TIME_LIMITS_S]
     assert [one for one in required if not (one.may_be_empty or used[one.label, one.tier])] == []
     assert all("timeout" in markers for markers in collected.values())
@@ -175,7 +177,7 @@ def test_a_background_part_has_a_low_priority_and_a_session_of_its_own(
 
 
 def test_tracks_run_side_by_side_and_a_part_fails_with_its_set_up(run: Run) -> None:
-    tracks = [track for track in Track for _ in range(parts.WIDTHS[track])]
+    tracks = [one for one in Track if one is not Track.ALONE for _ in range(parts.WIDTHS[one])]
     together = threading.Barrier(len(tracks), timeout=60)
 
     def make(name: str, track: Track) -> Part:
@@ -188,6 +190,24 @@ def test_tracks_run_side_by_side_and_a_part_fails_with_its_set_up(run: Run) -> N
     results = run(*(make(f"part-{number}", track) for number, track in enumerate(tracks)))
     assert {result.failed for result in results} == {("set-up",)}
     assert results[0].reasons() == ["The set-up failed: no Java here"]
+
+
+def test_a_part_that_runs_alone_waits_for_all_but_the_background(run: Run, tmp_path: Path) -> None:
+    together = threading.Barrier(2, timeout=60)
+    ended = tmp_path / "ended"
+
+    def make(track: Track) -> Part:
+        def need() -> None:
+            has_ended = ended.exists()
+            together.wait()
+            raise BedError(f"the other part has ended: {has_ended}")
+
+        return Part(track.name, Tier.TEST, track, 60, needs=(need,))
+
+    source = f"import os\ndef test_it(): os.mkdir('{ended}')"
+    other = part_with(tmp_path, source, track=Track.PROCESSES)
+    *_, alone = run(make(Track.ALONE), make(Track.BACKGROUND), other)
+    assert alone.reasons() == ["The set-up failed: the other part has ended: True"]
 
 
 def test_children_of_tests_get_the_signals_that_the_run_ignores(tmp_path: Path) -> None:

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 
 from quorate_testbed import binaries, debian, golang, images, native, nodejs, paths, versions
 from quorate_testbed.progress import BedError
-from quorate_testbed.suite import tiers
 from quorate_testbed.suite.tiers import Tier
 from quorate_testkit.broker.kafka import kafka_jars
 
@@ -26,9 +25,11 @@ class Track(enum.Enum):
     PROCESSES = enum.auto()
     """The parts with real brokers, including those on Kubernetes."""
     BACKGROUND = enum.auto()
+    ALONE = enum.auto()
+    """The parts that measure latencies. They start when only background parts are left."""
 
 
-WIDTHS = {Track.SERIAL: 1, Track.PROCESSES: 4, Track.BACKGROUND: 3}
+WIDTHS = {Track.SERIAL: 1, Track.PROCESSES: 4, Track.BACKGROUND: 3, Track.ALONE: 1}
 """How many parts of a track run at a time."""
 
 
@@ -80,6 +81,7 @@ NEEDS: dict[str, tuple[Need, ...]] = {
         functools.partial(debian.unpacked, "prometheus", "usr/bin/promtool"),
     ),
     "chaos": (CLIENTS, native.require),
+    "availability": (CLIENTS, native.require),
     "processes": (CLIENTS, ISSUER, GATEWAY, native.require),
     "packages": (CLIENTS, native.require),
     "conformance": (
@@ -90,7 +92,9 @@ NEEDS: dict[str, tuple[Need, ...]] = {
     "kubernetes": ON_KUBERNETES,
     "guides": ON_KUBERNETES,
 }
-WITH_BROKERS = ("chaos", "processes", "packages", "conformance")
+WITHOUT_LONG_TESTS = ("tooling", "charts", "lint")
+"""The areas whose part in `make test-full` may be empty. Any other empty part fails."""
+WITH_BROKERS = ("chaos", "availability", "processes", "packages", "conformance")
 ON_IMAGES_PYTHON = ("unit", "simulation")
 """The areas that run the product in pytest's process. The images' Python is also an optimized
 build, which needs a third less time than, for example, a pyenv build."""
@@ -114,11 +118,13 @@ def _area(name: str, tier: Tier, track: Track, *minutes: int) -> list[Part]:
     needs = NEEDS.get(name, (native.require,))
     if tier is Tier.TEST:
         needs = tuple(need for need in needs if need not in (ISSUER, GATEWAY))
+    if (name, tier) == ("packages", Tier.FULL):  # two processes must not build the same image
+        needs = (*needs, images.build_all)
     whole = Part(
         *(name, tier, track, 60 * minutes[0], options, needs),
         on_images_python=Python.TESTS if name in ON_IMAGES_PYTHON else python,
         checks=CHECKS if (name, tier) == ("lint", Tier.TEST) else (),
-        may_be_empty=tier is Tier.FULL,
+        may_be_empty=tier is Tier.FULL and name in WITHOUT_LONG_TESTS,
     )
     if len(minutes) == 1:
         return [whole]
@@ -140,8 +146,8 @@ def _units(*minutes: int) -> list[Part]:
     return [*computing, dataclasses.replace(waiting, track=Track.PROCESSES)]
 
 
-def _oldest(tier: Tier, shard: int) -> Part:
-    (part,) = _area("kubernetes", tier, Track.SERIAL, 90)
+def _oldest(tier: Tier, shard: int, track: Track, minutes: int) -> Part:
+    (part,) = _area("kubernetes", tier, track, minutes)
     return dataclasses.replace(
         part,
         name="kubernetes-oldest",
@@ -175,19 +181,22 @@ PARTS = (
     *_area("charts", Tier.ALL, Track.BACKGROUND, 8),
     *_area("fuzzing", Tier.ALL, Track.BACKGROUND, 6),
     *_area("tooling", Tier.ALL, Track.BACKGROUND, 4),
-    # Several long tests measure latencies, so only one part with real brokers runs at a time.
-    *_area("kubernetes", Tier.FULL, Track.SERIAL, 90),
-    *_area("guides", Tier.FULL, Track.SERIAL, 15),
-    *(part for name in WITH_BROKERS for part in _area(name, Tier.FULL, Track.SERIAL, 45)),
-    *(_oldest(tier, shard) for shard, tier in enumerate(Tier, start=1)),
+    _oldest(Tier.TEST, 1, Track.SERIAL, 8),
+    _oldest(Tier.ALL, 2, Track.SERIAL, 47),
+    *_area("guides", Tier.FULL, Track.SERIAL, 20),
+    *_area("conformance", Tier.FULL, Track.PROCESSES, 45),
+    *_area("chaos", Tier.FULL, Track.PROCESSES, 25, 25),
+    *_area("processes", Tier.FULL, Track.PROCESSES, 25, 25, 25),
+    *_area("packages", Tier.FULL, Track.PROCESSES, 45),
+    *_area("availability", Tier.FULL, Track.ALONE, 15),
+    # These tests drain nodes, stop the API server, and set limits on how long clients wait.
+    *_area("kubernetes", Tier.FULL, Track.ALONE, 80),
+    _oldest(Tier.FULL, 3, Track.ALONE, 80),
     # Fuzzing runs for a fixed time, so it starts first.
-    *_area("fuzzing", Tier.FULL, Track.BACKGROUND, 300),
-    *_area("simulation", Tier.FULL, Track.BACKGROUND, 300, 300),
-    *(
-        part
-        for name in ("unit", "tooling", "charts", "lint")
-        for part in _area(name, Tier.FULL, Track.BACKGROUND, 30)
-    ),
+    *_area("fuzzing", Tier.FULL, Track.BACKGROUND, 260),
+    *_area("simulation", Tier.FULL, Track.BACKGROUND, 270, 270),
+    *_area("unit", Tier.FULL, Track.BACKGROUND, 15),
+    *(part for name in WITHOUT_LONG_TESTS for part in _area(name, Tier.FULL, Track.BACKGROUND, 5)),
     Part(
         *("unit-here", Tier.FULL, Track.BACKGROUND, 1200),
         options=("--area=unit", f"--tier={Tier.TEST.value}", "--ledger-variant=here"),
@@ -207,11 +216,12 @@ def select(names: Sequence[str], wanted: Sequence[Tier]) -> list[Part]:
         raise BedError(
             f"the tests have no part {', '.join(sorted(unknown))}; there are {', '.join(known)}"
         )
+    in_other_tiers = {part.name for part in PARTS if part.tier is not Tier.FULL}
 
     def is_selected(part: Part) -> bool:
         if part.tier is Tier.FULL and "long" in names and not part.name.startswith("kubernetes"):
             return True
-        if part.tier is Tier.FULL and part.name in names and part.name not in tiers.TIME_LIMITS_S:
+        if part.tier is Tier.FULL and part.name in names and part.name not in in_other_tiers:
             return True
         return part.tier in wanted and (not names or part.name in names)
 

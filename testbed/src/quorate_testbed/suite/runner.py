@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -63,8 +63,13 @@ def run(parts: Sequence[Part], *, resume: bool = False, minutes: int = 0) -> boo
     print(f"Output and durations: {paths.TEST_OUTPUT}", flush=True)
     options = [f"--ledger={report.LEDGER}", f"--ledger-commit={report.commit()}"] if resume else []
     runner = Runner(paths.TEST_OUTPUT, options, is_verbose=len(parts) == 1)
-    with _interruptible():
-        results = [result for stage in stages.values() for result in runner.run_stage(stage)]
+    try:
+        with _interruptible():
+            results = [result for stage in stages.values() for result in runner.run_stage(stage)]
+    except KeyboardInterrupt:
+        if resume:
+            print(f"The run was interrupted; the same command resumes it. Report: {report.write()}")
+        raise
     if resume:
         print(f"Report: {report.write()}")
     summary.show(results, runner.elapsed_s, 60 * minutes)
@@ -106,7 +111,13 @@ class Runner:
     def run_stage(self, parts: Sequence[Part]) -> list[Result]:
         with contextlib.ExitStack() as stack:
             pools = {one: stack.enter_context(ThreadPoolExecutor(WIDTHS[one])) for one in Track}
-            futures = [pools[part.track].submit(self._run_part, part) for part in parts]
+            futures, foreground = list[Future[Result]](), list[Future[Result]]()
+            for part in sorted(parts, key=lambda part: part.track is Track.ALONE):
+                if part.track is Track.ALONE:
+                    pools[part.track].submit(wait, foreground)
+                futures.append(pools[part.track].submit(self._run_part, part))
+                if part.track in (Track.SERIAL, Track.PROCESSES):
+                    foreground.append(futures[-1])
             try:
                 while wait(futures, timeout=PROGRESS_S).not_done:
                     running = sorted(self._running.copy().items())
@@ -142,7 +153,9 @@ class Runner:
         del self._running[part.label]
         result = Result(part, tuple(failed), time.monotonic() - started_s, log, place.note)
         state = f"FAILED ({', '.join(failed)}), see {log}," if failed else "passed"
-        self._say(f"{part.label} {state} in {clock(result.took_s)} of {clock(part.budget_s)}")
+        if failed and self._stopping.is_set():
+            state = "was interrupted"
+        self._say(f"{part.label} {state} after {clock(result.took_s)} of {clock(part.budget_s)}")
         return result
 
     def _run_commands(self, part: Part, place: Place, log: Path, durations: Path) -> list[str]:

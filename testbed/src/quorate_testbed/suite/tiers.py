@@ -28,6 +28,7 @@ TIME_LIMITS_S = {
     "lint": 600,
     "packages": 600,
     "chaos": 600,
+    "availability": 600,
     "kubernetes": 600,
     "guides": 600,
 }
@@ -63,6 +64,10 @@ def area_of(file: str, markers: Container[str]) -> str:
     folder, _, rest = file.removeprefix("tests/").partition("/")
     if not rest:
         return "lint"
+    if all(name in markers for name in ("process", "alone", "full")):
+        return "availability"
+    if folder == "fuzz" and "full" in markers:
+        return "fuzzing"
     if area := _FILES.get(file) or _FOLDERS.get(folder):
         return area
     if "kube" in markers:
@@ -83,7 +88,8 @@ def tier_of(file: str, markers: Container[str]) -> Tier:
 
 def may_contain(file: str, source: str, area: str, tier: Tier) -> bool:
     """Whether a file can have such tests, judged by its text: importing all files is slow."""
-    present = [name for name in ("process", "kube", "quick", "full") if f"mark.{name}" in source]
+    names = ("process", "kube", "quick", "alone", "full")
+    present = [name for name in names if f"mark.{name}" in source]
     subsets: list[set[str]] = [set()]
     for name in present:
         subsets += [subset | {name} for subset in subsets]
@@ -93,8 +99,8 @@ def may_contain(file: str, source: str, area: str, tier: Tier) -> bool:
 
 
 def is_split_by_test(area: str, tier: Tier) -> bool:
-    """Whether the shards take the tests of each file in turn, because one file needs hours."""
-    return (area, tier) == ("simulation", Tier.FULL)
+    """Whether the shards take the tests of each file in turn, because one file has most of them."""
+    return tier is Tier.FULL and area in ("simulation", "processes", "chaos")
 
 
 def shard_of(file: str, area: str, shards: int) -> int:
