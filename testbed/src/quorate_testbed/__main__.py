@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from quorate_testbed import binaries, debian, images, install, native, terminal
+from quorate_testbed import binaries, debian, demo_page, images, install, native, terminal
 from quorate_testbed import cluster as clusters
 from quorate_testbed import demo as demos
 from quorate_testbed.progress import BedError, console
@@ -44,6 +44,7 @@ def cluster(name: str = NAME, nodes: int = NODES) -> None:
 @app.command()
 def down(name: str = NAME) -> None:
     """Remove the cluster and everything that belongs to it."""
+    demo_page.stop(name)
     clusters.connect(name).delete()
     console.print(f"the cluster {name!r} is gone")
 

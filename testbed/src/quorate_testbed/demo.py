@@ -11,7 +11,7 @@ from typing import Any
 
 from rich.table import Table
 
-from quorate_testbed import images, install, kube, native, paths, terminal
+from quorate_testbed import binaries, demo_page, images, install, kube, native, paths, terminal
 from quorate_testbed.polling import NotYet, eventually
 from quorate_testbed.progress import BedError, console, heading, step
 
@@ -46,11 +46,14 @@ def show(name: str, since: float | None = None) -> None:
         records = _round_trip(client, run, 0)
         _fail_over(kubectl)
         _round_trip(client, run, records)
+        with step(f"kubectl quorate dashboard {RESOURCE}, in the background"):
+            program, kubeconfig = binaries.tool("kubectl"), target.kubeconfig_path
+            page = demo_page.start(name, program, kubeconfig, RESOURCE, f"--namespace={NAMESPACE}")
     except NotYet as error:
         _explain(kubectl)
         raise BedError(str(error)) from error
     _facts(kubectl)
-    _goodbye(terminal.exports(target), time.time() - started)
+    _goodbye(terminal.exports(target), page, time.time() - started)
 
 
 def _start(client: kube.ClientPod) -> None:
@@ -152,7 +155,7 @@ def _facts(kubectl: kube.Kubectl) -> None:
         console.print(f"listener {listener['name']}: {listener['bootstrapServers']}")
 
 
-def _goodbye(exports: str, took_s: float) -> None:
+def _goodbye(exports: str, page: str, took_s: float) -> None:
     heading(f"Ready after {took_s:.0f} s. For your shell, once:")
     console.print(f"  {exports}", markup=False)
     heading("Then all commands of README and docs/ work here, and for example")
@@ -166,6 +169,8 @@ def _goodbye(exports: str, took_s: float) -> None:
   make demo-down""",
         markup=False,
     )
+    heading("Open the cluster's web page, which is available until make demo-down:")
+    console.print(f"  {page}", markup=False)
 
 
 def _explain(kubectl: kube.Kubectl) -> None:

@@ -27,7 +27,15 @@ from rich.console import Console, Group, RenderableType
 from rich.live import Live
 from rich.text import Text
 
-from quorate_operator.cli import attendance, bundle, deleted_topics, groups, unbinding, views
+from quorate_operator.cli import (
+    attendance,
+    bundle,
+    dashboard,
+    deleted_topics,
+    groups,
+    unbinding,
+    views,
+)
 from quorate_operator.cli.leader import call_leader
 from quorate_operator.cli.options import Context, Namespace
 from quorate_operator.cli.printing import prepare_output, printing
@@ -449,6 +457,22 @@ def logs(
     else:
         selector = f"--selector={CLUSTER_LABEL}={name}"
         sys.stdout.write(kubectl("logs", selector, "--all-containers", *common))
+
+
+@APP.command("dashboard", epilog="Example: kubectl quorate dashboard orders --port 8080")
+def dashboard_command(
+    name: Name,
+    port: Annotated[
+        int, typer.Option(min=0, max=65535, help="Local port. 0 selects a free port.")
+    ] = 0,
+    no_browser: Annotated[
+        bool, typer.Option("--no-browser", help="Print the address without opening a browser.")
+    ] = False,
+    namespace: Namespace = "",
+    context: Context = "",
+) -> None:
+    """Open the cluster's web page in a browser, and forward a port to it until interrupted."""
+    dashboard.run(Kubectl(namespace, context), name, port, opens_browser=not no_browser)
 
 
 @APP.command("bundle", epilog="Example: kubectl quorate bundle orders --file /tmp/orders.tar.gz")

@@ -52,18 +52,24 @@ def _list_brokers(kubectl: Kubectl, name: str) -> Iterator[tuple[str, str]]:
     """Yields the namespace and pod of each broker endlessly, rereading the status each round."""
     while True:
         cluster = kubectl.cluster(name)
-        pods = _sort_brokers(cluster)
-        if cluster.get("spec", {}).get("hibernate"):
-            raise CommandFailed(
-                f"{name}: the cluster is hibernating. To start it: kubectl quorate wake {name}"
-            )
-        if not pods:
-            raise CommandFailed(
-                f"{name}: the cluster has no brokers yet."
-                f" For the reason: kubectl quorate explain {name}"
-            )
+        pods = require_brokers(cluster, name)
         yield from ((cluster["metadata"]["namespace"], pod) for pod in pods)
         pause(PAUSE_S)
+
+
+def require_brokers(cluster: Json, name: str) -> list[str]:
+    """Returns the brokers' pods in the order to try. Raises CommandFailed if there are none."""
+    pods = _sort_brokers(cluster)
+    if cluster.get("spec", {}).get("hibernate"):
+        raise CommandFailed(
+            f"{name}: the cluster is hibernating. To start it: kubectl quorate wake {name}"
+        )
+    if not pods:
+        raise CommandFailed(
+            f"{name}: the cluster has no brokers yet."
+            f" For the reason: kubectl quorate explain {name}"
+        )
+    return pods
 
 
 def _sort_brokers(cluster: Json) -> list[str]:

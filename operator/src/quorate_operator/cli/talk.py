@@ -43,6 +43,7 @@ ANSWER_S: Final = 30.0
 REFUSALS: Final = ("forbidden", "unauthorized", "must be logged in")
 NOT_NOW: Final = (429, 502, 503, 504)
 """The HTTP statuses that mean a temporary failure, such as a broker that is still starting."""
+FORWARDING: Final = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+)")
 NO_KUBECTL: Final = "kubectl is not on the PATH: install it, or add its directory to PATH"
 RESOURCE: Final = f"{model.PLURAL}.{model.GROUP}"
 
@@ -79,11 +80,11 @@ def ask(words: Sequence[str], method: str, path: str, https: Https | None = None
         try:
             lines = []
             for line in said:  # warnings may come first
-                found = re.match(r"Forwarding from 127\.0\.0\.1:(\d+)", line)
+                found = FORWARDING.match(line)
                 if found:
                     return _request(int(found[1]), method, path, https)
                 lines.append(line)
-            raise _classify(
+            raise classify(
                 "".join(lines).strip() or "kubectl port-forward ended without opening a port"
             )
         finally:
@@ -91,7 +92,7 @@ def ask(words: Sequence[str], method: str, path: str, https: Https | None = None
             process.wait()
 
 
-def _classify(message: str) -> CommandFailed:
+def classify(message: str) -> CommandFailed:
     """Classifies an error of kubectl: a missing permission is permanent, but a missing pod may come
     back."""
     lasts = any(word in message.lower() for word in REFUSALS)
@@ -189,9 +190,13 @@ class Kubectl:
         """Sends a POST request to a broker's Admin API and returns the response body."""
         return self._ask(namespace, pod, "POST", path)
 
-    def _ask(self, namespace: str, pod: str, method: str, path: str) -> str:
+    def forward_arguments(self, namespace: str, pod: str) -> list[str]:
+        """Returns kubectl's arguments that forward a free local port to a pod's Admin API."""
         forward = ("port-forward", "--address=127.0.0.1", f"pod/{pod}", f":{model.ADMIN_PORT}")
-        words = [*self._flags, f"--namespace={namespace}", *forward]
+        return [*self._flags, f"--namespace={namespace}", *forward]
+
+    def _ask(self, namespace: str, pod: str, method: str, path: str) -> str:
+        words = self.forward_arguments(namespace, pod)
         return self._asks(words, method, path, self._find_https(namespace, pod))
 
     def _find_https(self, namespace: str, pod: str) -> Https | None:
@@ -205,7 +210,7 @@ class Kubectl:
         try:
             text = self(f"--namespace={namespace}", "get", "pod", pod, "--output=json")
         except CommandFailed as error:  # the pod may be in the middle of being replaced
-            raise _classify(str(error)) from None
+            raise classify(str(error)) from None
         found = json.loads(text)
         metadata = found.get("metadata", {})
         if (metadata.get("annotations") or {}).get(ADMIN_PROTOCOL_ANNOTATION) != "HTTPS":

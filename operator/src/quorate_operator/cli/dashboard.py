@@ -1,0 +1,236 @@
+"""`kubectl quorate dashboard`: makes a cluster's web page available on a local port.
+
+    browser ──HTTP──▶ this process ──HTTP or HTTPS──▶ kubectl port-forward ──▶ a ready broker
+
+`kubectl port-forward` is tied to one pod. This process therefore owns the local port, checks the
+broker's readiness once a second, and connects to another broker when the check fails.
+
+A browser trusts neither the cluster's CA nor a broker's certificate for 127.0.0.1, so this process
+verifies the certificate itself. It presents no client certificate, because every program on the
+machine can connect to the local port. Users sign in on the page. Read next: `talk.py`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import json
+import signal
+import socket
+import ssl
+import threading
+import webbrowser
+from collections.abc import AsyncIterator, Callable
+from typing import Final
+
+import typer
+
+from quorate_operator.cli import leader, talk
+from quorate_operator.cli.talk import BrokerUnavailable, CommandFailed, Https, Kubectl
+
+HOST: Final = "127.0.0.1"
+CHECK_INTERVAL_S: Final = 1.0
+CHECK_TIMEOUT_S: Final = 5.0
+FORWARD_TIMEOUT_S: Final = 15.0
+"""How long `kubectl port-forward` may take to open its port."""
+CHUNK_BYTES: Final = 64 * 1024
+READINESS_REQUEST: Final = (
+    b"GET /v1/status/ready HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"
+)
+
+
+def run(kubectl: Kubectl, name: str, port: int, *, opens_browser: bool) -> None:
+    """Serves the page until SIGINT or SIGTERM. Raises CommandFailed."""
+    cluster = kubectl.cluster(name)
+    leader.require_brokers(cluster, name)
+    try:
+        listener = socket.create_server((HOST, port))
+    except OSError as error:
+        raise CommandFailed(
+            f"cannot listen on {HOST}:{port}: {error.strerror}. Choose another port with --port."
+        ) from None
+    address = f"http://{HOST}:{listener.getsockname()[1]}/ui/"
+
+    def announce() -> None:
+        typer.echo(address)
+        typer.echo("Press Ctrl-C to stop.", err=True)
+        if opens_browser:  # some browsers do not return until the user closes them
+            threading.Thread(target=webbrowser.open, args=(address,), daemon=True).start()
+
+    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # shells ignore it in background jobs
+    relay = _Relay(kubectl, cluster["metadata"]["namespace"], name, announce)
+    with listener, contextlib.suppress(KeyboardInterrupt):
+        asyncio.run(relay.serve(listener))
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class _Tunnel:
+    """The local port of a running `kubectl port-forward`."""
+
+    port: int
+    https: Https | None
+
+    async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        if self.https is None:
+            return await asyncio.open_connection(HOST, self.port)
+        return await asyncio.open_connection(
+            HOST, self.port, ssl=self.https.context, server_hostname=self.https.host
+        )
+
+    async def check(self) -> None:
+        """Raises BrokerUnavailable unless the broker responds that it is ready."""
+        try:
+            async with asyncio.timeout(CHECK_TIMEOUT_S):
+                reader, writer = await self.connect()
+                with contextlib.closing(writer):
+                    writer.write(READINESS_REQUEST)
+                    status_line = await reader.readline()
+                    await _discard(reader)
+        except ssl.SSLCertVerificationError as error:
+            reason = f"the broker's certificate is not trusted: {error.verify_message}"
+            raise BrokerUnavailable(reason) from None
+        except OSError:
+            raise BrokerUnavailable("the broker does not respond") from None
+        if status_line.split()[1:2] != [b"200"]:
+            raise BrokerUnavailable("the broker is not ready")
+
+
+class _Relay:
+    """Passes the connections to the local port on to one ready broker at a time."""
+
+    def __init__(
+        self, kubectl: Kubectl, namespace: str, name: str, announce: Callable[[], None]
+    ) -> None:
+        self._kubectl, self._namespace, self._name = kubectl, namespace, name
+        self._announce: Callable[[], None] | None = announce
+        self._last_reports: dict[str, str] = {}
+
+    async def serve(self, listener: socket.socket) -> None:
+        """Uses the brokers in turn. While no broker is ready, new connections wait in the
+        listener's backlog."""
+        listener.setblocking(False)
+        while True:
+            for pod in await asyncio.to_thread(self._list_pods):
+                try:
+                    await self._use_broker(listener, pod)
+                except BrokerUnavailable as error:
+                    self._report(pod, f"{error}. Looking for a ready broker.")
+            await asyncio.sleep(CHECK_INTERVAL_S)
+
+    def _list_pods(self) -> list[str]:
+        """Returns no pods while Kubernetes is unreachable. Raises CommandFailed if the cluster was
+        deleted or is hibernating, or if the user has lost access."""
+        try:
+            cluster = self._kubectl.cluster(self._name)
+        except CommandFailed as error:
+            is_temporary = isinstance(talk.classify(str(error)), BrokerUnavailable)
+            if not is_temporary or "(NotFound)" in str(error):
+                raise
+            self._report(self._name, str(error).splitlines()[-1])
+            return []
+        return leader.require_brokers(cluster, self._name)
+
+    async def _use_broker(self, listener: socket.socket, pod: str) -> None:
+        """Relays connections until the broker fails, then closes them and raises
+        BrokerUnavailable."""
+        https = await asyncio.to_thread(self._find_https, pod)
+        async with _start_kubectl(self._kubectl.forward_arguments(self._namespace, pod)) as output:
+            tunnel = _Tunnel(await _read_port(output), https)
+            await tunnel.check()
+            self._report(pod, "connected")
+            if self._announce is not None:
+                self._announce()
+                self._announce = None
+            try:
+                async with asyncio.TaskGroup() as group:
+                    group.create_task(_wait_for_exit(output))
+                    group.create_task(_keep_checking(tunnel))
+                    while True:
+                        client, _ = await asyncio.get_running_loop().sock_accept(listener)
+                        group.create_task(_relay_connection(client, tunnel))
+            except ExceptionGroup as failures:
+                raise failures.exceptions[0] from None
+
+    def _find_https(self, pod: str) -> Https | None:
+        """Reads the CA each time, because the CA may be replaced while the command runs."""
+        names = self._kubectl.find_tls(self._namespace, pod)
+        if names is None:
+            return None
+        try:
+            found = json.loads(self._kubectl("get", "configmap", names.trusted_ca, "--output=json"))
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.load_verify_locations(cadata=found["data"]["ca.crt"])
+        except (CommandFailed, KeyError, ValueError, ssl.SSLError) as error:
+            raise talk.classify(
+                f"cannot read the cluster's CA from ConfigMap {names.trusted_ca}: {error}"
+            ) from None
+        return Https(context, names.pod_host(pod))
+
+    def _report(self, subject: str, message: str) -> None:
+        """Prints a message, unless it repeats the previous message about this subject."""
+        if self._last_reports.get(subject) != message:
+            self._last_reports[subject] = message
+            typer.echo(f"{subject}: {message}", err=True)
+
+
+@contextlib.asynccontextmanager
+async def _start_kubectl(arguments: list[str]) -> AsyncIterator[asyncio.StreamReader]:
+    """Runs kubectl during the block, and yields its output."""
+    process = await asyncio.create_subprocess_exec(
+        "kubectl", *arguments, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
+    )
+    assert process.stdout is not None
+    try:
+        yield process.stdout
+    finally:
+        if not process.stdout.at_eof():
+            with contextlib.suppress(ProcessLookupError):
+                process.terminate()
+        await process.wait()
+
+
+async def _read_port(output: asyncio.StreamReader) -> int:
+    lines = []
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(FORWARD_TIMEOUT_S):
+            async for line in output:  # warnings may come first
+                lines.append(line.decode(errors="replace"))
+                if found := talk.FORWARDING.match(lines[-1]):
+                    return int(found[1])
+    raise talk.classify("".join(lines).strip() or "kubectl port-forward did not open a port")
+
+
+async def _wait_for_exit(output: asyncio.StreamReader) -> None:
+    """kubectl prints a line for each connection, and would block if nobody read its output."""
+    await _discard(output)
+    raise BrokerUnavailable("kubectl port-forward lost its connection")
+
+
+async def _discard(reader: asyncio.StreamReader) -> None:
+    while await reader.read(CHUNK_BYTES):
+        pass
+
+
+async def _keep_checking(tunnel: _Tunnel) -> None:
+    while True:
+        await asyncio.sleep(CHECK_INTERVAL_S)
+        await tunnel.check()
+
+
+async def _relay_connection(client: socket.socket, tunnel: _Tunnel) -> None:
+    with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+        from_browser, to_browser = await asyncio.open_connection(sock=client)
+        stack.callback(to_browser.close)
+        from_broker, to_broker = await tunnel.connect()
+        stack.callback(to_broker.close)
+        await asyncio.gather(_copy(from_browser, to_broker), _copy(from_broker, to_browser))
+
+
+async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
+    """Copies until the source ends. Closing the target also ends the opposite direction."""
+    with contextlib.suppress(OSError), contextlib.closing(target):
+        while data := await source.read(CHUNK_BYTES):
+            target.write(data)
+            await target.drain()
