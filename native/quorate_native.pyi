@@ -326,6 +326,9 @@ class DataPath(Borrower):
         to a consumer while files are scarce.
         """
 
+    def set_linger(self, linger_ms: int) -> None:
+        """Applies the setting `native.linger.ms`."""
+
     def adopt_producer(self, stream: object, limits: object, grant: object) -> int:
         """Serves a producer's connection, and returns the socket's id. Raises OSError.
 

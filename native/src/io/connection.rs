@@ -18,6 +18,7 @@ use super::buffers::{Buffers, Received, set_receive_low_water};
 use super::consumer::{Consumer, Reads};
 use super::engine::{Shared, monotonic_ms, wall_ms};
 use super::loader::Loader;
+use super::pacing::Pacing;
 use super::socket::Socket;
 use crate::lending::Verdict;
 use crate::lending::allowance::Quota;
@@ -77,6 +78,7 @@ pub struct Tools {
     /// Where records of TLS are read and decrypted.
     pub ciphertext: Vec<u8>,
     pub loader: Loader,
+    pub pacing: Pacing,
 }
 
 pub struct Connection {
@@ -158,7 +160,10 @@ impl Connection {
             match self.read(tools, wanted) {
                 Err(Errno::AGAIN) => return Stop::Incomplete(wanted),
                 Ok((0, _)) | Err(_) => break,
-                Ok((_, has_more)) => is_readable = has_more,
+                Ok((size, has_more)) => {
+                    tools.pacing.count(size);
+                    is_readable = has_more;
+                }
             }
         }
         Stop::Ended
@@ -319,6 +324,7 @@ impl Connection {
                 }
                 quota.count(records);
                 reads.read_ahead();
+                tools.pacing.count(records);
                 consumer.subscription.advance(progress);
                 consumer.arrived_ms = None;
                 self.request_ms = now_ms;

@@ -21,6 +21,7 @@ use super::connection::Kind;
 use super::journal::Journal;
 use super::mailbox::{Mail, Mailbox};
 use super::network::{Command, Inbox, Network};
+use super::pacing;
 use super::socket::{Socket, Stream};
 use super::writers::{Task, Writers};
 use crate::lending::spec::{LoanId, LoanSpec, Recalled, SocketId};
@@ -39,6 +40,8 @@ pub struct Shared {
     /// A client without a request for this time goes back to Python, which closes its connection.
     pub max_idle_ms: AtomicI64,
     pub are_files_scarce: AtomicBool,
+    /// The setting `native.linger.ms`, in microseconds. See `pacing`.
+    pub linger_us: AtomicI64,
     sockets: RwLock<HashMap<SocketId, Arc<Socket>>>,
     /// The inbox of each shard's thread. A thread starts with its first loan or socket.
     inboxes: Vec<OnceLock<Arc<Inbox>>>,
@@ -65,6 +68,12 @@ impl Shared {
         if is_due {
             self.act(|borrower, outputs| borrower.end_turn(own, outputs));
         }
+    }
+
+    /// Returns the interval between the turns of a thread, or 0. See `pacing`.
+    pub fn find_interval_us(&self) -> i64 {
+        let active_logs = self.borrower.count_active_loans();
+        pacing::choose_interval_us(self.linger_us.load(Relaxed), active_logs)
     }
 
     /// Removes a socket, and returns the number of requests that were accepted on it.
@@ -161,6 +170,7 @@ impl Engine {
             mailbox,
             max_idle_ms: AtomicI64::new(i64::MAX),
             are_files_scarce: AtomicBool::new(false),
+            linger_us: AtomicI64::new(0),
             sockets: RwLock::default(),
             inboxes: vec![OnceLock::new(); network_threads],
         });

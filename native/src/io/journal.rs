@@ -14,6 +14,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use super::engine::{Actions, Shared, monotonic_us};
+use super::pacing;
 use super::segment_file::{Aligned, SegmentFile};
 use super::writers::Task;
 use crate::lending::journal::{File, Layout, Pace, Record, Token};
@@ -29,6 +30,7 @@ struct Queue {
     tasks: VecDeque<Task>,
     is_writing: bool,
     pace: Pace,
+    last_block_us: i64,
     thread: Option<JoinHandle<()>>,
     is_closed: bool,
 }
@@ -131,11 +133,14 @@ impl Journal {
         queue.thread.take()
     }
 
-    fn wait_for_tasks(&self) -> Option<Vec<Task>> {
+    fn wait_for_tasks(&self, interval_us: i64) -> Option<Vec<Task>> {
         let is_idle = |queue: &mut Queue| queue.tasks.is_empty() && !queue.is_closed;
         let queue = self.has_tasks.wait_while(lock(&self.queue), is_idle);
         let mut queue = queue.unwrap_or_else(PoisonError::into_inner);
-        let delay_us = queue.pace.find_delay_us(monotonic_us());
+        let now_us = monotonic_us();
+        let paced_us = pacing::find_block_delay_us(interval_us, queue.last_block_us, now_us);
+        let delay_us = queue.pace.find_delay_us(now_us).max(paced_us);
+        queue.last_block_us = now_us + delay_us as i64;
         if delay_us > 0 {
             drop(queue);
             thread::sleep(Duration::from_micros(delay_us));
@@ -160,7 +165,7 @@ fn take_block(mut queue: MutexGuard<Queue>) -> Vec<Task> {
 }
 
 fn run(shared: &Shared) {
-    while let Some(tasks) = shared.journal.wait_for_tasks() {
+    while let Some(tasks) = shared.journal.wait_for_tasks(shared.find_interval_us()) {
         let ended = commit(shared, tasks);
         lock(&shared.journal.queue).is_writing = false;
         let (borrower, mut actions) = (&shared.borrower, Actions::new(shared));

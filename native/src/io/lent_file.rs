@@ -77,3 +77,35 @@ impl Drop for LentFile {
         (self.free_slots).fetch_add(self.kept.is_some().into(), Relaxed);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::os::fd::AsRawFd;
+
+    use rustix::fs::{MemfdFlags, fstat, memfd_create};
+
+    use super::*;
+
+    #[test]
+    fn a_write_never_goes_to_another_file_with_the_same_descriptor() {
+        let create = || memfd_create("segment", MemfdFlags::CLOEXEC).unwrap();
+        let (mut source, other) = (create(), create());
+        let mut lent = LentFile::new(source.as_raw_fd(), Arc::default()).unwrap();
+        let append = |file: &mut LentFile| {
+            file.write_to_cache(&Write {
+                loan: 0,
+                reserve: 0..0,
+                position: 0,
+                batches: vec!["batch".into()],
+                padding: 5..5,
+                block_bytes: None,
+                journal_name: None,
+            })
+        };
+        assert!(append(&mut lent).is_none());
+        assert_eq!(fstat(&source).unwrap().st_size, 5);
+        rustix::io::dup2(&other, &mut source).unwrap();
+        assert!(matches!(append(&mut lent), Some(Failure::Write(_))));
+        assert_eq!(fstat(&other).unwrap().st_size, 0);
+    }
+}

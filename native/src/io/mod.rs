@@ -10,6 +10,7 @@ mod lent_file;
 mod loader;
 mod mailbox;
 mod network;
+mod pacing;
 pub mod read_file;
 pub mod segment_file;
 pub mod socket;

@@ -8,6 +8,8 @@ use std::io;
 use std::mem;
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
 
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
@@ -16,9 +18,10 @@ use rustix::io::Errno;
 
 use super::buffers::Received;
 use super::connection::{Connection, Kind, Stop, Tools};
-use super::engine::{Shared, monotonic_ms};
+use super::engine::{Shared, monotonic_ms, monotonic_us};
 use super::mailbox::Returned;
 use super::socket::Socket;
+use crate::lending::Borrower;
 use crate::lending::spec::SocketId;
 use crate::locks::lock;
 use crate::wire::rpc;
@@ -102,6 +105,7 @@ impl Network {
                 buffers: Default::default(),
                 ciphertext: Vec::new(),
                 loader: Default::default(),
+                pacing: Default::default(),
             },
             shard,
             inbox: Arc::new(Inbox::new()?),
@@ -125,10 +129,11 @@ impl Network {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => panic!("epoll_wait failed: {error}"),
             }
+            self.tools.pacing.begin_turn(monotonic_us());
             let mut began_ms = monotonic_ms();
             for &epoll::Event { flags, data, .. } in &events {
                 if monotonic_ms() - began_ms >= LONG_TURN_MS {
-                    self.end_turn();
+                    self.end_turn(false);
                     began_ms = monotonic_ms();
                 }
                 match data.u64() {
@@ -137,7 +142,7 @@ impl Network {
                     id => self.handle_event(id, flags),
                 }
             }
-            self.end_turn();
+            self.end_turn(events.len() < events.capacity());
         }
     }
 
@@ -181,7 +186,7 @@ impl Network {
         true
     }
 
-    fn end_turn(&mut self) {
+    fn end_turn(&mut self, may_pause: bool) {
         let now_ms = monotonic_ms();
         while let Some(&Reverse((_, id))) = self.timers.peek().filter(|it| it.0.0 <= now_ms) {
             self.timers.pop();
@@ -195,7 +200,17 @@ impl Network {
         if now_ms - self.swept_ms >= SWEEP_MS {
             self.sweep(now_ms);
         }
-        self.tools.shared.end_turns(self.shard);
+        let shared = &self.tools.shared;
+        let interval_us = shared.find_interval_us() * i64::from(may_pause);
+        let pause_us = self.tools.pacing.end_turn(interval_us, monotonic_us());
+        if pause_us == 0 {
+            return shared.end_turns(self.shard);
+        }
+        // The other threads pause too, so this thread also does the work that it has given them.
+        let resume_us = monotonic_us() + pause_us as i64;
+        shared.act(Borrower::end_due_turns);
+        let left_us = (resume_us - monotonic_us()).max(0);
+        thread::sleep(Duration::from_micros(left_us as u64));
     }
 
     fn adopt(&mut self, socket: Arc<Socket>, kind: Kind, unread: &[u8]) {

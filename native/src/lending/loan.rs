@@ -38,6 +38,7 @@ const HUNG_DISK_PARTS: i64 = 4;
 const PATIENCE: i64 = 4;
 /// Python gets a waiting request this long before its timeout, which only Python reports.
 const BEFORE_TIMEOUT_MS: i64 = 250;
+const ACTIVE_MS: i64 = 250;
 
 pub struct Entry {
     pub header: Header,
@@ -156,6 +157,11 @@ impl Loan {
         if mem::replace(&mut self.shares_heartbeats, is_shared) && !is_shared {
             self.idle_since_ms = now_ms; // the group gets the time to share them again
         }
+    }
+
+    /// Whether the log was lent or appended to within `ACTIVE_MS`.
+    pub fn is_active(&self, now_ms: i64) -> bool {
+        now_ms - self.idle_since_ms < ACTIVE_MS
     }
 
     /// Bytes of the entries in memory.

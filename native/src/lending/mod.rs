@@ -29,7 +29,7 @@ pub mod writes;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -72,6 +72,7 @@ pub struct Borrower {
     /// The bytes of records sent to consumers since Python last reset this counter.
     pub fetched_bytes: AtomicU64,
     last_id: AtomicU64,
+    active_loans: AtomicUsize,
     monotonic_ms: Box<dyn Fn() -> i64 + Send + Sync>,
 }
 
@@ -90,6 +91,7 @@ impl Borrower {
             clients: RwLock::default(),
             fetched_bytes: AtomicU64::new(0),
             last_id: AtomicU64::new(0),
+            active_loans: AtomicUsize::new(0),
             monotonic_ms: Box::new(monotonic_ms),
         }
     }
@@ -151,7 +153,15 @@ impl Borrower {
     pub fn run_round(&self, quiet_loans: usize) -> Vec<Report> {
         let share = quiet_loans.div_ceil(self.shards.len());
         let shards = self.lock_each();
-        shards.flat_map(|mut it| it.run_round(share)).collect()
+        let reports = shards.flat_map(|mut it| it.run_round(share)).collect();
+        let active_loans = self.lock_each().map(|it| it.active_loans).sum();
+        self.active_loans.store(active_loans, Relaxed);
+        reports
+    }
+
+    /// Returns the number of active loans in the last round.
+    pub fn count_active_loans(&self) -> usize {
+        self.active_loans.load(Relaxed)
     }
 
     /// Returns a new loan id, which belongs to the shard with the fewest loans.

@@ -75,6 +75,8 @@ pub struct Shard {
     /// The last loan that a round has reported with changes that were not urgent.
     reported_id: LoanId,
     pub now_ms: i64,
+    /// The number of active loans in the last round.
+    pub active_loans: usize,
 }
 
 impl Shard {
@@ -211,7 +213,9 @@ impl Shard {
     pub fn run_round(&mut self, quiet_loans: usize) -> Vec<Report> {
         let (now_ms, synced_ms) = (self.now_ms, self.totals.synced_ms.load(Relaxed));
         let (mut reports, mut quiet, mut committed) = (Vec::new(), Vec::new(), Vec::new());
+        self.active_loans = 0;
         for (&id, loan) in &mut self.loans {
+            self.active_loans += usize::from(loan.is_active(now_ms));
             (self.totals).count(loan, |it| it.recent.evict(it.spec.segment.size, now_ms));
             let end_reason = loan.find_end_reason(now_ms, synced_ms);
             if end_reason.is_some() || loan.is_report_due(now_ms) {

@@ -148,6 +148,10 @@ impl DataPath {
         (shared.are_files_scarce).store(are_files_scarce, Ordering::Relaxed);
     }
 
+    fn set_linger(&self, linger_ms: u16) {
+        (self.0.shared.linger_us).store(i64::from(linger_ms) * 1_000, Ordering::Relaxed);
+    }
+
     fn adopt_producer(
         &self,
         stream: LentStream,

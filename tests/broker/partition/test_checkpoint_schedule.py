@@ -18,15 +18,15 @@ def list_waits_ms(logs, grown_bytes):
     return [schedule.due_ms for schedule in schedules]
 
 
-@pytest.mark.parametrize(("logs", "grown_bytes"), [(25, 1), (1_000, 1 << 20)])
+@pytest.mark.parametrize(("logs", "grown_bytes"), [(8, 1), (1_000, 1 << 20)])
 def test_few_logs_and_logs_that_have_grown_wait_five_seconds(logs, grown_bytes):
     assert set(list_waits_ms(logs, grown_bytes)) == {5_000}
 
 
-@pytest.mark.parametrize("logs", [100, 240, 1_500])
-def test_quiet_logs_write_fewer_than_eight_checkpoints_a_second_and_not_together(logs):
+@pytest.mark.parametrize("logs", [100, 240, 500])
+def test_quiet_logs_write_fewer_than_three_checkpoints_a_second_and_not_together(logs):
     waits_ms = list_waits_ms(logs, 1_000)
-    assert sum(1_000 / wait_ms for wait_ms in waits_ms) < 8
+    assert sum(1_000 / wait_ms for wait_ms in waits_ms) < 3
     assert max(waits_ms) > 1.8 * min(waits_ms)
 
 

@@ -22,7 +22,7 @@ class Group:
 
     def __init__(self, lending=(1, 2, 3)):
         founding = membership.of(PEERS.values()).encode()
-        self.now_ms, self.sent, self.cut_off = 0, 0, set()
+        self.now_ms, self.sent, self.cut_off, self.hung = 0, 0, set(), set()
         self.replicas, self.contacts, self.loans = {}, {}, {}
         self.seen_ms = {node: collections.defaultdict(int) for node in PEERS}
         for node, peer in PEERS.items():
@@ -38,7 +38,9 @@ class Group:
         self.run(600)
 
     def lend(self, node):
-        self.loans[node] = self.replicas[node]._raft.offer_loan(lambda _: True)
+        self.loans[node] = self.replicas[node]._raft.offer_loan(
+            lambda peer: peer.node_id not in self.hung
+        )
         self.loans[node].begin(self.contacts[node])
 
     def run(self, duration_ms):
@@ -49,7 +51,8 @@ class Group:
             for node, replica in self.replicas.items():
                 seen_ms = self.seen_ms[node]
                 seen_ms |= {one: self.now_ms for one in PEERS if self.reaches(one, node)}
-                for changed in self.contacts[node].update(PEERS, self.now_ms - UNREACHABLE_MS):
+                working = PEERS.keys() - self.hung
+                for changed in self.contacts[node].update(working, self.now_ms - UNREACHABLE_MS):
                     replica.contact_changed(changed, self.now_ms)
                 if replica.deadline_ms <= self.now_ms:
                     self.tick(node)
@@ -184,3 +187,40 @@ def test_followers_of_a_replica_that_has_stopped_elect_another_when_they_are_wok
         assert group.replicas[follower].state.quiesced
         group.replicas[follower].wake(group.now_ms)
     assert group.measure(lambda: group.replicas[2].state.serving) <= SETTINGS.election_max_ms
+
+
+def overload(group, factor):
+    for replica in group.replicas.values():
+        replica.member.health.require_factor(factor, group.now_ms)
+
+
+@pytest.mark.parametrize("lending", [(), (1, 2, 3)])
+def test_overloaded_brokers_wait_longer_before_they_replace_a_leader(lending):
+    group = Group(lending)
+    overload(group, 8)
+    group.cut_off.add(1)
+    group.run(8 * SETTINGS.election_min_ms)
+    assert group.leader.state.serving
+    assert {replica.state.leader_id for replica in group.replicas.values()} == {1}
+    assert group.measure(lambda: group.replicas[2].state.serving) <= 8 * SETTINGS.election_min_ms
+
+
+def test_overload_does_not_delay_the_election_after_a_lost_connection():
+    group = Group(lending=())
+    overload(group, 8)
+    group.cut_off.add(1)
+    followers = [group.replicas[2], group.replicas[3]]
+    for follower in followers:
+        follower.peer_lost(1, group.now_ms)
+    took_ms = group.measure(lambda: any(follower.state.serving for follower in followers))
+    assert took_ms <= SETTINGS.heartbeat_ms
+
+
+def test_the_others_share_heartbeats_without_a_follower_whose_disk_hangs():
+    group = Group(lending=(2,))
+    group.hung.add(3)
+    group.replicas[3].member.health.is_disk_hung = True
+    group.lend(1)
+    group.run(1_000)
+    assert group.run(60_000) == 0
+    assert group.leader.state.in_sync == {1, 2}

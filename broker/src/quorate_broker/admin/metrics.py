@@ -117,6 +117,8 @@ class _SnapshotCollector:
         yield from _partitions(snapshot)
         yield from _storage(snapshot.counters)
         yield from _traffic(snapshot.counters)
+        doc = "Factor by which Raft's timeouts are extended because a broker is overloaded"
+        yield gauge("quorate_raft_timeout_factor", doc, snapshot.counters.timeout_factor)
         if snapshot.counters.data_path is not None:
             yield from _data_path(snapshot.counters.data_path)
         yield from _certificates(snapshot.tls)

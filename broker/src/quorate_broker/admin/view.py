@@ -310,6 +310,7 @@ class Counters:
     """Whether `storage.full.policy` is `drop-oldest`."""
     local_partitions: int = 0
     leaders: int = 0
+    timeout_factor: int = 1
     # A counter that is None is not tracked, and is omitted from the metrics.
     produced_bytes: int | None = None
     produced_records: int | None = None

@@ -55,7 +55,7 @@ from quorate_broker.raft.messages import Peer
 
 log = logging.getLogger(__name__)
 
-TICK_S = 0.1
+TICK_MS = 100
 
 
 class Broker:
@@ -196,7 +196,12 @@ class Broker:
                 self._view.refresh_soon()
             self.flanking_nodes.tick(now_ms)
             self._gossip.tick(now_ms)
-            await asyncio.sleep(TICK_S)
+            await asyncio.sleep(TICK_MS / 1000)
+            self._record_delay(now_ms + TICK_MS)
+
+    def _record_delay(self, due_ms: int) -> None:
+        now_ms = self._clock.monotonic_ms()
+        self._replicas.manager.health.record_delay(now_ms - due_ms, now_ms)
 
     def _alive_brokers(self) -> list[int]:
         seeds = {seed.node_id for seed in self._resources.settings.seeds}

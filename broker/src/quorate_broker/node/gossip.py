@@ -59,10 +59,15 @@ class GossipService:
         self._changes: dict[str, LeaderClaim] = {}
         self._turn = 0
         self._due_ms = 0
+        self._sent_factor = 1
 
     def tick(self, now_ms: int) -> None:
         """Send a heartbeat or the full state, if one is due."""
-        if now_ms < self._due_ms:
+        health = self._replica_manager.health
+        hung, me = self._leaders.hung, self._peers.me.node_id
+        is_urgent = health.own_factor > self._sent_factor or health.is_disk_hung != (me in hung)
+        (hung.add if health.is_disk_hung else hung.discard)(me)
+        if now_ms < self._due_ms and not is_urgent:
             return
         self._due_ms = now_ms + INTERVAL_MS
         self._turn += 1
@@ -124,11 +129,14 @@ class GossipService:
         for brokers, is_one in (
             (self._leaders.short, gossip.short),
             (self._leaders.stopping, gossip.stopping),
+            (self._leaders.hung, gossip.hung),
         ):
             (brokers.add if is_one else brokers.discard)(sender)
         if gossip.standing is not None and gossip.standing != self._leaders.standings.get(sender):
             self._leaders.standings[sender] = gossip.standing
             self._changed()
+        manager = self._replica_manager
+        manager.health.require_factor(gossip.timeout_factor, manager.clock.monotonic_ms())
         if gossip.full:
             self._wake_unclaimed(sender, gossip.leads)
             self._wake_leaders(gossip.lost)
@@ -161,6 +169,7 @@ class GossipService:
         self, leads: Iterable[LeaderClaim], lost: tuple[str, ...] = (), *, full: bool = False
     ) -> None:
         me = self._peers.me.node_id
+        self._sent_factor = self._replica_manager.health.own_factor
         gossip = Gossip(
             tuple(leads),
             self._flanking_nodes.nodes_to_gossip(),
@@ -171,5 +180,7 @@ class GossipService:
             self._leaders.standings.get(me),
             lost,
             me in self._leaders.stopping,
+            me in self._leaders.hung,
+            self._sent_factor,
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

@@ -182,6 +182,7 @@ class NodeView:
             drops_oldest=parts is not None and parts.settings.storage_full_policy == DROP_OLDEST,
             local_partitions=len(local),
             leaders=sum(1 for partition in local if partition.is_leader),
+            timeout_factor=1 if parts is None else parts.replica_manager.health.timeout_factor,
             quotas=None if parts is None else parts.quota_manager.report(now_ms),
             data_path=None if parts is None else _report_data_path(parts.replica_manager),
             transactions=None if self._context is None else self._context.transactions.report(),

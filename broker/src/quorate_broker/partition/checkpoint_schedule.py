@@ -3,7 +3,7 @@
 A checkpoint limits how much a recovery has to read and copy, but costs several syncs. The time of
 the next checkpoint therefore depends on how much the log has grown. For a log that has grown only a
 little, the checkpoint interval increases with the number of logs on the broker, so that a broker
-writes about seven such checkpoints a second in total. Next: `replica`.
+writes about two such checkpoints a second in total. Next: `replica`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from quorate_broker.raft.settings import RaftSettings
 
 SMALL_BYTES = 1 << 20
 """A log that has grown by less than this size uses the longer checkpoint interval."""
-MS_PER_LOG = 200
+MS_PER_LOG = 600
 MAX_WAIT_MS = 300_000
 """The upper limit of the longer checkpoint interval. Each log waits between 50% and 100% of the
 interval, depending on a hash of its name. Logs that were written at the same time thus write their

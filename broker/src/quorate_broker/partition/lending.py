@@ -163,11 +163,12 @@ class Lender:
             return None
         links = {peer: offer.find_link(peer) or 0 for peer in raft.peers}
         limits = loan_spec.make_limits(self._log.settings, settings, offer.block_bytes)
+        limits = limits._replace(idle_ms=raft.scale(limits.idle_ms))
         place = (self._group, offer.topic_id, offer.partition, offer.takes_acks_all)
         known = loan_spec.describe_producers(self._derived) if raft.is_leader else Producers()
         name = None if offer.journal is None else offer.journal.add_segment(self._log.active_path)
         spec = loan_spec.LoanSpec(*place, raft, [*links.values()], log_end, limits, known, name)
-        offer.borrower.renew(loan_spec.choose_lease_ms(settings))
+        offer.borrower.renew(raft.scale(loan_spec.choose_lease_ms(settings)))
         try:
             loan_id = offer.borrower.lend(spec)
         except OSError:  # out of file descriptors or threads

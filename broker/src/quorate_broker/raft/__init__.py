@@ -6,6 +6,7 @@
 - `membership` defines the members of a group, and `changes` adds and removes members.
 - `snapshots` serves followers that need entries that the leader has deleted.
 - `quiescence` stops the heartbeats of idle groups.
+- `health` extends the timeouts while brokers are overloaded.
 - `quorum_recovery` revives groups that have lost their majority.
 - `progress` is the leader's view of one follower, and `quorum` computes majorities.
 - `messages` and `encoding` define the protocol.

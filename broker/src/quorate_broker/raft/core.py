@@ -538,7 +538,7 @@ class Raft:
             return leading.deadline_ms(state.leading)
         if state.quiesced:
             return FOREVER_MS
-        return NEVER_MS if state.deadline_ms is None else state.deadline_ms
+        return NEVER_MS if state.deadline_ms is None else state.election_ms
 
     def _advance_clock(self, now_ms: int) -> None:
         state = self._state

@@ -59,9 +59,11 @@ def tick(state: State) -> None:
             state.restart_timer()
             return
         state.deadline_ms = state.now_ms
-    if state.now_ms < state.deadline_ms:
+    if state.now_ms < state.election_ms:
         return
-    if state.may_campaign:
+    if state.health.is_disk_hung:
+        state.restart_timer()
+    elif state.may_campaign:
         start_pre_vote(state)
     else:
         state.leader = None
@@ -73,8 +75,7 @@ def expedite_election(state: State) -> None:
     state.quiesced = False
     state.leader_contact_ms = NEVER_MS
     soon = state.now_ms + state.random.randint(0, state.settings.heartbeat_ms)
-    if state.deadline_ms is None or soon < state.deadline_ms:
-        state.deadline_ms = soon
+    state.deadline_ms, state.timeout_ms = min(soon, state.election_ms), 0
 
 
 def wake(state: State) -> None:
@@ -206,7 +207,7 @@ def _count_vote(state: State, voter: Peer, granted: bool) -> None:
 def _has_leader(state: State) -> bool:
     if state.role is Role.LEADER or state.quiesced:
         return True
-    lease_ends_ms = state.leader_contact_ms + state.settings.election_min_ms
+    lease_ends_ms = state.leader_contact_ms + state.scale(state.settings.election_min_ms)
     return state.leader is not None and state.now_ms < lease_ends_ms
 
 

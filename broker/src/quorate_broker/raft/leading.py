@@ -98,7 +98,7 @@ def tick(state: State, leading: LeaderState) -> None:
             return
     if now_ms < leading.heartbeat_ms:
         return
-    every_ms = state.settings.heartbeat_ms
+    every_ms = state.settings.heartbeat_ms * state.health.heartbeat_factor
     leading.heartbeat_ms = (now_ms // every_ms + 1) * every_ms
     send_heartbeats(state, leading)
     _remove_departed(state, leading)
@@ -127,7 +127,7 @@ def start_read_index(state: State, leading: LeaderState) -> int:
 def has_lost_quorum(state: State, leading: LeaderState, now_ms: int) -> bool:
     """Whether no majority has replied for an election timeout."""
     since_ms = _quorum_value(state, leading, lambda follower: follower.last_reply_ms, now_ms)
-    return now_ms - since_ms >= state.settings.election_max_ms
+    return now_ms - since_ms >= state.scale(state.settings.election_max_ms)
 
 
 def _quorum_value(
@@ -328,9 +328,9 @@ def on_heartbeat_reply(state: State, sender: Peer, message: HeartbeatReply) -> N
     settings = state.settings
     resends_early = follower.mode is Mode.PROBE and not follower.full
     follower.allow_resend(
-        settings.heartbeat_ms if resends_early else settings.resend_ms, state.now_ms
+        state.scale(settings.heartbeat_ms if resends_early else settings.resend_ms), state.now_ms
     )
-    if follower.is_stuck(state.settings.resend_ms, state.now_ms):
+    if follower.is_stuck(state.scale(settings.resend_ms), state.now_ms):
         follower.start_probing(max(follower.received, follower.match) + 1)
 
 
@@ -407,7 +407,7 @@ def _may_commit(leading: LeaderState, index: int) -> bool:
 
 def transfer(state: State, leading: LeaderState, target: Peer) -> None:
     leading.transferee = target
-    leading.transfer_ends_ms = state.now_ms + state.settings.election_max_ms
+    leading.transfer_ends_ms = state.now_ms + state.scale(state.settings.election_max_ms)
     _continue_transfer(state, leading)
 
 
@@ -416,7 +416,7 @@ def choose_transferee(state: State, leading: LeaderState, wanted: Peer | None) -
 
     Only a follower that replied recently qualifies.
     """
-    oldest_ms = state.now_ms - state.settings.election_min_ms
+    oldest_ms = state.now_ms - state.scale(state.settings.election_min_ms)
     ranked = [
         (follower.match, follower.last_reply_ms, peer)
         for peer, follower in leading.followers.items()

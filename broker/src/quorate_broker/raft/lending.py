@@ -59,6 +59,10 @@ class RaftLoan:
         followers = [] if state.leading is None else [state.leading.followers[p] for p in peers]
         self.progress = [FollowerEnd(follower.received, follower.match) for follower in followers]
 
+    def scale(self, timeout_ms: int) -> int:
+        """Returns a timeout that is extended for the current overload. See `health`."""
+        return self._state.scale(timeout_ms)
+
     def begin(self, contacts: BrokerContacts) -> None:
         """Records that the borrower has taken the log."""
         self._state.sharing = Sharing(contacts, self.peers, self._state.log.last_index)
@@ -101,7 +105,7 @@ class RaftLoan:
         state = self._state
         if state.leading is None:
             shared_heartbeats.extend_election_timeout(state)
-            return state.deadline_ms is not None and now_ms >= state.deadline_ms
+            return now_ms >= state.election_ms
         return not self.shares_heartbeats and leading.has_lost_quorum(state, state.leading, now_ms)
 
     @property

@@ -68,7 +68,7 @@ def deadline_ms(state: State, sharing: Sharing) -> int:
     """
     if state.leading is None:
         is_led = sharing.is_reachable(sharing.peers[0])
-        return FOREVER_MS if is_led or state.deadline_ms is None else state.deadline_ms
+        return FOREVER_MS if is_led else state.election_ms
     others = (one for peer, one in state.leading.followers.items() if peer not in sharing.peers)
     ends = (one.caught_up_ms + state.settings.lag_ms + 1 for one in others)
     return min((end_ms for end_ms in ends if end_ms > state.now_ms), default=FOREVER_MS)
@@ -100,8 +100,8 @@ def update(state: State, leading: LeaderState) -> None:
 def record_reply(state: State, sender: Peer, is_shared: bool) -> None:
     """Records whether a follower's heartbeat reply agrees to shared heartbeats."""
     sharing = state.sharing
-    if sharing is None:
-        return
+    if sharing is None or not (sender in sharing.peers or sharing.is_reachable(sender)):
+        return  # a broker whose disk hangs counts as unreachable, although it still replies
     if is_shared:
         sharing.agreed.add(sender)
     else:

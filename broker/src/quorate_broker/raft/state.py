@@ -20,6 +20,7 @@ from enum import Enum
 
 from quorate_broker.raft import membership
 from quorate_broker.raft.contacts import Sharing
+from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.membership import Membership, VoterSets
 from quorate_broker.raft.messages import HardState, Message, Peer
@@ -53,6 +54,7 @@ class GroupMember:
     me: Peer
     throttle: ReplicationThrottle = field(default_factory=ReplicationThrottle, compare=False)
     """The throttle that all groups of a broker share. Only leaders use it."""
+    health: BrokerHealth = field(default_factory=BrokerHealth, compare=False)
 
 
 @dataclass(slots=True)
@@ -70,6 +72,8 @@ class State:
 
     caches_writes = False
     """Whether write caching is on, so that followers also acknowledge entries before syncing."""
+    timeout_ms = 0
+    """The length of the running election timeout, or 0 if overload must not extend it."""
     sharing: Sharing | None = None
     """The state of `shared_heartbeats`. It is set while the native extension handles the
     appends."""
@@ -86,6 +90,7 @@ class State:
         self.group = member.group
         self.me = member.me
         self.throttle = member.throttle
+        self.health = member.health
         self.log = log
         self.settings = settings
         self.random = random
@@ -121,7 +126,7 @@ class State:
 
         self.now_ms = NEVER_MS
         self.deadline_ms: int | None = None
-        """When to start an election; None until the first tick."""
+        """When to start an election if no broker is overloaded; None until the first tick."""
         self.leader_contact_ms = NEVER_MS
         """When the leader's last message arrived. For `election_min_ms`, no vote is granted."""
         self.votes: dict[Peer, bool] = {}
@@ -243,7 +248,19 @@ class State:
 
     def restart_timer(self) -> None:
         low, high = self.settings.election_min_ms, self.settings.election_max_ms
-        self.deadline_ms = self.now_ms + self.random.randint(low, high)
+        self.timeout_ms = self.random.randint(low, high)
+        self.deadline_ms = self.now_ms + self.timeout_ms
+
+    def scale(self, timeout_ms: int) -> int:
+        """Returns a timeout that is extended for the current overload. See `health`."""
+        return timeout_ms * self.health.timeout_factor
+
+    @property
+    def election_ms(self) -> int:
+        """When to start an election, or `FOREVER_MS` before the first tick."""
+        if self.deadline_ms is None:
+            return FOREVER_MS
+        return self.deadline_ms - self.timeout_ms + self.scale(self.timeout_ms)
 
     def restore_commit(self, index: int) -> None:
         """Restore the commit index of the last checkpoint after a restart."""

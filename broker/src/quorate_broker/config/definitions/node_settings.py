@@ -76,6 +76,16 @@ class NodeSettings:
         minimum=0,
         maximum=256,
     )
+    native_linger_ms: int = row(
+        "native.linger.ms",
+        Kind.INTEGER,
+        4,
+        "While a broker writes small batches to many partitions, the native extension collects"
+        " requests for up to this time and handles them together, which saves CPU time. Set 0 for"
+        " the lowest latency",
+        minimum=0,
+        maximum=20,
+    )
     log_level: str = string(
         "log.level",
         "info",

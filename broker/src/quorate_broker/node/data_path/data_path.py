@@ -3,7 +3,7 @@ reports.
 
     every 100 ms            one round: renew the lease and the allowances, send each broker one
                             heartbeat, and take the reports of the logs that need Python
-    the extension's event   take urgent reports, received received sockets and ended writes
+    the extension's event   take urgent reports, received sockets and ended writes
     metadata, settings      `review`: revoke grants and recall loans whose conditions have changed
 
 Python's work per round does not grow with the number of lent logs. Logs are lent only while the
@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import functools
+import logging
 import os
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -43,6 +44,8 @@ from quorate_broker.raft.state import FOREVER_MS
 if TYPE_CHECKING:
     from quorate_native import EndedWrite, Report
 
+log = logging.getLogger(__name__)
+
 MAX_ROUND_MS = 100
 QUIET_REPORTS = 4
 """The maximum number of logs with non-urgent changes that one round reports. Python requests the
@@ -51,6 +54,8 @@ ROUNDS_PER_TIMEOUT = 4
 SPACE_MARGIN_BYTES = 256 << 20
 """Logs are lent only if the free space exceeds the threshold for scarce space by this amount. A
 broker cannot write this much between two checks of the free space."""
+HUNG_DISK_MS = 2_000
+"""The disk counts as hung while a write is still running this long after its loan was recalled."""
 MAX_AUTOMATIC_THREADS = 16
 RETRIED = frozenset({*FULL, errno.EMFILE, errno.ENFILE})
 """If a write of the extension fails with one of these errors, Python repeats the write."""
@@ -59,6 +64,12 @@ RETRIED = frozenset({*FULL, errno.EMFILE, errno.ENFILE})
 def count_threads(wanted: int) -> int:
     """Return the number of native threads. `wanted` is the setting `native.threads`."""
     return wanted or min(native.extension.count_cores(), MAX_AUTOMATIC_THREADS)
+
+
+def _replicates_to(partition: Partition, node_id: int) -> bool:
+    loan = partition.state.loan
+    peers = loan.links if loan is not None and loan.raft.is_leader else ()
+    return any(peer.node_id == node_id for peer in peers)
 
 
 class Storage(NamedTuple):
@@ -99,6 +110,7 @@ class DataPath:
         )
         self._links: dict[int, int] = {}
         """The broker id at the other end of each lent connection between brokers."""
+        self._health = parts.replica_manager.health
         self._contacts = BrokerContacts(self._find_last_frame_ms)
         self._lease_ms = loan_spec.choose_lease_ms(topic_raft(settings))
         self._contact_timeout_ms = loan_spec.choose_contact_timeout_ms(topic_raft(settings))
@@ -168,6 +180,8 @@ class DataPath:
             self._schedule_round()
 
     def _lend_link(self, is_leader: bool, peer: Peer) -> int | None:
+        if is_leader and peer.node_id in self._parts.leaders.hung:
+            return None
         lend = self._mesh.lend_link_to if is_leader else self._mesh.lend_link_from
         if (link := lend(peer, self._sockets)) is not None:
             self._links[link] = peer.node_id
@@ -266,13 +280,15 @@ class DataPath:
         self._next_round = None
         if self._partitions or self.clients:
             self._schedule_round()
-        self._path.renew(self._lease_ms)
+        self._path.renew(self._lease_ms * self._health.timeout_factor)
+        self._check_disk()
         if self._partitions:
             self._share_heartbeats()
         self._count_fetched()
         self._apply(self._path.run_round(QUIET_REPORTS))
         max_idle_ms = choose_max_idle_ms(parts.settings.connections_max_idle_ms)
         self._path.limit_idle_clients(max_idle_ms, self._files.is_scarce)
+        self._path.set_linger(parts.settings.native_linger_ms)
         parts.quota_manager.renew_allowances(parts.clock.monotonic_ms())
         if not self._has_ample_space:
             self._recall_all()
@@ -282,10 +298,25 @@ class DataPath:
     def _share_heartbeats(self) -> None:
         self._mesh.send_heartbeats()
         now_ms = self._parts.clock.monotonic_ms()
-        since_ms = now_ms - self._contact_timeout_ms
-        for node_id in self._contacts.update(self._mesh.node_ids, since_ms):
+        since_ms = now_ms - self._contact_timeout_ms * self._health.timeout_factor
+        hung = self._parts.leaders.hung
+        for node_id in self._contacts.update({*self._mesh.node_ids} - hung, since_ms):
             for partition in self._partitions.values():
                 partition.feed(partition.replica.contact_changed, node_id, now_ms)
+                if node_id in hung and _replicates_to(partition, node_id):
+                    partition.recall_loan()  # the next loan does not wait for this follower
+
+    def _check_disk(self) -> None:
+        now_ms = self._parts.clock.monotonic_ms()
+        oldest_ms = next(iter(self._writing_since_ms.values()), now_ms)
+        is_hung = now_ms - oldest_ms >= HUNG_DISK_MS
+        if is_hung and not self._health.is_disk_hung:
+            log.warning(
+                "A write to the disk has been running for more than %d s. This broker transfers its"
+                " leaderships to other brokers until the write ends: check the volume's health",
+                HUNG_DISK_MS // 1000,
+            )
+        self._health.is_disk_hung = is_hung
 
     def _take_events(self) -> None:
         received = self._path.take_received()
@@ -301,13 +332,12 @@ class DataPath:
         failures = []
         for report in reports:
             partition = self._partitions[report.loan]
-            log = partition.replica.log
-            before = log.allocated_bytes
+            before = partition.replica.log.allocated_bytes
             try:
                 partition.replica.apply_report(report, now_ms)
             except Exception as error:  # noqa: BLE001 - this replica goes offline, as in `partition`
                 failures.append((partition, error))
-            self._ballast.count_written(log.allocated_bytes - before)
+            self._ballast.count_written(partition.replica.log.allocated_bytes - before)
             partition.collect_loan_outputs()
             partition.kick()
         for partition, failure in failures:

@@ -4,7 +4,8 @@ The metadata records which broker is in maintenance mode (`cluster.members`), so
 restarts. That broker transfers its leaderships to in-sync replicas, and does so again if it wins an
 election later. The other brokers transfer no leaderships back to it (`replicas.leader_balancer`).
 Replicas are not moved. Every broker can report the progress, since all brokers know the leaders.
-Read next: `replicas.leadership_transfer`.
+A broker whose disk hangs gives up its leaderships in the same way. Read next:
+`replicas.leadership_transfer`.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.dns_readiness import DnsReadiness
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_name
 from quorate_broker.partition.partition import Partition
+from quorate_broker.raft.quorum import majority
 
 CHECK_INTERVAL_S = 0.5
 MAX_TRANSFERS_PER_CHECK = 32
@@ -38,7 +40,8 @@ class MaintenanceMode:
     async def run(self) -> None:
         while True:
             await asyncio.sleep(CHECK_INTERVAL_S)
-            if self._parts.peers.me.node_id in self._parts.controller.image.maintenance:
+            me = self._parts.peers.me.node_id
+            if me in self._parts.controller.image.maintenance or me in self._parts.leaders.hung:
                 self.transfer_leaders(self._parts.clock.monotonic_ms())
 
     def transfer_leaders(self, now_ms: int) -> int:
@@ -56,12 +59,14 @@ class MaintenanceMode:
 
     def _find_targets(self, partition: Partition) -> list[int]:
         """Return the brokers that can take over, preferring those whose DNS names resolve."""
-        parts = self._parts
+        parts, me = self._parts, self._parts.peers.me.node_id
         others = [
             node_id
-            for node_id in sorted(partition.state.in_sync - {parts.peers.me.node_id})
+            for node_id in sorted(partition.state.in_sync - {me} - parts.leaders.hung)
             if parts.peers.alive(node_id) and node_id not in parts.leaders.short
         ]
+        if me in parts.leaders.hung and len(others) < majority(len(partition.state.members.voters)):
+            return []  # the election would need this broker's vote, which it cannot store
         return [node_id for node_id in others if self._dns.is_resolvable(node_id)] or others
 
     def _transfer(self, partition: Partition, target: int, now_ms: int) -> int:

@@ -6,7 +6,7 @@ leader. It transfers the leadership back once the preferred replica is in sync a
 broker:
 
 - has been alive for five seconds,
-- has enough disk space,
+- has a working disk with enough space,
 - is neither being decommissioned nor in maintenance mode, and
 - has a DNS name that resolves (`dns_readiness`).
 
@@ -106,7 +106,7 @@ class LeaderBalancer:
             and preferred in image.members
             and node_id not in image.draining
             and node_id not in image.maintenance
-            and node_id not in parts.leaders.short
+            and node_id not in parts.leaders.short | parts.leaders.hung
             and now_ms - self._alive_since.get(node_id, now_ms) >= ALIVE_MS
             and self._dns.is_resolvable(node_id)
         )

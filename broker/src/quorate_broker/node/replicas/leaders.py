@@ -49,6 +49,8 @@ class Gossip(msgspec.Struct, frozen=True):
     - `lost`: the groups whose replica on the broker is offline or still empty. This list is filled
       only if `full` is true.
     - `stopping`: whether the broker is shutting down.
+    - `hung`: whether the broker's disk has stopped completing writes.
+    - `timeout_factor`: the factor by which the broker needs Raft's timeouts to be extended.
     """
 
     leads: tuple[LeaderClaim, ...] = ()
@@ -60,6 +62,8 @@ class Gossip(msgspec.Struct, frozen=True):
     standing: AppliedSettings | None = None
     lost: tuple[str, ...] = ()
     stopping: bool = False
+    hung: bool = False
+    timeout_factor: int = 1
 
 
 _NO_LEADER = Leadership()
@@ -86,6 +90,8 @@ class Leaders:
         """Brokers with low disk space: no leadership is transferred to them."""
         self.stopping: set[int] = set()
         """Brokers that are stopping. Other stopping brokers transfer no leadership to them."""
+        self.hung: set[int] = set()
+        """Brokers whose disk hangs. They give up their leaderships, and receive no new ones."""
         self.held: dict[str, int] = {}
         """For each group, the offset up to which all replicas have the log (`LeaderClaim.held`)."""
         self.by_hand: dict[str, int] = {}

@@ -41,6 +41,7 @@ from quorate_broker.partition.replica import Replica
 from quorate_broker.partition.write_caching import WriteCaching
 from quorate_broker.raft import membership
 from quorate_broker.raft.core import GroupMember
+from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.messages import HardState, Message, Peer
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.raft.state import FOREVER_MS
@@ -154,6 +155,7 @@ class ReplicaManager:
         self._deadlines = Deadlines(parts.clock, self.tick)
         self.lending: Lending | None = None
         self.traffic = Traffic()
+        self.health = BrokerHealth()
         self.names = parts.names
         self.event_log = EventLog(parts.clock, self.names)
 
@@ -279,7 +281,7 @@ class ReplicaManager:
         """
         parts = self._parts
         opened.cache_budget = parts.cache_budget
-        member = GroupMember(group, parts.me, parts.throttle)
+        member = GroupMember(group, parts.me, parts.throttle, self.health)
         replica = Replica(member, opened, parts.disks.hard_state(group), wanted.raft, parts.random)
         if group != METADATA_GROUP:
             replica.checkpoints.count_logs = self._partitions.__len__

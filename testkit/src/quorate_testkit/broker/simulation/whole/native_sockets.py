@@ -107,7 +107,10 @@ class NativeSockets:
         return NEVER_MS if connection is None else connection.received_ms
 
     def limit_idle_clients(self, max_idle_ms: int, are_files_scarce: bool) -> None:
-        self._max_idle_ms = _IDLE_MS if are_files_scarce else max_idle_ms
+        self._max_idle_ms = max_idle_ms
+
+    def set_linger(self, linger_ms: int) -> None:
+        """Has no effect, because the simulated network already delays frames at random."""
 
     def close_socket(self, socket: int) -> None:
         self._core.stop_client(socket)

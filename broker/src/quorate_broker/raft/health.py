@@ -1,0 +1,58 @@
+"""Adapts the timers of all Raft groups of a broker to overload and to a hung disk.
+
+An overloaded event loop delays every Raft message. With fixed timeouts, the delay would cause
+elections, and the elections would add more load. Brokers therefore multiply their timeouts by a
+*timeout factor* while the event loop of any broker is late. The factor never delays the election
+that follows a lost connection. Timers affect only availability, never safety.
+
+This module does no I/O. Read next: `election` and `leading`, which apply the factor.
+"""
+
+from __future__ import annotations
+
+from quorate_broker.raft.progress import NEVER_MS
+
+MAX_FACTOR = 8
+TOLERATED_DELAY_MS = 50
+"""The event loop delay that unscaled timeouts tolerate. An election takes about ten such delays."""
+HOLD_MS = 2_000
+"""The factor is halved when no broker has needed it for this time."""
+ANNOUNCE_MS = 500
+"""The time that other brokers get to learn of a higher factor before heartbeats slow down."""
+
+
+class BrokerHealth:
+    """The condition of one broker, which all its Raft groups share."""
+
+    def __init__(self) -> None:
+        self.timeout_factor = 1
+        self.heartbeat_factor = 1
+        """Multiplies the heartbeat interval. It is at most half of a raised timeout factor, because
+        brokers of older versions do not extend their timeouts."""
+        self.own_factor = 1
+        """The factor that this broker's own event loop needs. Only this value is announced, so that
+        brokers do not keep each other's factors high."""
+        self.is_disk_hung = False
+        """While this is true, the broker starts no election, because it cannot store its vote."""
+        self._last_delay_ms = 0
+        self._needed_ms = self._raised_ms = NEVER_MS
+
+    def record_delay(self, delay_ms: int, now_ms: int) -> None:
+        """Records how late a periodic timer has fired. A single late timer is not overload."""
+        lasting_ms, self._last_delay_ms = min(delay_ms, self._last_delay_ms), delay_ms
+        self.own_factor = min(
+            1 << (max(lasting_ms, 0) // TOLERATED_DELAY_MS).bit_length(), MAX_FACTOR
+        )
+        self.require_factor(self.own_factor, now_ms)
+        if now_ms - self._needed_ms >= HOLD_MS:
+            self.timeout_factor, self._needed_ms = max(self.timeout_factor // 2, 1), now_ms
+        if now_ms - self._raised_ms >= ANNOUNCE_MS:
+            self.heartbeat_factor = max(self.timeout_factor // 2, 1)
+
+    def require_factor(self, factor: int, now_ms: int) -> None:
+        """Records that this broker or another broker needs `factor` now."""
+        factor = min(factor, MAX_FACTOR)
+        if factor > self.timeout_factor:
+            self.timeout_factor, self._raised_ms = factor, now_ms
+        if factor == self.timeout_factor:
+            self._needed_ms = now_ms
