@@ -368,7 +368,7 @@ def _node_ids(text: str) -> tuple[int, ...]:
 
 
 def _parser() -> argparse.ArgumentParser:
-    about = "A Kafka-compatible message broker with Raft inside."
+    about = "A Kafka-compatible message broker that replicates with Raft."
     parser = argparse.ArgumentParser("quorate-broker", description=about, allow_abbrev=False)
     parser.add_argument("--version", action=_Version, nargs=0, help="Print the version.")
     commands = parser.add_subparsers(metavar="COMMAND", required=True)

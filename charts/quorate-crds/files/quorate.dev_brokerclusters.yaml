@@ -96,7 +96,7 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9_][-A-Za-z0-9_.]*$
               metadataVersion:
-                description: Maximum feature level, which is the version of the cluster metadata. By default,
+                description: Upper limit for the feature level (Kafka's metadata.version). By default,
                   the operator raises the feature level as soon as all brokers run the same new version.
                   The level cannot be lowered again, so raising it prevents a rollback. To keep a rollback
                   possible, set this field to the current level before you upgrade.
@@ -165,13 +165,13 @@ spec:
                     type: object
                     properties:
                       minReplicas:
-                        description: Minimum number of replicas.
+                        description: Minimum number of flanking nodes.
                         type: integer
                         format: int64
                         minimum: 1
                         maximum: 899
                       maxReplicas:
-                        description: Maximum number of replicas.
+                        description: Maximum number of flanking nodes.
                         type: integer
                         format: int64
                         minimum: 1
@@ -2075,9 +2075,9 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               unchangedSince:
-                description: Time at which the operator last observed progress in an ongoing operation,
-                  or a change in an ongoing problem. After ten minutes without a change, the cluster is
-                  reported as Stalled. Set only while an operation or problem lasts.
+                description: Last time that an ongoing operation made progress, or that an ongoing problem
+                  changed. After ten minutes without a change, the cluster is reported as Stalled. Set
+                  only while an operation or problem lasts.
                 type: string
                 format: date-time
               summary:

@@ -265,7 +265,7 @@ class BrokerClusterSpec(Model):
         ge=1,
         le=1000,
         description=(
-            "Maximum feature level, which is the version of the cluster metadata. By default, the"
+            "Upper limit for the feature level (Kafka's metadata.version). By default, the"
             " operator raises the feature level as soon as all brokers run the same new version."
             " The level cannot be lowered again, so raising it prevents a rollback. To keep a"
             " rollback possible, set this field to the current level before you upgrade."

@@ -272,8 +272,8 @@ class Template(NodeTemplate):
 class Autoscaling(Model):
     """HorizontalPodAutoscaler of the flanking nodes."""
 
-    min_replicas: int = Field(ge=1, le=899, description="Minimum number of replicas.")
-    max_replicas: int = Field(ge=1, le=899, description="Maximum number of replicas.")
+    min_replicas: int = Field(ge=1, le=899, description="Minimum number of flanking nodes.")
+    max_replicas: int = Field(ge=1, le=899, description="Maximum number of flanking nodes.")
     target_cpu_utilization: int = Field(
         ge=1,
         le=1000,

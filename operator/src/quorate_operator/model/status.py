@@ -300,8 +300,8 @@ class BrokerClusterStatus(Model):
     unchanged_since: str | None = Field(
         default=None,
         description=(
-            "Time at which the operator last observed progress in an ongoing operation, or a"
-            " change in an ongoing problem. After ten minutes without a change, the cluster is"
+            "Last time that an ongoing operation made progress, or that an ongoing problem"
+            " changed. After ten minutes without a change, the cluster is"
             " reported as Stalled. Set only while an operation or problem lasts."
         ),
         json_schema_extra={"format": "date-time"},

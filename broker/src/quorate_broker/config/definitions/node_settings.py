@@ -121,7 +121,7 @@ class NodeSettings:
     feature_level_raise: str = string(
         "feature.level.raise",
         "auto",
-        "When the cluster raises its feature level (the version of its metadata). With `auto`,"
+        "Policy for raising the feature level (the version of the metadata). With `auto`,"
         " the level is raised as soon as every broker supports the new level. With `asked`, the"
         " level is raised only by the Admin API request PUT /v1/features/NAME. A feature level"
         " cannot be lowered again",

@@ -92,7 +92,7 @@ class StorageSettings(SecuritySettings):
         "Whether the native data path uses direct I/O (O_DIRECT) to bypass the page cache on ext4"
         " and XFS. Writes to a log use direct I/O unless a consumer has recently read that log"
         " from disk. Reads of uncached records also use direct I/O. If the disk is slow or busy,"
-        " records that a second consumer reads are loaded into the page cache",
+        " the broker uses the page cache when a second consumer reads the same records",
         needs_restart=True,
     )
     log_append_journal_enable: bool = broker(

@@ -33,9 +33,9 @@ class TransactionSettings(TopicDefaults):
     transaction_state_log_segment_bytes: int = shared(
         "transaction.state.log.segment.bytes",
         4 << 20,
-        "Segment size of __transaction_state. A broker reads this topic when it becomes a"
-        " transaction coordinator. A change has no effect after the topic has been created."
-        " Kafka's default is 100 MiB",
+        "Segment size of __transaction_state. Smaller segments are compacted sooner, so a new"
+        " transaction coordinator has less to read. A change has no effect after the topic has"
+        " been created. Kafka's default is 100 MiB",
         unit="bytes",
         minimum=1024,
         maximum=_MAX_INT32,
