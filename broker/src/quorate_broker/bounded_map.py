@@ -14,8 +14,9 @@ class BoundedMap(OrderedDict[K, V]):
     """A dictionary that evicts its first entry when it exceeds `max_size`.
 
     Assigning to an existing key keeps its position, so the oldest key is evicted first. Use
-    `put_last` to evict the least recently written key instead. Reading never changes the order,
-    and runs no Python code, so the map suits caches on the request path.
+    `put_last` to evict the least recently written key instead. A read never changes the order of
+    the entries. A read also runs no Python code, so the map is fast enough for caches on the
+    request path.
     """
 
     __slots__ = ("max_size",)

@@ -1,8 +1,9 @@
 """Time and random UUIDs, behind an interface that tests replace.
 
 State machines receive `now` and a `random.Random` as arguments. All other code reads the time
-through a `Clock`, so that one seed replays a whole cluster. `log.disk` is the corresponding
-interface for files, and `net.peers.peers` is the interface for the network between brokers.
+through a `Clock`, so that the simulator can replay the run of a whole cluster from one random seed.
+`log.disk` is the corresponding interface for files, and `net.peers.peers` is the interface for the
+network between brokers.
 """
 
 from __future__ import annotations

@@ -194,10 +194,10 @@ _RETRIABLE = frozenset(
 
 
 class KafkaError(Exception):
-    """An error for a client: a code, and a message for responses that have such a field."""
+    """An error for a client. Its message is sent only if the response has a message field."""
 
     def __init__(self, code: ErrorCode, message: str | None = None) -> None:
-        assert code is not ErrorCode.NONE, "success is not an error"
+        assert code is not ErrorCode.NONE, "a KafkaError must not have the code NONE"
         super().__init__(code, message)
         self.code = code
         self.message = message

@@ -5,10 +5,10 @@ at any time. Every 3 s the node registers through the Admin API of any broker, w
 registration to the metadata leader (Kafka's controller). A registration expires after 10 s, and is
 removed immediately on a clean shutdown.
 
-The node runs next to users' containers and is therefore not trusted: its own identity only permits
-it to register. If the brokers require authentication, the node authenticates with the credentials
-that each client sent. The node needs no credentials to become ready. Read next:
-`admin.flanking_registry` (the registrations), `proxy.remote_users`.
+The node runs next to users' containers, so the brokers do not trust it. The node's own principal
+has only the permission to register. If the brokers require authentication, the node authenticates
+with the credentials that each client sent. The node needs no credentials to become ready. Read
+next: `admin.flanking_registry` (the registrations), `proxy.remote_users`.
 """
 
 from __future__ import annotations
@@ -234,7 +234,7 @@ class FlankingNode:
     async def _request(
         self, method: str, session: aiohttp.ClientSession, **content: object
     ) -> bool:
-        """Try the brokers in turn until one succeeds. That broker is tried first next time."""
+        """Try the brokers in turn. The broker that accepts the request is tried first next time."""
         for url in list(self._urls):
             path = f"{url.rstrip('/')}/v1/flanking/{self.settings.node_id}"
             try:

@@ -1,7 +1,7 @@
 """Former names of loggers, which `log.loggers` still accepts.
 
-A new logger is named after its module. Settings and log queries depend on that name, so a module
-keeps its logger name when it is moved. The module then passes the old name to `logging.getLogger`
+A new logger is named after its module. Settings and log queries depend on logger names, so a module
+that is moved keeps its old logger name. The module then passes the old name to `logging.getLogger`
 as a literal.
 """
 

@@ -1,8 +1,9 @@
 """Loads the native extension (the package `quorate-native`), if it is installed.
 
-The extension handles the common case. Every function of the extension also has a reference
-implementation in Python, which runs if the extension is missing. Next: `wire.walker`,
-`node.data_path.native_appends` and `node.data_path.data_path`, which use the extension.
+The extension is written in Rust, and speeds up producing, replicating and fetching. It handles only
+the common cases. Every function of the extension also has a reference implementation in Python,
+which runs if the extension is missing. Next: `wire.walker`, `node.data_path.native_appends` and
+`node.data_path.data_path`, which use the extension.
 """
 
 from __future__ import annotations

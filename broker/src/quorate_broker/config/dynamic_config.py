@@ -3,7 +3,8 @@
 Each source overrides the sources before it:
 
 1. The setting's default.
-2. The cluster-wide value. Until the cluster has settings, the configuration file is used instead.
+2. The cluster-wide value. While the cluster's metadata has no settings yet, the broker takes this
+   value from its configuration file.
 3. The value that is set for this broker alone.
 4. The environment and `--set`, but only for settings that may differ between brokers.
 
@@ -75,7 +76,8 @@ class DynamicConfig:
         self._callbacks: dict[str, list[Callable[[], None]]] = {}
         self._any_callbacks: list[Callable[[], None]] = []
         self.on_reread: Callable[[Settings], None] = lambda _: None
-        """Passes a reloaded file to the running node, which has its own `DynamicConfig`."""
+        """Called after the configuration file was reloaded. The callback passes the new settings to
+        the running node, which has a separate `DynamicConfig`."""
 
     @property
     def needs_restart(self) -> bool:
@@ -113,7 +115,7 @@ class DynamicConfig:
         """Call `callback` whenever one of these settings has changed in `current`."""
         for name in names:
             row = SETTINGS[name]
-            assert not row.needs_restart, f"{name} changes at a restart only"
+            assert not row.needs_restart, f"{name} needs a restart, so it cannot have a callback"
             self._callbacks.setdefault(name, []).append(callback)
 
     def on_any_change(self, callback: Callable[[], None]) -> None:
@@ -194,7 +196,7 @@ def problems(texts: Texts, before: Texts, *, one_broker: bool) -> dict[str, str]
     """Validate cluster-wide or per-broker settings, and return the error messages by name.
 
     Settings that are unchanged from `before` are not checked, because a newer broker version may
-    have set them.
+    have stored names or values that this version would reject.
     """
     changed = [name for name in {**before, **texts} if before.get(name) != texts.get(name)]
     messages = {name: _problem(name, texts[name], one_broker) for name in changed if name in texts}

@@ -1,8 +1,8 @@
 """The settings that an individual group can override, under Kafka's names.
 
-Most group settings take their default from a broker setting. Some also have a broker setting for
-their minimum and another for their maximum. Read next: `cluster.group_configs`, which validates the
-group settings.
+Most group settings take their default from a broker setting. For some group settings, two more
+broker settings define the minimum and the maximum. Read next: `cluster.group_configs`, which
+validates the group settings.
 """
 
 from __future__ import annotations

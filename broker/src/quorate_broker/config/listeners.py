@@ -1,10 +1,10 @@
 """Listeners of the Kafka API in the configuration: `[[listeners]]` tables.
 
 A listener must set either `protocol` or `authentication = "none"` (which means PLAINTEXT). A port
-without authentication is therefore always configured explicitly. The listener's other fields have
-the names of Kafka's settings, and `FIELDS` lists them all. To add a field, add a row to `FIELDS`
-and an attribute to `Listener`. The attribute has the field's name, with underscores instead of
-dots.
+without authentication is therefore always configured explicitly. `FIELDS` lists all fields of a
+listener. The TLS and SASL fields have the names of Kafka's settings. To add a field, add a row to
+`FIELDS` and an attribute to `Listener`. The attribute has the field's name, with underscores
+instead of dots.
 Read next: `complete`, which replaces the placeholders {pod} and {node_id}.
 """
 
@@ -184,7 +184,7 @@ class Listener:
 
     @property
     def advertised_address(self) -> Address:
-        assert not self.is_assigned, f"{self.name} has no address of its own"
+        assert not self.is_assigned, f"{self.name} gets its address from pod.info.dir"
         return Address(self.advertised_host or self.host, self.advertised_port or self.port)
 
 
@@ -198,7 +198,7 @@ def find_missing(names: frozenset[str]) -> Iterator[str]:
 
 
 def explain_unknown(name: str) -> str:
-    """Return the message that follows the name of an unknown field."""
+    """Return the error message for an unknown field, without the field's name at its start."""
     near = difflib.get_close_matches(name, list(FIELDS), n=1, cutoff=0.6)
     hint = f"did you mean {near[0]}?" if near else f"fields: {', '.join(FIELDS)}"
     return f"is unknown; {hint}"
@@ -207,7 +207,7 @@ def explain_unknown(name: str) -> str:
 def find_conflicts(fields: Mapping[str, object]) -> Iterator[tuple[str, str]]:
     """Find fields that are valid individually but conflict with each other.
 
-    Yields the name of each such field, and the message that follows the name.
+    Yields the name of each conflicting field, together with the rest of its error message.
     """
     protocol = fields.get("protocol", "PLAINTEXT")
     if "authentication" in fields and protocol != "PLAINTEXT":

@@ -284,8 +284,9 @@ class Settings(ShareGroupSettings):
     def rpc_advertised(self) -> Address:
         """The address that other brokers connect to.
 
-        This is rpc.advertised.address, or else this broker's entry in the seeds, or else the bind
-        address. A wildcard bind address is replaced by the advertised host of the first listener.
+        The address is rpc.advertised.address. If that setting is empty, this broker's entry in
+        `seeds` is used. If `seeds` does not list this broker, the bind address is used. A wildcard
+        bind address is replaced by the advertised host of the first listener.
         """
         if self.rpc_advertised_address:
             return parse_address(self.rpc_advertised_address)
@@ -304,4 +305,4 @@ SETTINGS: dict[str, Setting] = {
     for field in dataclasses.fields(Settings)
     if "setting" in field.metadata
 }
-"""All rows of the registry, keyed by setting name, in the order of the fields."""
+"""The definitions of all settings, keyed by setting name, in the order of the fields."""

@@ -41,7 +41,7 @@ def is_version_list(value: object) -> bool:
 
 
 def find_missing(files: TlsFiles) -> str:
-    """Return a message about a missing setting that a server needs, or ""."""
+    """Return an error message if a TLS server lacks a required setting, and "" otherwise."""
     if not files.keystore:
         return "ssl.keystore.location is missing: TLS needs a certificate"
     if files.client_auth != "none" and not files.truststore:

@@ -82,7 +82,7 @@ class AdminApi:
             (leader,) = named if len(named) == 1 else (-1,)
             return leader if leader != -1 and (not among or leader in among) else None
 
-        return eventually(agreed, "one leader that all brokers name")
+        return eventually(agreed, "a leader that all brokers agree on")
 
     def partition_leader(self, topic: str, partition: int = 0) -> int:
         """Waits until a running broker reports the leader of a partition."""

@@ -1,8 +1,8 @@
 """Locks the data directory of `quorate-broker dev`, and stops processes from an earlier run.
 
-DIR/lock is locked while `dev` runs and contains its pid. If `dev` is killed, its nodes are killed
-too on Linux. On other systems, or if a node is blocked in disk I/O, the next start of `dev`
-terminates the remaining nodes.
+DIR/lock is locked while `dev` runs and contains its pid. On Linux, killing `dev` also kills its
+nodes. A node can survive on other systems, or while it is blocked in disk I/O. The next start of
+`dev` terminates the surviving nodes.
 Read next: `supervisor`.
 """
 
@@ -63,7 +63,7 @@ def _describe_lock_holder(base: pathlib.Path, holder: int) -> str:
 def check_size(base: pathlib.Path, nodes: int) -> None:
     """Raise InUseError if the directory's cluster was formed with a different number of brokers.
 
-    Such a cluster might never reach a majority.
+    With a different number of brokers, the cluster might never have a quorum.
     """
     for path in sorted(base.glob("node-*/quorate.toml")):
         has_data = (path.parent / "data" / "node.json").exists()
@@ -76,8 +76,8 @@ def check_size(base: pathlib.Path, nodes: int) -> None:
 
 
 def _seeds(path: pathlib.Path) -> Sequence[config.Seed]:
-    """Return the seeds in the configuration file of an earlier run, or no seeds if the file is
-    unreadable."""
+    """Return the brokers that an earlier run listed in `seeds`. The result is empty if the
+    configuration file is unreadable."""
     try:
         return config.load(path, {}).seeds
     except config.ConfigError:
@@ -98,8 +98,7 @@ def end_leftovers(nodes: Sequence[plan.Node]) -> Iterator[str]:
 
 
 def _leftover(node: plan.Node) -> int:
-    """Return the pid of the node's process if it has outlived the `dev` that started it, and 0
-    otherwise."""
+    """Return the node's pid if the node is still running from an earlier `dev`, and otherwise 0."""
     try:
         pid = int(node.pid_file.read_text(encoding="ascii"))
     except (OSError, ValueError):

@@ -17,10 +17,11 @@ from quorate_broker import config
 
 HOST = "127.0.0.1"
 LOOPBACKS = {"0.0.0.0": HOST, "::": "::1"}
-"""For each wildcard address, the loopback address through which this machine connects to it."""
+"""Maps each wildcard bind address to the loopback address that local clients connect to."""
 FIRST_FLANKING_ID = 101
 
-# Settings that `dev` assigns, and the option to use instead.
+# Users cannot override these settings, because `dev` assigns them. Each setting is mapped to the
+# command-line option that the error message recommends.
 FIXED = {
     "node.id": "--nodes",
     "node.role": "--flanking",

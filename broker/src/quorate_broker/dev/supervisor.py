@@ -2,9 +2,9 @@
 
     start all -> poll until all are ready -> print `ready …` -> wait for a signal -> stop all
 
-Each child has its own session, so that only `dev` receives Ctrl-C in the terminal and stops the
-nodes cleanly. Each child also has a parent-death signal, so that the nodes end if `dev` is killed.
-A node that exits after the cluster was ready stays down, like a failed machine, unless --restart is
+Each node runs in its own Unix session, so Ctrl-C in the terminal reaches only `dev`, which then
+stops the nodes cleanly. If `dev` is killed, Linux kills the nodes too (the parent-death signal). A
+node that exits after the cluster was ready stays down, like a failed machine, unless --restart is
 given. If a node exits before the cluster is ready, `dev` stops, because the node's configuration or
 disk has an error.
 """

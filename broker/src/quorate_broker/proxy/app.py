@@ -1,8 +1,8 @@
 """The routes of the HTTP Proxy. Bodies are decoded in `payload`.
 
-The size of a body is limited, and so is the total size of all bodies that are being read. A request
-that exceeds the total gets the status 503 with `Retry-After: 0`. An invalid request does not affect
-other requests.
+The size of a body is limited, and so is the total size of all bodies that are being read. If a
+request would exceed the total limit, the proxy responds with the status 503 and `Retry-After: 0`.
+An invalid request does not affect other requests.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """The TLS contexts with which a flanking node (a proxy node without storage) connects to the
 brokers.
 
-The node uses its own certificate to register with the brokers. On the Kafka API, the node presents
-that certificate only in combination with SASL. Without SASL, the brokers would authenticate the
-connection by the certificate, and every HTTP client would get the node's permissions. Read next:
-`remote`; `config.definitions.client_settings`.
+The node presents its own certificate when it registers through the brokers' Admin API. On
+connections to the Kafka API, the node presents that certificate only if the connection also uses
+SASL. Without SASL, the brokers would authenticate the connection by the certificate, and every HTTP
+client would get the node's permissions. Read next: `remote`; `config.definitions.client_settings`.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
-"""The broker connections that a flanking node (a proxy node without storage) holds for one user, or
-for all anonymous clients.
+"""Manages the connections from a flanking node (a proxy node without storage) to the brokers.
+
+Each user has a separate set of connections, and all anonymous clients share one set.
 
 Connections open on demand, and each connection authenticates separately. The brokers therefore
-always control what the user may do: they close the user's connections when the password changes or
-the token expires, and refuse the next connection. Read next: `remote`, which uses the connections;
-`remote_users`, which tracks all users.
+always control what the user may do. When the password changes or the token expires, the brokers
+close the user's connections and reject the next authentication. Read next: `remote`, which uses the
+connections; `remote_users`, which tracks all users.
 """
 
 from __future__ import annotations

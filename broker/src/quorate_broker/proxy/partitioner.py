@@ -56,7 +56,7 @@ class StickyPartitioner:
         not exist. In that case, only that record fails.
         """
         if count <= 0:
-            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "a topic without partitions")
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "the topic has no partitions")
         self._next += 1
         choice = available or range(count)
         sticky = choice[self._next % len(choice)]

@@ -146,8 +146,9 @@ def _record(index: int, text: bytes, read: Callable[[msgspec.Raw], bytes | None]
 
 
 def _may_repeat(record: _Record, text: bytes) -> bool:
-    """Whether `text` is long enough to contain a duplicate field in addition to the decoded fields.
-    This cheap test usually avoids parsing the text a second time.
+    """Whether the record's JSON `text` might contain a field twice. A duplicate is possible only if
+    the text is longer than the decoded fields require. This length check usually avoids parsing the
+    text a second time.
     """
     known = len("{")
     for name, value in (("value", record.value), ("key", record.key)):

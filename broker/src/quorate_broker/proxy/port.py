@@ -35,7 +35,7 @@ class RecordResult:
 
 
 class ProxyPort(Protocol):
-    """Access to the cluster. It never creates topics."""
+    """The cluster operations that the HTTP Proxy needs. No operation creates a topic."""
 
     @property
     def ready(self) -> bool: ...

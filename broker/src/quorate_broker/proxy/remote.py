@@ -1,9 +1,9 @@
 """Forwards one user's HTTP Proxy requests to the brokers, as a Kafka client. This module runs on
 flanking nodes, which serve the HTTP Proxy but store no data.
 
-Each batch goes to the leader of its partition. The Metadata response also lists the user's
-authorized operations, so this node returns the same authorization errors as the HTTP Proxy of a
-broker. Topics are never created. Read next: `connections`, `writing`.
+Each batch goes to the leader of its partition. This node reads the user's authorized operations
+from the Metadata response. The node can therefore return the same authorization errors as the HTTP
+Proxy of a broker. Topics are never created. Read next: `connections`, `writing`.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class RemotePort:
         self._connections.close()
 
     async def topics(self) -> list[str]:
-        """See `ProxyPort`. Every method raises AuthenticationFailed if the user is rejected."""
+        """Return the topic names. Raises AuthenticationFailed if the brokers reject the user."""
         found = await self._read_metadata(None)
         return sorted(one.name for one in found.topics if not one.is_internal)
 
@@ -128,7 +128,7 @@ class RemotePort:
         """Wait until the brokers' throttle time is over. The brokers would not read a request
         before then.
 
-        Raises Refusal 429 if the wait would be long, as a broker's own proxy does.
+        Raises Refusal 429 if the wait would exceed `MAX_WAIT_MS`, like the HTTP Proxy of a broker.
         """
         wait_ms = self._throttled_until_ms - self._clock.monotonic_ms()
         if wait_ms > MAX_WAIT_MS:

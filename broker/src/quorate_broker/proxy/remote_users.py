@@ -58,8 +58,8 @@ class RemoteUsers:
         self._users: dict[bytes, RemotePort] = {}
         """The users, by a digest of their credential."""
         self._refused: BoundedMap[bytes, int] = BoundedMap(MAX_REFUSED)
-        """The time until which each rejected credential stays rejected, keyed by the credential's
-        digest."""
+        """Maps the digest of a rejected credential to the time until which this node rejects it
+        without asking the brokers."""
 
     async def check(self, step: Credential) -> RemoteIdentity:
         """Authenticate to the brokers as this user, unless a connection is already open.

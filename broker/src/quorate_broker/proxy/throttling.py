@@ -1,8 +1,9 @@
 """Applies the quota `producer_byte_rate` to the HTTP Proxy.
 
-HTTP responses have no throttle time. A request from a client that exceeds its quota therefore waits
-before its body is read, or is rejected with a Retry-After header. Clients are identified by their
-user, since they have no client id. Read next: `quotas.quota_manager`.
+HTTP responses have no throttle time. If a client exceeds its quota, the proxy therefore waits
+before it reads the request body. If the wait would be too long, the proxy rejects the request with
+a Retry-After header. Quotas apply by user name, since HTTP clients have no client id. Read next:
+`quotas.quota_manager`.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ from quorate_broker.security.principal import ANONYMOUS
 MAX_WAIT_MS = 10_000
 """The longest delay of a request. HTTP clients commonly give up after 30 s."""
 MAX_EXPECTED_BYTES = 4 * 1024 * 1024
-"""The maximum number of bytes of a declared Content-Length that are charged to the quota in
-advance. Further bytes are charged when they arrive."""
+"""A request's Content-Length is charged to the quota in advance, up to this number of bytes.
+Further bytes are charged when they arrive."""
 
 Refuse = Callable[[int, str], Response]
 """A function that takes an HTTP status and a message, and returns an error response in the API's

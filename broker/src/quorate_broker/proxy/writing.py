@@ -34,8 +34,9 @@ RETRIED = frozenset(
 )
 """Errors that are retried until the timeout."""
 RETRIED_BRIEFLY = frozenset({ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.NOT_ENOUGH_REPLICAS})
-"""Errors that are retried only for `BRIEF_RETRY_MS`. Another broker may become the leader or a
-replica may catch up, but if that takes longer, the client should get the error."""
+"""Errors that are retried only for `BRIEF_RETRY_MS`. These errors often end quickly, because
+another broker becomes the leader or a replica catches up. If an error lasts longer, the client
+receives it."""
 BRIEF_RETRY_MS = 1_000
 RECORD_OVERHEAD_BYTES = 32
 """Upper limit of the encoding overhead of a record without headers."""
@@ -64,7 +65,7 @@ class TopicWriter:
             for partition in sorted(set(places)):
                 mine = [i for i, place in enumerate(places) if place == partition]
                 group.create_task(self._fill(partition, mine, records, placed))
-        assert None not in placed, "every record has an answer"
+        assert None not in placed, "every record must have a result"
         return [one for one in placed if one is not None]
 
     async def _fill(
@@ -118,7 +119,7 @@ class TopicWriter:
                         reason = f": {error.message}" if error.message else ""
                     await asyncio.sleep(RETRY_SECONDS)
         except TimeoutError:
-            message = f"no leader acknowledged it{reason}"
+            message = f"no leader acknowledged the records{reason}"
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, message) from None
 
 

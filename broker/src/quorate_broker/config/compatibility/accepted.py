@@ -1,9 +1,10 @@
 """Kafka settings that are accepted for compatibility but have no effect.
 
-Programs that copy settings from Kafka may set and read these settings. If a value would enable an
-unsupported feature, the broker rejects the value with an explanation. Accepted values are stored
-like the values of other settings, but no code uses them. Source: `TopicConfig`, `LogConfig`,
-`ServerTopicConfigSynonyms` and `QuotaConfig` of Kafka 4.3. Read next: `topic_settings`.
+Clients can set and read these settings, so that tools can copy a configuration from Kafka. If a
+value would enable an unsupported feature, the broker rejects the value with an explanation.
+Accepted values are stored like the values of other settings, but no code uses them. Source:
+`TopicConfig`, `LogConfig`, `ServerTopicConfigSynonyms` and `QuotaConfig` of Kafka 4.3. Read next:
+`topic_settings`.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ class Accepted:
     topic_name: str
     """The topic-level name, or "" for a broker setting that topics cannot override."""
     name: str
-    """The name of the broker setting, which is the default for topics, or "" if there is none."""
+    """The name of the broker setting, or "" if only topics have this setting."""
     default: bool | int | str
     doc: str
     minimum: int = 0

@@ -1,9 +1,9 @@
 """Compiles regular expressions in the syntax of `java.util.regex.Pattern`.
 
 Python's engines interpret parts of that syntax differently (`&&`, nested classes, `.`, `$`, flags),
-so each construct is translated to an equivalent construct in the package `regex`. Constructs
-without an equivalent are rejected. For `\\b`, only ASCII letters count as letters, as in Java 19
-and later.
+so this module translates each construct to an equivalent construct in the package `regex`.
+Constructs without an equivalent are rejected. For `\\b`, only ASCII letters count as letters, as in
+Java 19 and later.
 Read next: `java_classes`, the named character classes; `mapping_rules`, which uses this module.
 """
 
@@ -174,7 +174,7 @@ class _Translator:
         else:
             opening = ""
             self._groups += 1
-            if found := self._take(rf"\?P?<{_NAME}>"):  # the P is Python's syntax
+            if found := self._take(rf"\?P?<{_NAME}>"):  # also accepts Python's (?P<name>
                 if self.names.setdefault(found["name"], self._groups) != self._groups:
                     raise ValueError(f"two groups are named {found['name']}")
             elif found := self._take(r"\?.?"):
@@ -253,7 +253,8 @@ class _Translator:
             letters = (chr(code) for code in range(128) if first <= chr(code) <= last)
             return f"[{members}{''.join(one.swapcase() for one in letters if one.isalpha())}]"
         if first <= "i" <= last or (first == last and first in _DOTTED_AND_DOTLESS_I):
-            members += _DOTTED_AND_DOTLESS_I  # Java treats all four as the same letter
+            # Java treats i, I and their two Turkish variants as the same letter.
+            members += _DOTTED_AND_DOTLESS_I
         return f"(?i:[{members}])"
 
     def _read_named_class(self) -> str:

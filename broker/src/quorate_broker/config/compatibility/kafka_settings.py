@@ -3,7 +3,7 @@
 A `server.properties` that was tuned for Kafka contains many of these settings. Settings that only
 tune Kafka's own threads, buffers and files are accepted without effect, and the broker warns once.
 Settings that would change permissions or the protection of data are rejected, and the error message
-names Quorate's equivalent. If the broker ignored these settings, an administrator could believe
+names Quorate's equivalent. If the broker ignored security settings, an administrator could believe
 that an unprotected cluster is secure.
 
 Source: `AbstractKafkaConfig` of Kafka 4.3, and the settings that Kafka 4.0 removed. Read next:
@@ -170,12 +170,12 @@ NAMES = tuple(name for name in _IGNORED_FOR if not name.endswith("*"))
 
 
 def explain_ignored(name: str) -> str:
-    """Return why this Kafka setting has no effect, or "" if it is rejected or unknown."""
+    """Return why this Kafka setting has no effect, or "" if the setting is rejected or unknown."""
     return "" if _find(_REFUSED_FOR, name) else _find(_IGNORED_FOR, name)
 
 
 def find_problem(name: str, text: str) -> str | None:
-    """Return why a setting that only Kafka has is rejected, or "" if it is accepted.
+    """Return the reason for rejecting a Kafka-only setting, or "" if the setting is accepted.
 
     Returns None if Kafka has no such setting, or if the setting has another name in Quorate.
     """

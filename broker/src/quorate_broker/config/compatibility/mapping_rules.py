@@ -58,7 +58,7 @@ def _read(found: re.Match[str]) -> MappingRule:
     if found[0] == DEFAULT:
         return MappingRule()
     from quorate_broker.config.compatibility import (
-        java_regex,  # imported late for a faster start without rules
+        java_regex,  # imported here, so that a broker without rules starts faster
     )
 
     try:
@@ -73,8 +73,8 @@ def _read(found: re.Match[str]) -> MappingRule:
 def _read_replacement(text: str, pattern: JavaPattern) -> tuple[str | int, ...]:
     """Parses a rule's replacement.
 
-    As in Kafka, `$12` means group 1 followed by a literal 2 if there are fewer than 12 groups, and
-    `$4` is literal text if there are fewer than 4 groups.
+    References to missing groups are interpreted as in Kafka. In a pattern with three groups, for
+    example, `$12` means group 1 followed by the digit 2, and `$4` is literal text.
     """
     parts: list[str | int] = []
     for part in _PART.finditer(text):

@@ -1,9 +1,9 @@
 """Former defaults of settings.
 
 A cluster keeps the defaults that applied when it was created, so that an upgrade does not change
-its behaviour. For this purpose, the set of all defaults has a version number, which each cluster
-stores in its metadata (`cluster.records.ClusterFormed`). To change a default, increase `LATEST` and
-add the former value to `FORMER`. Read next: `dynamic_config`.
+the cluster's behaviour. For this purpose, the set of all defaults has a version number, which each
+cluster stores in its metadata (`cluster.records.ClusterFormed`). To change a default, increase
+`LATEST` and add the former value to `FORMER`. Read next: `dynamic_config`.
 """
 
 from __future__ import annotations

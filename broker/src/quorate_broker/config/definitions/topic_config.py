@@ -1,4 +1,5 @@
-"""Declares the topic settings that take effect, and resolves them into a typed `TopicConfig`.
+"""Declares the topic settings that Quorate implements, and resolves them into a typed
+`TopicConfig`.
 
 The metadata stores a topic's own settings as text. `TopicConfig.resolve` parses them and fills in
 the defaults of the cluster. A new topic setting needs a row in `TopicDefaults` (or in `TOPIC_ONLY`)
@@ -60,8 +61,9 @@ class TopicConfig:
     def resolve(cls, defaults: TopicDefaults, own: Mapping[str, str]) -> TopicConfig:
         """Parse a topic's `own` settings, and take all other values from `defaults`.
 
-        This method does not check the allowed ranges, because a broker version with different
-        ranges may have stored the value. If a value cannot be parsed, the default is used.
+        This method does not check the allowed ranges. Another broker version may have stored the
+        value, and that version may allow a different range. If a value cannot be parsed, the
+        default is used.
         """
         values: dict[str, Any] = {}
         for name, setting in (*TOPIC_SETTINGS.items(), *TOPIC_ONLY.items()):

@@ -77,8 +77,8 @@ def complete(
 def _drop_user(url: str) -> str:
     """Remove the user name and password from a URL.
 
-    The credentials would otherwise be shown with the settings. They are never used, because a
-    flanking node authenticates with its certificate.
+    The credentials would otherwise be shown with the settings. The credentials are not needed,
+    because a flanking node (a proxy node without storage) authenticates with its certificate.
     """
     scheme, separator, place = url.rpartition("://")
     return scheme + separator + place.rpartition("@")[2]

@@ -29,7 +29,7 @@ from quorate_broker.config.setting import ConfigError, Setting
 from quorate_broker.config.settings import SETTINGS, Settings
 
 ENVIRONMENT_PREFIX = "QUORATE_"
-# Variables with our prefix that are settings of the operator, the test bed and the tests.
+# These variables also begin with QUORATE_, but they configure the operator or the tests.
 NOT_SETTINGS = re.compile(
     r"QUORATE_(CACHE|CLUSTER|PROVIDER|KEEP_CLUSTER|DEBIAN_MIRROR|KUBERNETES_BINARIES|REWRITE"
     r"|(BED|TEST|CHAOS|OPERATOR)_\w+)"
@@ -131,10 +131,10 @@ class _LoadState:
         self.file_place = Origin()
         self.listener_lines: list[int] = []
         self.bad: set[str] = set()
-        """The settings with an invalid value. `settings()` gives them their default."""
+        """The settings with an invalid value. `settings()` uses their defaults instead."""
         self.is_partial = False
-        """Whether a part of the file could not be parsed. That part may contain settings that
-        appear to be missing."""
+        """Whether a part of the file could not be parsed. Missing settings are then not reported,
+        because they may be in that part."""
 
     def settings(self) -> Settings:
         given = frozenset(row.name for row in SETTINGS.values() if row.attribute in self.values)
@@ -192,8 +192,7 @@ class _LoadState:
         return fault.key if row is None else key
 
     def _is_repeated(self, key: str, place: Origin) -> bool:
-        """Report a key that appears twice, including a key that is written once with dots and once
-        as a nested table."""
+        """Report a key that appears twice, even in different notations (dots and nested tables)."""
         first = self.places.get(key)
         if first is not None:
             again = max(first, place)

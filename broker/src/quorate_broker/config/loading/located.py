@@ -1,9 +1,10 @@
 """Parses TOML and JSON with line numbers, and continues after an error.
 
-The parsers of the standard library stop at the first error and give no line numbers, but the broker
-reports all errors of a configuration together. This module parses the structure (keys, tables,
-lists) and leaves single values to `tomllib` or `json`. Some unambiguous deviations from the
-standards are accepted: a trailing comma, a tab in a string, and an inline table on several lines.
+The parsers of the standard library stop at the first error and do not return the line of each
+value. The broker needs to report all errors of a configuration together, each with its line. This
+module therefore parses the structure (keys, tables, lists) and leaves single values to `tomllib` or
+`json`. Some unambiguous deviations from the standards are accepted: a trailing comma, a tab in a
+string, and an inline table on several lines.
 Read next: `load`, which looks up the names and validates the values.
 """
 
@@ -69,10 +70,10 @@ class Document:
 
     @property
     def is_yaml(self) -> bool:
-        """Whether the text looks like YAML: it contains no valid value, and a name is followed by a
-        colon.
+        """Whether the text looks like YAML: nothing was parsed, and a colon appears in place of
+        `=`.
 
-        Such a file gets one error message instead of one per line.
+        A YAML file gets one error message instead of one per line.
         """
         return not self.table and any("= is missing: found ':" in one.text for one in self.faults)
 
@@ -148,8 +149,8 @@ class _Parser:
     def shown(self) -> str:
         """Return the text at the current position, for error messages.
 
-        Words are masked if the line mentions a secret. No setting of Quorate is a secret, but some
-        Kafka settings are, and users copy them from their Kafka configuration.
+        Words are masked if the line mentions a secret. Quorate's own settings contain no secrets,
+        but users may copy settings with passwords from a Kafka configuration.
         """
         rest = self.text[self.at :].partition("\n")[0].strip()
         if _SECRET.search(self.text[: self.at].rpartition("\n")[2] + rest):
@@ -336,8 +337,10 @@ class _Json(_Parser):
         return top
 
     def _next_name(self) -> re.Pattern[str]:
-        """Return a pattern that finds where to resume after an error: the next name that has the
-        same indentation as the first name."""
+        """Return a pattern that finds where parsing resumes after an error.
+
+        Parsing resumes at the next key that has the same indentation as the document's first key.
+        """
         first = re.compile(r'\{\s*?\n([ \t]*)"').match(self.text, self.at)
         return re.compile(rf'\n(?={first[1]}"[^"\n]*"[ \t]*:)' if first else r"(?!)")
 

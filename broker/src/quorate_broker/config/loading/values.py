@@ -118,7 +118,7 @@ def _show(value: object) -> str:
 
 
 def _elements(row: Setting, elements: list[Node]) -> list[InvalidValue]:
-    """Check each element alone, then together with the valid elements before it."""
+    """Check each element of a list. In `seeds`, also check for conflicts with earlier elements."""
     found: list[InvalidValue] = []
     right: list[Node] = []
     for element in elements:
