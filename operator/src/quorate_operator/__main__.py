@@ -76,9 +76,10 @@ def main() -> None:
         level=settings.log_level.upper(), format="%(asctime)s %(levelname)s %(name)s: %(message)s"
     )
     logging.getLogger("kopf").setLevel(logging.WARNING)
-    # Objects created at import time are never freed, so freeze them to reduce memory usage. Python
-    # runs a full collection only after the number of unfrozen objects has grown by a quarter. With
-    # fewer unfrozen objects, garbage is collected sooner.
+    # Exclude the objects that were created at import time from garbage collection, since they are
+    # never freed. Python runs a full collection only after the number of tracked objects has grown
+    # by a quarter. With fewer tracked objects, collections run sooner, so the process uses less
+    # memory.
     gc.collect()
     gc.freeze()
     try:
@@ -103,8 +104,10 @@ def _exit_with_error(why: BaseException) -> NoReturn:
 
 
 async def run(settings: Settings, clock: Clock) -> None:
-    """Waits on standby for the lease, then runs as the active operator until the process is stopped
-    or loses the lease."""
+    """Waits on standby for the leader election Lease, and then runs as the active operator.
+
+    The function ends when the process is stopped or loses the Lease.
+    """
     target = await access.find(settings.reach, os.environ)
     place = (settings.lease_namespace or target.namespace or "default", settings.lease_name)
     where = ", ".join(settings.namespaces) or "all namespaces"

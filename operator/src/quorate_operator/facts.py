@@ -110,8 +110,8 @@ class View:
     unwritable: bool = False
     """Whether any partition has fewer in-sync replicas than `min.insync.replicas`."""
     departed: tuple[int, ...] = ()
-    """The decommissioned node ids. A broker can join with such an id only after the id is
-    recommissioned."""
+    """The decommissioned node ids. An id must be recommissioned before a broker can join with it
+    again."""
     topics_version: int = 0
     """A version that changes whenever a topic is created, changed or deleted. Older brokers report
     0.
@@ -157,12 +157,14 @@ class Pod:
     resources: str
     """Requests and limits as canonical JSON."""
     spared: str
-    """If the operator cancelled a restart of this pod, the token that identifies that restart
+    """The token of a cancelled restart of this pod, if the operator has cancelled one
     (`plan/rollout/permit.py`).
     """
     stranded_since: datetime.datetime | None
-    """The time at which the pod became unschedulable or, if the pod is terminating, the end of its
-    grace period. None for all other pods.
+    """The time since which the pod has been stuck, or None.
+
+    For an unschedulable pod, this is when scheduling failed. For a terminating pod, this is the end
+    of the grace period.
     """
     troubled: str = ""
     """The container that `trouble` is about, and its image."""
@@ -263,7 +265,7 @@ class SecurityStatus:
     """The authorizer's mode: none, log-only or enforce."""
     files: Mapping[str, frozenset[str]]
     """The hexadecimal SHA-256 digests of the loaded certificates and CAs, by path. A path has
-    several digests while the broker's ports are loading a new file."""
+    several digests while only some of the broker's ports have reloaded the file."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -543,8 +545,8 @@ class Observed:
     places: Mapping[str, NodeLabels] = dataclasses.field(default_factory=dict)
     """The Kubernetes nodes of the pods whose rack is not known yet, by node name."""
     holders: Mapping[str, Holder] = dataclasses.field(default_factory=dict)
-    """For each volume that may have to be discarded, the Kubernetes nodes that the volume is tied
-    to. The key is the claim's name.
+    """The Kubernetes nodes that hold each volume, by claim name. Only volumes that the operator may
+    have to discard are listed.
     """
     templates: Mapping[str, Template] = dataclasses.field(default_factory=dict)
     """The brokers' pod templates by revision. They are fetched only while a pod has an older
@@ -552,8 +554,8 @@ class Observed:
     specs: tuple[StoredSpec, ...] = ()
     """The valid specs that earlier passes stored."""
     security: Mapping[str, SecurityStatus] | None = None
-    """The security status of each responding broker, by pod. None if the brokers were not asked
-    because no step depends on their security status (`plan/network/peer_tls.py`)."""
+    """The security status of each responding broker, by pod. The value is None unless a planning
+    step needs the status (`plan/network/peer_tls.py`)."""
     unseen: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The kinds that could not be listed in this pass, with the API server's error messages."""
     is_outage: bool = False
@@ -563,8 +565,8 @@ class Observed:
     refused_pods: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The StatefulSets whose pods Kubernetes refuses to create, with its error messages."""
     taken: Mapping[tuple[str, str], str] = dataclasses.field(default_factory=dict)
-    """Name conflicts: objects of other owners whose names the cluster needs. Maps each (kind, name)
-    to a description of the owner.
+    """The objects that belong to another owner but have a name that this cluster needs. Maps each
+    (kind, name) to a description of the owner.
     """
     certificates: Certificates | None = None
     """The state of the certificates, or None without `spec.tls`."""

@@ -28,55 +28,59 @@ APPLIED_ANNOTATION: Final = "quorate.dev/applied"
 manifest, so the operator notices the removal."""
 CLUSTER_ID_ANNOTATION: Final = "quorate.dev/cluster-id"
 BROKERS_ANNOTATION: Final = "quorate.dev/brokers"
-"""On the brokers' StatefulSet: the number of brokers, even while it is scaled to zero."""
+"""Records the number of brokers on their StatefulSet, even while the StatefulSet is scaled to
+zero."""
 CONFIG_HASH_ANNOTATION: Final = "quorate.dev/config-hash"
 TEMPLATE_INPUTS_ANNOTATION: Final = "quorate.dev/asked"
-"""On a StatefulSet: the digest of the inputs of its pod template."""
+"""Records the digest of the inputs from which a StatefulSet's pod template was rendered."""
 IMAGE_ANNOTATION: Final = "quorate.dev/image"
-"""On a StatefulSet: the image that the operator applied, before any admission webhook rewrote
-it."""
+"""Records the image that the operator applied to a StatefulSet, because an admission webhook may
+rewrite the image in the pod template."""
 RENDERED_BY_ANNOTATION: Final = "quorate.dev/rendered-by"
-"""On a StatefulSet: the version of the operator that made its pod template."""
+"""Records which version of the operator rendered a StatefulSet's pod template."""
 RESTART_ANNOTATION: Final = "quorate.dev/restart"
-"""On a `BrokerCluster`, a new value restarts all brokers. Each pod records the value that was
-current when the pod was created.
+"""Changing this annotation on a `BrokerCluster` restarts all brokers. Each pod records the value
+that was current when the pod was created.
 """
 RENEW_ANNOTATION: Final = "quorate.dev/renew-certificates"
-"""On a `BrokerCluster`, a new value reissues all certificates. Each Secret records the value that
-was current when its certificates were issued.
+"""Changing this annotation on a `BrokerCluster` reissues all certificates. Each Secret records the
+value that was current when its certificates were issued.
 """
 RENEW_CA_ANNOTATION: Final = "quorate.dev/renew-ca"
 """Like `RENEW_ANNOTATION`, but replaces the CAs."""
 PUBLISHED_ANNOTATION: Final = "quorate.dev/ca-published"
-"""On a CA's Secret: the time at which clients were given the files of the current rotation step."""
+"""Records on a CA's Secret when the current step of a CA rotation was published to clients."""
 APPROVED_ANNOTATION: Final = "quorate.dev/approved"
-"""On a `BrokerCluster`: the revision that is approved for a `Supervised` rollout."""
+"""Users set this annotation on a `BrokerCluster` to approve a revision for a `Supervised`
+rollout."""
 PERMIT_ANNOTATION: Final = "quorate.dev/permit"
-"""On the brokers' StatefulSet: the only pod that may be taken down (`plan/rollout/permit.py`)."""
+"""Records on the brokers' StatefulSet which single pod the operator may restart
+(`plan/rollout/permit.py`)."""
 SPARED_ANNOTATION: Final = "quorate.dev/spared"
-"""On a pod: the token of a restart that the operator cancelled (`plan/rollout/permit.py`)."""
+"""Records on a pod which restart the operator has cancelled (`plan/rollout/permit.py`)."""
 ADMIN_PROTOCOL_ANNOTATION: Final = "quorate.dev/admin-protocol"
-"""On a pod: `HTTPS` if its Admin API uses HTTPS. The annotation is absent for HTTP."""
+"""Set to `HTTPS` on a pod whose Admin API uses HTTPS. The annotation is absent for HTTP."""
 RPC_SSL_MODE_ANNOTATION: Final = "quorate.dev/rpc-ssl-mode"
-"""On the ConfigMap and the brokers' StatefulSet: the current mode of TLS between brokers."""
+"""Records the current inter-broker TLS mode on the ConfigMap and the brokers' StatefulSet."""
 RACK_ANNOTATION: Final = "quorate.dev/rack"
 RACK_FROM_ANNOTATION: Final = "quorate.dev/rack-from"
-"""On a broker's pod: its rack, and the Kubernetes node label that the rack was read from."""
+"""These two pod annotations hold the broker's rack, and the Kubernetes node label that the rack was
+read from."""
 ADVERTISED_ANNOTATION: Final = "quorate.dev/advertised"
-"""On a broker's pod: the addresses that Kubernetes assigned, as `listener=host:port,...`."""
+"""Lists the addresses that Kubernetes assigned to a broker's pod, as `listener=host:port,...`."""
 SCALED_BY_ANNOTATION: Final = "quorate.dev/scaled-by"
-"""On the flanking StatefulSet: whether the operator or an autoscaler sets its replicas."""
+"""Records on the flanking nodes' StatefulSet whether the operator or an autoscaler scales it."""
 GROWN_ANNOTATION: Final = "quorate.dev/grown-to"
-"""On a volume claim: the size that the operator requested."""
+"""Records on a volume claim which size the operator requested."""
 DRAINED_ANNOTATION: Final = "quorate.dev/drained"
-"""On a volume claim: its broker has left the cluster, so its data is no longer needed."""
+"""Marks a volume claim whose broker has left the cluster. The volume's data is no longer needed."""
 NODE_GONE_ANNOTATION: Final = "quorate.dev/node-gone"
-"""On a volume claim: since when the Kubernetes node that holds the volume has been missing."""
+"""Records on a volume claim when the volume's Kubernetes node went missing."""
 KEPT_LABEL: Final = "quorate.dev/kept"
 """Set to `spec` on a ControllerRevision that stores a valid spec (`plan/last_valid_spec.py`)."""
 UNBIND_ANNOTATION: Final = "quorate.dev/unbind"
-"""On a `BrokerCluster`: the uid of a volume claim that may be discarded
-(`plan/volumes/volumes.py`)."""
+"""Users set this annotation on a `BrokerCluster` to let the operator discard a volume. The value is
+the uid of the volume claim (`plan/volumes/volumes.py`)."""
 TOPIC_FINALIZER: Final = "quorate.dev/topic"
 """The finalizer of a `BrokerTopic` whose deletion also deletes the topic."""
 USER_FINALIZER: Final = "quorate.dev/user"
@@ -84,12 +88,12 @@ USER_FINALIZER: Final = "quorate.dev/user"
 USER_LABEL: Final = "quorate.dev/user"
 """Set to `true` on the Secret of a `BrokerUser`."""
 SALT_KEY_ANNOTATION: Final = "quorate.dev/salt-key"
-"""On a user's Secret: random text. The SCRAM salt is derived from this text and from the
+"""Holds random text on a user's Secret. The SCRAM salt is derived from this text and from the
 password."""
 CLUSTER_REF_ANNOTATION: Final = "quorate.dev/cluster-ref"
-"""On a user's Secret: the cluster that the credentials are for."""
+"""Records on a user's Secret which cluster the credentials are for."""
 STORES_ANNOTATION: Final = "quorate.dev/stores"
-"""On a user's Secret: the digest of its PKCS #12 stores and of their inputs."""
+"""Records the digest of the PKCS #12 stores in a user's Secret, and of the stores' inputs."""
 MANAGER: Final = "quorate-operator"
 SCALING_MANAGER: Final = "quorate-operator-scaling"
 """The field manager that owns `replicas` of the flanking StatefulSet until an autoscaler takes
@@ -214,8 +218,8 @@ def node_id(role: Role, ordinal: int) -> int:
 def labels(key: Key, role: Role | None = None) -> dict[str, str]:
     """Returns the labels of every object that a cluster owns.
 
-    The labels of the `BrokerCluster` are never copied, because a GitOps tool would then claim the
-    object.
+    The labels of the `BrokerCluster` are never copied, because a GitOps tool would then treat the
+    object as one that it manages.
     """
     found = {
         "app.kubernetes.io/name": "quorate",

@@ -4,8 +4,8 @@
     next.crt, next.key   the new CA; it starts signing once all brokers report that they trust it
     previous.crt         the old CA; it is trusted until all certificates have been replaced
 
-`ca.key` is absent while a CA whose key was lost is being replaced. The certificate of an
-intermediate CA is followed by its chain.
+If the key of the signing CA was lost, `ca.key` is absent until that CA has been replaced. The
+certificate of an intermediate CA is followed by its chain.
 
 Read next: `issuing.py`.
 """
@@ -39,8 +39,8 @@ class Authority:
     def signers(self) -> str:
         """The CA certificates for verifying clients.
 
-        The issuers of intermediate CAs are omitted, so that a client cannot authenticate with some
-        other certificate that a company's root CA has issued.
+        If the cluster's CA is an intermediate CA, its issuers are omitted. Otherwise, a client
+        could authenticate with any certificate that the company's root CA has issued.
         """
         return chains.write(one for part in self._parts for one in chains.without_issuers(part))
 

@@ -209,8 +209,8 @@ def _identify_authority(
     issuer: x509.Certificate, key: ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 ) -> x509.AuthorityKeyIdentifier:
     """Returns the authority key identifier, copied from the CA's certificate if possible. OpenSSL
-    requires the identifier to match the CA's, and the tool that created the CA may compute
-    identifiers differently.
+    requires this identifier to equal the CA's subject key identifier. A newly computed identifier
+    might differ, because the tool that created the CA may use another method.
     """
     with contextlib.suppress(x509.ExtensionNotFound):
         own = issuer.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value

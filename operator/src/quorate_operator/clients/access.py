@@ -54,7 +54,8 @@ class Target:
 async def find(reach: KubeTarget, environ: Mapping[str, str]) -> Target:
     """Finds the cluster to manage.
 
-    Raises NoAccess if there is none, or if it comes from the default kubeconfig without --yes.
+    Raises NoAccess if no cluster is configured. Also raises NoAccess if the default kubeconfig
+    would be used without --yes.
     """
     if environ.get("KUBERNETES_SERVICE_HOST") and not reach.is_flag:
         return _load_in_cluster()

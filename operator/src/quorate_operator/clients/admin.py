@@ -2,7 +2,8 @@
 
 This module makes no decisions. A survey is a snapshot of the cluster's brokers and partitions, with
 everything that the operator checks before it restarts or removes a broker. The survey is taken in
-the same reconcile pass that acts on it. An incomplete survey counts as no response.
+the same reconcile pass that acts on it. If any request of a survey fails, the operator treats the
+broker as unresponsive.
 
 Read next: `facts.Survey`; `plan/rollout/restart_safety.py` and `plan/membership/scaling.py`, which
 evaluate the survey.
@@ -64,15 +65,13 @@ class Admin(Protocol):
         """Uses the credentials for brokers with host names in `domain`. Raises ValueError."""
 
     async def survey(self, host: str) -> Survey | None:
-        """Returns the survey of the broker at `host`, or None if it does not respond fully in
-        time.
-        """
+        """Returns the survey of the broker at `host`, or None if a request fails or times out."""
 
     async def transfer(self, host: str, to: int) -> None:
         """Makes broker `to` the cluster leader (Kafka's controller). Raises AdminError."""
 
     async def decommission(self, host: str, node_id: int, *, leave: bool) -> None:
-        """Starts or cancels the drain of a broker. Raises AdminError."""
+        """Starts or cancels moving all replicas off a broker (a drain). Raises AdminError."""
 
     async def configure(self, host: str, put: Mapping[str, str], drop: tuple[str, ...]) -> None:
         """Changes the cluster's settings. Raises AdminError.

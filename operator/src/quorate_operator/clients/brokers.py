@@ -1,19 +1,20 @@
 """The connections to the brokers, and a long poll of `GET /v1/watch` on each broker of a cluster.
 
 The operator polls every broker, because a failed cluster leader (Kafka's controller) cannot report
-its own failure. A broker delays its response until something changes or the poll's timeout (the
-hold time) expires. The operator therefore notices a change or a terminated broker immediately. It
-notices a hanging broker within `HOLD_MS` plus twice `SLACK_S` (5 s). An unreachable broker is
-reported as part of the observed state, and raises no exception.
+its own failure. Each broker responds with its view, which is the cluster's state as that broker
+sees it. A broker delays its response until something changes or the poll's timeout (the hold time)
+expires. The operator therefore notices a change or a terminated broker immediately. It notices a
+hanging broker within `HOLD_MS` plus twice `SLACK_S` (5 s). An unreachable broker is reported as
+part of the observed state, and raises no exception.
 
 While nothing changes in a healthy cluster, the hold time grows to a minute, which saves requests. A
-hanging broker is still noticed: the leader reports that it has lost contact (`Member.alive`), and
-the broker's pod stops being ready. The operator then calls `recheck`, which polls that broker again
-with the short hold time.
+hanging broker is still noticed: the leader reports that it has lost contact with that broker
+(`Member.alive`), and the broker's pod stops being ready. The operator then calls `recheck`, which
+polls that broker again with the short hold time.
 
 If a cluster uses TLS, the operator connects by HTTPS with its certificate for that cluster
-(`certificates.py`). The operator verifies host names, although it takes the IP addresses from the
-pods' status.
+(`certificates.py`). The operator takes each broker's IP address from the pod's status instead of
+DNS, but still verifies the host name in the broker's certificate.
 
 Read next: `admin.py` for the other requests; `facts.View`, the result of a poll;
 `plan/leadership.py`, which compares the views.

@@ -270,8 +270,9 @@ class Kube:
         A `Namespace` is watched through `/api/v1/watch/namespaces/NAME`, because the usual path
         would require cluster-wide permissions.
         """
-        # Version 0 begins with what the API server has cached. Without that version, the watch
-        # waits for the cache to catch up, and fails where etcd does not report its progress.
+        # With resourceVersion 0, the watch starts from the API server's cache. Otherwise, the watch
+        # would wait for that cache to catch up with etcd, which fails if etcd sends no progress
+        # notifications.
         is_itself = kind == "Namespace"
         request = await self._api.param_serialize(
             "GET",
@@ -312,7 +313,8 @@ class Kube:
         return await self._request("PATCH", _path(kind, namespace, name), body=body, form=MERGE)
 
     async def delete(self, kind: str, namespace: str, name: str, *, only: Preconditions) -> None:
-        """Deletes exactly the observed object. Fails with status 409 if it has changed since."""
+        """Deletes exactly the observed object. Fails with status 409 if the object has changed
+        since it was read."""
         body: Json = {
             "apiVersion": "v1",
             "kind": "DeleteOptions",

@@ -2,9 +2,10 @@
 
 An event loop can fall behind if thousands of callbacks are due or its CPU is throttled. A request's
 timeout then fires before the loop has processed the response, or in the same iteration. All brokers
-of all clusters would be reported as unreachable. To prevent that, the last part of a timeout is
-split into steps, and each step takes at least one iteration of the loop. Read next: `brokers.py`
-and `runtime/workers.py`, which use these timeouts.
+of all clusters would be reported as unreachable. To prevent that, `fair_timeout` splits its timeout
+into many short timers that run one after another. Each timer takes at least one iteration of the
+loop, so the loop has time to process the response. Read next: `brokers.py` and
+`runtime/workers.py`, which use these timeouts.
 """
 
 from __future__ import annotations

@@ -38,8 +38,8 @@ from quorate_operator.names import (
 
 TYPE: Final = "servicebinding.io/kafka"
 _STORE_FILES: Final = ("ca.crt", "ca.p12", "ca.password", "user.crt", "user.p12", "user.password")
-"""The keys of the PKCS #12 stores, and of the certificates and passwords that they are built
-from."""
+"""The Secret's file names for the PKCS #12 stores, and for the stores' certificates and
+passwords."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -92,8 +92,11 @@ def contents(one: Connection) -> dict[str, str]:
 
 
 def name_cluster(one: DeclaredUser) -> str:
-    """Returns the cluster's name. The namespace is omitted if the `BrokerUser` is in the cluster's
-    namespace, because a backup may be restored into another namespace."""
+    """Returns the cluster's name, with its namespace only if the `BrokerUser` is in a different
+    namespace.
+
+    A name without a namespace stays correct when a backup is restored into another namespace.
+    """
     assert one.spec is not None
     reference = one.spec.cluster_ref
     is_here = reference.namespace in (None, one.namespace)

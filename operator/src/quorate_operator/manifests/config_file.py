@@ -35,15 +35,15 @@ _INTEGER: Final = re.compile(r"[+-]?(0|[1-9][0-9]*)")
 _DECIMAL: Final = re.compile(r"[+-]?(0|[1-9][0-9]*)\.[0-9]+")
 _LISTS: Final = ("sasl.oauthbearer.expected.audience",)
 _FLANKING_SETTINGS: Final = ("proxy.", "ssl.enabled.protocols")
-"""The settings that flanking nodes read. Their file has no other settings, which avoids needless
-restarts."""
+"""The settings that flanking nodes read. Their file omits the rest of `spec.config`, so changing a
+broker setting does not restart them."""
 
 
 def brokers(
     spec: BrokerClusterSpec, names: Names, cluster_id: str, seeds: int, rpc_ssl_mode: str = ""
 ) -> str:
-    """Returns the brokers' file. Brokers 1 to `seeds` are the seed brokers. If `rpc_ssl_mode` is
-    empty, the file has no TLS settings.
+    """Returns the brokers' file. Brokers 1 to `seeds` are the seed brokers, which initially form
+    the cluster. If `rpc_ssl_mode` is empty, the file has no TLS settings.
 
     An empty `cluster_id` allows the brokers to form a new cluster. The cluster-wide settings in the
     file are only the initial ones: later changes go through the Admin API, and brokers then no
@@ -167,9 +167,10 @@ def _hosts(spec: BrokerClusterSpec) -> Values:
 
 
 def _merge_settings(ours: Values, users: Values) -> Values:
-    """Merges the settings; the operator's values win.
+    """Merges the operator's and the user's settings. The operator's values take precedence.
 
-    The two can overlap, because an old spec may set a key that is now reserved for the operator.
+    A key can appear in both, because an old spec may set a key that is now reserved for the
+    operator.
     """
     return {**ours, **users, **ours}
 

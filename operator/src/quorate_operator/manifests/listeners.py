@@ -10,9 +10,9 @@
     route         like tlsroute, but with OpenShift Routes; OpenShift assigns missing host names
 
 Addresses that are derived from names are in the brokers' configuration file. Addresses that
-Kubernetes assigns are passed to each broker while it runs (`plan/network/addresses.py`). Pods
-cannot wait for these addresses, because some of the addresses are assigned only after the pods
-exist.
+Kubernetes assigns are passed to each broker while it runs (`plan/network/addresses.py`). The
+operator cannot wait for these addresses before it creates the pods, because some of the addresses
+are assigned only after the pods exist.
 
 This module does no I/O. Read next: `config_file.py`, `render.py`, `routes.py`.
 """
@@ -29,8 +29,8 @@ from quorate_operator.names import Names
 DUAL_STACK: Final = "PreferDualStack"
 """The IP family policy of every Service: IPv4 and IPv6, where both are available."""
 ASSIGNED_ADDRESS: Final = "{told}"  # older broker images do not know the alias {pod_info}
-"""A placeholder in the brokers' configuration file for an address that the operator later writes to
-a pod annotation."""
+"""The placeholder that makes a broker read its advertised address from a pod annotation. The
+operator writes that annotation once Kubernetes has assigned the address."""
 SERVICE_TYPES: Final = {
     "nodeport": "NodePort",
     "loadbalancer": "LoadBalancer",

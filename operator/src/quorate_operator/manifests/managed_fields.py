@@ -59,7 +59,8 @@ def is_owned_by_others(found: Json, manager: str, steps: tuple[Any, ...]) -> boo
 
 
 def is_edited(found: Json, steps: tuple[Any, ...], name: str) -> bool:
-    """Whether the field `name` has a different manager than the list item that contains it."""
+    """Whether the field `name` of a list item was edited, so that the field and the item have
+    different managers."""
     lists = [one.get("fieldsV1") for one in found["metadata"].get("managedFields") or []]
     holders = [fields for fields in lists if holds(fields, (*steps, name))]
     return bool(holders) and not any(holds(fields, (*steps, "name")) for fields in holders)
@@ -88,8 +89,8 @@ def part(value: Any, fields: Json) -> Any:
 
 
 def _item(fields: Json, item: Any) -> Json | None:
-    """Finds a list item's fields. If the item omits a list key that has a default
-    (`protocol: TCP`), the item still matches."""
+    """Finds a list item's fields. An item matches even if it omits an identifying field, because
+    that field may have a default (such as `protocol: TCP`)."""
     for name, inner in fields.items():
         if name.startswith("k:") and isinstance(item, dict):
             keys = json.loads(name[2:])

@@ -2,7 +2,8 @@
 
 The brokers do not know who created a user, and a `BrokerUser` can disappear while its cluster is
 not running. The operator therefore keeps its own record. The ConfigMap is owned by the cluster and
-by its volume claims, so it exists as long as the volumes that store the users.
+by its volume claims, so Kubernetes keeps the ConfigMap for as long as the brokers' volumes still
+store the users.
 
 This module does no I/O. Read next: `plan/access/revocation.py`, which uses the record.
 """

@@ -4,17 +4,17 @@ cluster needs.
 An object belongs to the `BrokerCluster` in its controller owner reference. The uid in that
 reference is ignored, because the uid changes when a cluster is deleted and applied again. An object
 has no controller if the cluster was deleted with `--cascade=orphan` or a backup tool restored the
-object. Its labels then decide:
+object. In that case, the operator recognizes the object by these labels:
 
     app.kubernetes.io/managed-by: quorate-operator    on objects that the operator creates
     quorate.dev/cluster: NAME                         on the same objects, and on the StatefulSets'
                                                       pods and volume claims
 
-All other objects are foreign. The operator never changes, adopts or deletes them, and reports them
-as `NameTaken`.
+All other objects are foreign. The operator reports a foreign object as `NameTaken`, and never
+changes, adopts or deletes it.
 
 This module does no I/O. Read next: `runtime/cluster/name_conflicts.py`, which finds foreign
-objects; `plan/objects/name_conflicts.py`, which decides what foreign objects block;
+objects; `plan/objects/name_conflicts.py`, which decides which actions a name conflict blocks;
 `runtime/cluster/executor.py`, which writes only to the cluster's own objects.
 """
 
@@ -88,7 +88,7 @@ def find_missing(desired: Iterable[Json], live: Mapping[Id, Json], pods: Iterabl
 
 
 def _list_pods_and_claims(manifest: Json, live: Json, there: set[Id]) -> Iterator[Id]:
-    """Lists the workload's pods, and the claims of the pods that it has yet to create.
+    """Lists a StatefulSet's pods, and the volume claims of the pods that do not exist yet.
 
     The claims of existing pods are omitted, because they are already in use by this cluster.
     """

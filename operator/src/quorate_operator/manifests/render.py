@@ -79,7 +79,7 @@ TEMPLATES: Final = (
 before the pods."""
 
 KEPT_RENDERINGS: Final = 16
-"""The size of the render cache. It has one entry for each concurrent reconcile pass."""
+"""The size of the render cache. The cache has one entry for each concurrent reconcile pass."""
 
 PORTS: Final = {"admin": model.ADMIN_PORT, "proxy": model.PROXY_PORT, "rpc": model.RPC_PORT}
 ROLES: Final[tuple[Role, ...]] = ("broker", "flanking")
@@ -110,9 +110,9 @@ def _environment() -> jinja2.Environment:
 def render(subject: Subject) -> tuple[Json, ...]:
     """Renders all objects of a cluster, each annotated with the digest of its content.
 
-    The result is cached, so callers must not modify it. The cache helps clusters that are changing,
-    which are reconciled often and mostly with the same input. It is too small to hold every idle
-    cluster, because each entry takes 0.1 MiB.
+    The result is cached, so callers must not modify it. The cache is meant for a cluster that is
+    changing, because the operator then renders the same input many times. Each entry takes 0.1 MiB,
+    so the cache does not keep an entry for every idle cluster.
     """
     context = _context(subject)
     manifests = []

@@ -86,8 +86,8 @@ def build_patch(before: Secret, manifest: Json) -> Json:
     """Builds a merge patch that makes the Secret match the manifest. The patch fails if the Secret
     has changed since it was read.
 
-    Server-side apply is not suitable, because it never removes a key that a restore tool has
-    written.
+    Server-side apply is not suitable, because it cannot remove a key that another field manager
+    owns. After a restore from a backup, the backup tool owns the keys.
     """
     metadata = manifest["metadata"]
     ours = (name for name in before.annotations if name.startswith(f"{model.GROUP}/"))

@@ -1,5 +1,5 @@
 """Derives the broker settings for security from `spec.tls`, `spec.authorization` and the listeners.
-It does the same for flanking nodes, which only serve the HTTP Proxy.
+This module also derives the settings of flanking nodes, which only serve the HTTP Proxy.
 
 A running cluster enables TLS in steps (`plan/network/peer_tls.py`), which are named after the TLS
 mode of the connections between brokers:

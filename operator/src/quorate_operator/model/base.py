@@ -43,8 +43,9 @@ class Model(BaseModel):
     )
 
     def __hash__(self) -> int:
-        """Makes models hashable, because pydantic copies every default value that is not hashable.
-        The hash is stable, because no code changes the lists and dicts in a model."""
+        """Makes models hashable, so that pydantic does not copy a model each time it is used as a
+        default value. The hash is stable, because no code changes the lists and dicts in a
+        model."""
         return hash(self.model_dump_json())
 
     def written(self) -> dict[str, Any]:

@@ -238,8 +238,7 @@ _NOT_IN_CONFIG: Final = {
     " instead": SECURITY_SETTINGS,
     f"{FULL_POLICY} is not allowed in config: use storage.fullPolicy instead": (FULL_POLICY,),
 }
-"""Maps each error message to the settings that the API server rejects in `config` with that
-message."""
+"""The settings that the API server rejects in `config`, grouped by error message."""
 _CONFIG_SCHEMA: Final = declare(
     {name: "Reserved for the operator." for names in _NOT_IN_CONFIG.values() for name in names}
     | dict.fromkeys(TOKEN_SETTINGS, "Required if a listener has the authentication type oauth.")

@@ -28,7 +28,8 @@ def _as_text(value: object) -> object:
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, int | float):
-        # Write no exponent or `.0`, because some tools turn large integers into floats.
+        # Some tools turn large integers into floats. Write the number without an exponent or `.0`,
+        # so that the brokers can still parse it as an integer.
         return format(decimal.Decimal(repr(value)), "f").removesuffix(".0")
     return value
 

@@ -30,8 +30,9 @@ _NO_DOUBLE_HYPHEN: Final[dict[str, Any]] = {
     ),
     "optionalOldSelf": True,
 }
-"""A rule that applies only to new listeners. The API server matches old and new listeners by name,
-so `oldSelf` has a value only if the listener already existed."""
+"""The rule against two consecutive hyphens in a name. The rule applies only to new listeners. The
+API server matches old and new listeners by name, so `oldSelf` has a value only if the listener
+already existed."""
 
 
 class Authentication(Model):

@@ -1,9 +1,9 @@
 """The status of a `BrokerCluster`, as pydantic models.
 
 The conditions follow the kstatus conventions (Ready, Reconciling, Stalled), so that `kubectl wait`,
-Flux and Argo CD understand the status without custom code. There is no phase. A field without a
-known value is absent: a cluster without a leader has no `leader` field, instead of a stale or zero
-value.
+Flux and Argo CD understand the status without custom code. The status has no `phase` field. A field
+without a known value is absent: a cluster without a leader has no `leader` field, instead of a
+stale or zero value.
 
 The values are computed in `plan/status/status.py`. Brokers elect the leader; the status only
 reports the result.

@@ -40,7 +40,7 @@ class HandOverReplicasField:
     """Move `replicas` to a second field manager before an autoscaler takes over that field.
 
     If the only manager of a field stops applying the field, Kubernetes resets the field to its
-    default. The default of `replicas` is 1.
+    default. Without a second manager, the StatefulSet would therefore be scaled to one pod.
     """
 
     workload: str
@@ -196,7 +196,7 @@ class Restart:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Reseed:
-    """Change the number of brokers before they have formed a cluster, as one all-or-nothing step.
+    """Change the number of brokers while no cluster has formed yet, as one all-or-nothing step.
 
     The brokers have to restart, because they read the list of seed brokers only at startup.
     """
@@ -228,7 +228,7 @@ class Replace:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Readmit:
-    """Readmit a broker that has left: restart its process, then allow its id to join again."""
+    """Let a decommissioned broker rejoin: restart its process, then recommission its node id."""
 
     pod: str
     uid: str
@@ -264,8 +264,11 @@ class Decommission:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class MarkDrained:
-    """Annotate a claim as drained after its broker has left the cluster, or remove the annotation
-    before a broker uses the claim again."""
+    """Add or remove the `drained` annotation of a volume claim.
+
+    The annotation is added after the claim's broker has left the cluster. It is removed before a
+    broker uses the claim again.
+    """
 
     name: str
     uid: str

@@ -124,10 +124,10 @@ MESSAGES: Final = {
     " updateStrategy.timeoutPerNode",
     Reason.UNSEEN: "the Kubernetes API does not list objects of kind {}: these objects, and those"
     " that depend on them, are left unchanged",
-    Reason.NAME_TAKEN: "{} does not belong to this cluster, which needs the name, and is left"
-    " unchanged: rename or delete it, or rename the listener or the cluster",
-    Reason.NOT_INSTALLED: "this Kubernetes cluster has no objects of kind {}, which a listener"
-    " needs: install them, or change the type of the listener",
+    Reason.NAME_TAKEN: "{} does not belong to this cluster, and is left unchanged. The cluster"
+    " needs that name: rename or delete the object, or rename the listener or the cluster",
+    Reason.NOT_INSTALLED: "this Kubernetes cluster does not support the kind {}, which a listener"
+    " needs: install that kind, or change the type of the listener",
 }
 
 

@@ -6,9 +6,9 @@ the operator removes the approval once it has been used.
     approved    roll out a revision           every broker runs that revision
 
 Each approval is an annotation of the `BrokerCluster`. The operator removes a used annotation,
-because the annotation could otherwise approve an unrelated change weeks later.
-`storage.replace: Guided` is an approval, too. The operator never edits the spec, so it only shows
-that field in the status.
+because the annotation could otherwise approve an unrelated change weeks later. The spec field
+`storage.replace: Guided` is also an approval, and appears in the status. The operator does not
+remove that field, because it never edits the spec.
 
 This module does no I/O. Read next: `volumes/volumes.py` and `rollout/rollout.py`, which require the
 approvals.

@@ -15,12 +15,12 @@ from quorate_operator.plan.context import ReconcileContext, memoize
 def find_recorded_id(context: ReconcileContext) -> str:
     """Returns the cluster id from the status, else from the ConfigMap, else from the volume claims.
 
-    Volumes outlive their cluster. A new cluster with the same name reuses the volumes and their
-    cluster id. Brokers with empty disks may then join that cluster, but may not form a new cluster.
-    If the claims have different ids, no id is taken from the claims.
+    Volumes can remain after their cluster is deleted. A new cluster with the same name reuses the
+    volumes and their cluster id. Brokers with empty disks may then join that cluster, but may not
+    form a new cluster. If the claims have different ids, no id is taken from the claims.
 
-    A ConfigMap left over from a deleted cluster is ignored. If all disks were lost, its id would
-    prevent the new cluster from forming.
+    The ConfigMap is ignored if it belongs to a deleted cluster. After the loss of all disks, the
+    old id in that ConfigMap would prevent the brokers from forming a new cluster.
     """
     return (
         context.previous.cluster_id or _find_configured_id(context) or _find_id_on_volumes(context)

@@ -1,10 +1,11 @@
 """Finds the cluster leader (Kafka's controller) in the brokers' reports. The brokers elect the
 leader, and the operator only observes the result.
 
-Each broker that responds reports the current leader and its Raft term, and the highest term wins.
-Reports from another cluster, and reports of a leader that is not a broker, are ignored. A report is
-also ignored if its term is lower than the term in the status. An isolated broker therefore cannot
-put an outdated leader back into the status. Without a valid report, the cluster has no leader.
+Each broker that responds reports the current leader and its Raft term, and the highest term wins. A
+report is ignored if it has a different cluster id, or if the reported leader is not a broker. A
+report is also ignored if its term is lower than the term in the status. An isolated broker
+therefore cannot put an outdated leader back into the status. Without a valid report, the cluster
+has no leader.
 
 This module does no I/O.
 """
@@ -58,8 +59,8 @@ def read(context: ReconcileContext) -> Leadership:
 
 
 def _cluster_id(context: ReconcileContext) -> str:
-    """Returns the cluster id, which is taken once from a majority of the brokers and never
-    changes.
+    """Returns the recorded cluster id. Until an id is recorded, returns the id that a majority of
+    the brokers reports.
     """
     recorded = identity.find_recorded_id(context)
     if recorded:

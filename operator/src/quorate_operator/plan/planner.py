@@ -111,7 +111,8 @@ def _clear_permit(context: ReconcileContext, steps: tuple[Action, ...]) -> Itera
     holds the permit is restarted if possible. Otherwise, the permit is revoked.
 
     The StatefulSet cannot be recreated while a pod holds the permit. Waiting for the restart could
-    deadlock, for example if the restart needs a broker that only the new StatefulSet adds.
+    deadlock. For example, the restart may be waiting for a broker whose pod only the recreated
+    StatefulSet would start.
     """
     granted = permit.find_granted(context)
     if granted is None:

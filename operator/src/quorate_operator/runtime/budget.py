@@ -1,10 +1,11 @@
-"""Limits how many clusters roll out at the same time. Only this module hands out rollout slots.
+"""Limits how many clusters run a rolling restart (a rollout) at the same time.
 
-A cluster needs a slot to roll out, and a slot becomes free only when a rollout is complete. A
-broken image therefore fails on the first cluster while the other clusters wait. A cluster holds its
-slot from the first restart to the end of the rollout. The status records the slot
-(`rollout.startedAt`), and a starting operator restores the slots from there. Paused and hibernating
-clusters hold no slot, and restarts of brokers that are down need no slot.
+The operator has a fixed number of slots. A cluster needs a slot for a rollout, and a slot becomes
+free only when a rollout is complete. A broken image therefore fails on the first cluster while the
+other clusters wait. A cluster holds its slot from the first restart to the end of the rollout. The
+status records the slot (`rollout.startedAt`), and a starting operator restores the slots from
+there. Paused and hibernating clusters hold no slot, and restarts of brokers that are down need no
+slot.
 
 A cluster that finds no free slot waits in a queue. A free slot is offered to the clusters in the
 order in which they asked. If a cluster no longer needs the slot, the slot is offered to the next
@@ -39,7 +40,7 @@ class Budget:
     def take(self, key: Key) -> str:
         """Takes a rollout slot, and returns "" on success.
 
-        Otherwise returns a cluster that has to finish first.
+        If no slot is free, returns the name of a cluster whose rollout has to finish first.
         """
         if key not in self._rolling and len(self._rolling) >= self._places:
             self._waiting[key] = None

@@ -11,7 +11,7 @@ from quorate_operator.names import MANAGER
 from quorate_operator.plan.status.events import Event
 
 NOTE_BYTES: Final = 1024
-"""The maximum size of an event's note, in bytes. One character can take up to four."""
+"""The maximum size of an event's note, in bytes. One character can take up to four bytes."""
 NAME_CHARACTERS: Final = 200
 """The length at which the resource's name is cut, so that the event's name stays valid."""
 

@@ -1,9 +1,13 @@
 """Serves /livez, /readyz and /metrics on one port.
 
-The operator is live if three conditions hold: its event loop runs, it keeps attempting the resync
-(the periodic list of all objects), and no watch keeps missing changes that the resync finds. The
-operator is ready if a recent resync reached the API server, or if the operator is on standby. An
-API server outage makes the operator not ready, but never fails the liveness probe.
+The liveness probe succeeds if three conditions hold:
+
+- The operator's event loop is running.
+- The operator has recently attempted a resync, which lists all objects.
+- The watches deliver the changes that the resync finds.
+
+The operator is ready if a recent resync reached the API server, or if the operator is on standby.
+An API server outage makes the operator not ready, but never fails the liveness probe.
 """
 
 from __future__ import annotations
@@ -149,9 +153,9 @@ class HealthMonitor:
         """Returns the known objects that are missing from this list, although no delete event has
         arrived.
 
-        A new watch sends no events for objects that were deleted before it started. An object is
-        dropped only after it is missing from two lists in a row, because it may have been created
-        just after the first list.
+        A new watch sends no events for objects that were deleted before it started. The monitor
+        discards its entry for an object only after the object is missing from two lists in a row.
+        One list is not enough, because the object may have been created just after that list.
         """
         delivered, before = self._delivered[plural], self._absent.get(plural, set())
         absent = {*delivered, *self._listed.get(plural, {})} - versions.keys()

@@ -272,8 +272,11 @@ class Workers:
 
 
 class _Followers:
-    """Long-polls (follows) the brokers of one cluster and holds their latest responses, by uid of
-    the pod."""
+    """Keeps a long poll open to each broker of one cluster, and holds the latest responses by pod
+    uid.
+
+    In this class, to follow a broker means to poll it. The name is unrelated to follower replicas.
+    """
 
     def __init__(self, key: Key, brokers: Sources, wake: Callable[[], None]) -> None:
         self._names = Names(key)
@@ -292,9 +295,8 @@ class _Followers:
     def views(self) -> dict[str, View]:
         """Returns the latest response of each broker.
 
-        If a response names a leader from an earlier term than the highest term reported so far,
-        that leader is ignored. This holds even if the broker that reported the highest term is
-        gone.
+        The operator remembers the highest Raft term that any broker has reported, even after that
+        broker is gone. If a response names a leader from an earlier term, that leader is ignored.
         """
         return {uid: self._without_stale_leader(view) for uid, view in self._latest.items()}
 

@@ -1,8 +1,8 @@
 """Plans the changes for one `BrokerUser`, and finds the problems that block the changes.
 
 The finalizer is added before the user is created, so that deleting the resource always deletes the
-user. An existing user is adopted. The user is updated on the brokers before the Secret is written,
-so a password in the Secret always works.
+user. If the user already exists on the brokers, the resource takes over that user. The user is
+updated on the brokers before the Secret is written, so a password in the Secret always works.
 
 This module does no I/O. Read next: `changes.py`, `connections.py`, `user_secret.py`, `status.py`.
 """
@@ -128,7 +128,8 @@ def _find_invalid_name(one: DeclaredUser) -> Problem | None:
 
 
 def _find_withdrawn_acls(context: UsersContext, one: DeclaredUser) -> Iterator[UserChange]:
-    """Removes ACLs that the namespace may no longer grant, even if other updates are blocked."""
+    """Removes the ACLs that the cluster's `spec.declarations` no longer allows for the resource's
+    namespace. The ACLs are removed even if other updates are blocked."""
     present = (context.users or {}).get(one.declares)
     if present is not None and context.manages(one) and not context.is_paused:
         permitted = permissions.find_permitted(present.acls, context.allowed(one.namespace))
@@ -160,7 +161,7 @@ def _find_secrets(
 def _assess_deleted(
     context: UsersContext, found: Mapping[str, DeclaredUser], one: DeclaredUser
 ) -> UserAssessment:
-    """Assesses a deleted resource. Kubernetes deletes its Secret.
+    """Plans the changes for a deleted resource. Kubernetes garbage-collects the user's Secret.
 
     The operator sends a delete request even if the brokers store nothing about the user. The
     request makes the brokers close any connections that use the user's certificate.

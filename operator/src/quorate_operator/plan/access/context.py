@@ -64,8 +64,8 @@ class UsersContext(DeclaredContext[DeclaredUser]):
         return one.is_managed or self.record.holders.get(one.declares) == str(one)
 
     def is_allowed(self, namespace: str, name: str) -> bool:
-        """Whether the namespace may declare the user. The name is unescaped first, because prefixes
-        in the spec are written without escapes."""
+        """Whether the namespace may declare the user. A name from a certificate has an escaped `+`.
+        The escape is removed first, because the allowed prefixes in the spec have no escapes."""
         return DeclaredContext.is_allowed(self, namespace, name.replace(ESCAPED_PLUS, "+"))
 
     def prefixes(self, namespace: str) -> tuple[str, ...]:

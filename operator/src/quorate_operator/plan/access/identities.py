@@ -7,10 +7,10 @@ The password comes from the first of these sources that applies:
     2. the user's own Secret
     3. a newly generated password
 
-A password that someone writes into the user's own Secret is therefore used from then on, and a
-deleted Secret is recreated with a new password. The salt is derived from the password and from
-random text in an annotation of the Secret. A changed password has a different salt, so the salt
-alone shows whether the brokers have the current password.
+If someone writes a password into the user's own Secret, the operator therefore uses that password.
+If someone deletes the Secret, the operator recreates it with a new password. The salt is derived
+from the password and from random text in an annotation of the Secret. A changed password has a
+different salt, so the salt alone shows whether the brokers have the current password.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def find_password_problem(password: str, source: str) -> Problem | None:
     if not password.isascii() or not password.isprintable():
         message = (
             f"The password in {source} has characters other than letters, digits and punctuation, "
-            "or a line break at its end: clients send these in different ways."
+            "or a line break at its end: remove them, because clients encode them differently."
         )
         return Problem("InvalidPassword", message)
     return None

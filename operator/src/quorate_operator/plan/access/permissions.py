@@ -1,10 +1,11 @@
 """Checks which users and permissions the resources of a namespace may declare.
 
 The cluster's `spec.declarations` limits what a `BrokerUser` in each namespace can request. The user
-name, and the topics and groups in its ACLs, must begin with the namespace's prefixes. Permissions
-on the cluster itself can be declared only in the cluster's own namespace, and only if that
-namespace is not restricted. Super users are reserved, because anyone who declared a super user
-would get that user's password.
+name, and the topics and groups in its ACLs, must begin with the namespace's prefixes. Only a
+`BrokerUser` in the cluster's own namespace can be granted permissions on the cluster resource. If
+`spec.declarations` restricts that namespace too, no `BrokerUser` can get those permissions. A
+`BrokerUser` cannot have the name of a super user, because the resource's author would get that
+user's password.
 
 This module does no I/O.
 """

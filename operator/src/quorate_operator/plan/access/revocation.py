@@ -1,13 +1,15 @@
-"""Finds the users that must be deleted from the brokers, other than through the normal deletion of
-a `BrokerUser` with a finalizer.
+"""Finds the users whose access the operator must revoke.
+
+Normally, the finalizer of a `BrokerUser` ensures that the user is deleted with the resource. This
+module handles the other cases.
 
 A user that the operator manages is deleted from the brokers in these cases:
 
 - The user's `BrokerUser` is gone. For example, it was deleted together with the cluster, or its
   finalizer was removed.
 - The namespace may no longer declare the user, because the cluster's `spec.declarations` changed.
-- Another `BrokerUser` now owns the user but cannot be reconciled. The previous password would
-  otherwise keep working.
+- Another `BrokerUser` now owns the user but cannot be reconciled. Without the deletion, the
+  previous owner's password would keep working.
 
 The operator keeps a record of the users that it manages. Users that are not in the record are never
 deleted. A `BrokerUser` counts as gone only if the operator could list the resources in its
@@ -69,7 +71,8 @@ def _has_no_resource(
 
 
 def _is_certain(context: UsersContext, name: str, holder: str, *, is_unreadable: bool) -> bool:
-    """Returns False if a resource that the operator cannot see or read may own the user."""
+    """Whether deleting the user is safe. It is not safe if the user might belong to a `BrokerUser`
+    that the operator cannot list or parse."""
     namespace = holder.partition("/")[0]
     is_watched = not context.watched or namespace in context.watched
     if context.is_allowed(namespace, name) and (is_unreadable or not is_watched):

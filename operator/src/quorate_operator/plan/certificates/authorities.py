@@ -143,8 +143,8 @@ def _find_state(
 
 
 def _with_trust(known: Authority, found: Secret, trusted: str) -> CaState:
-    """Returns the CA's state. A CA that a user put in the Secret starts signing only after brokers
-    and clients trust it."""
+    """Returns the CA's state. If a user has put a new CA in the Secret, that CA starts signing only
+    after brokers and clients trust it."""
     first = issuing.read_certificate(known.current.certificate)
     if trusted and known.current.key and first not in chains.read(trusted):
         return CaState(Authority(KeyPair(trusted, ""), known.current))
@@ -152,8 +152,10 @@ def _with_trust(known: Authority, found: Secret, trusted: str) -> CaState:
 
 
 def _find_trusted(context: ReconcileContext, present: Mapping[str, Secret], name: str) -> str:
-    """Returns the CA certificates that the cluster trusts now, from the copies in its other Secrets
-    or its ConfigMap. Returns "" if there is no copy, or if the CA has expired.
+    """Returns the CA certificates that the cluster trusts now.
+
+    The certificates are read from their copies in the cluster's other Secrets or in its ConfigMap.
+    Returns "" if there is no copy, or if the CA has expired.
     """
     for text in _find_copies(context, present, name):
         if several := chains.read(text):
@@ -189,8 +191,9 @@ def _find_new_request(context: ReconcileContext, present: Mapping[str, Secret], 
     """Returns the value of the `renew-ca` annotation, with which a user asks to replace the CAs.
     Returns "" if the operator has already handled that value.
 
-    Both CA Secrets record the last handled value. If both Secrets are gone, the value is read as a
-    timestamp, and is new only if it dates from after `CertificatesReady` became False.
+    Both CA Secrets record the last handled value. If both Secrets are gone, the value is read as
+    the time of the request. The request then counts as new only if it was made after the condition
+    `CertificatesReady` became False.
     """
     asked, names = context.annotation(RENEW_CA_ANNOTATION), context.names
     for secret in (name, names.cluster_ca, names.brokers_ca):

@@ -88,8 +88,9 @@ class Issuer:
         return bool(pair.key and several) and self.now < several[0].not_valid_after_utc
 
     def is_good(self, pair: KeyPair, subject: Subject) -> bool:
-        """Whether the certificate can be kept. Hosts that are no longer needed do not trigger a
-        renewal, because a pod's address disappears briefly whenever the pod restarts.
+        """Whether the certificate can be kept. A certificate is kept even if it lists hosts that
+        are no longer needed. A pod's address disappears briefly during a restart, which must not
+        cause a renewal.
         """
         try:
             found = issuing.read_subject(pair.certificate)
@@ -157,8 +158,11 @@ def find_contents(
 
 
 def read_own(present: Files, listener: str, authority: Authority) -> OwnCertificate | None:
-    """Returns the listener's certificate from the brokers' Secret, or None if there is none or the
-    cluster's CA issued it."""
+    """Returns the externally issued certificate that the brokers' Secret has for the listener.
+
+    Returns None if the Secret has no certificate for the listener, or if the cluster's CA issued
+    the certificate.
+    """
     file = f"listener-{listener}"
     pair = KeyPair(present.get(f"{file}.crt", ""), present.get(f"{file}.key", ""))
     ca, several = present.get(name_ca_file(listener)), chains.read(pair.certificate)
@@ -176,8 +180,11 @@ def name_ca_file(listener: str) -> str:
 
 
 def _find_anchors(own: OwnCertificate | None) -> str:
-    """Returns the trust anchors with which flanking nodes verify a user-provided certificate: the
-    certificate's CA if it is known, or else the certificate's own chain."""
+    """Returns the certificates that flanking nodes must trust for a user-provided certificate.
+
+    The result is the certificate's CA. If the CA is unknown, the result is the certificate's own
+    chain.
+    """
     return chains.write(chains.read(own.ca or own.pair.certificate)) if own else ""
 
 

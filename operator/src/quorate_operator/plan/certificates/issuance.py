@@ -41,7 +41,7 @@ from quorate_operator.plan.network import addresses
 OWN_FILE: Final = re.compile(
     r"(ca|next|previous|tls|admin|client|clients-ca|brokers-ca|broker-\d+|listener-.+)\.(crt|key)"
 )
-"""The keys that the operator writes to its Secrets. It leaves other keys alone."""
+"""The names of the files that the operator writes to its Secrets. Other files stay unchanged."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -107,8 +107,8 @@ def plan_secrets(
     names = context.names
     several = ((names.cluster_ca, states.cluster), (names.brokers_ca, states.brokers))
     if states.losses and any(name not in present and not state.loss for name, state in several):
-        # One CA is lost, and the other is missing. Do not create the missing CA, because the user
-        # may restore both from a backup.
+        # The key of one CA is lost, and the other CA's Secret is missing. Do not create that
+        # Secret, because the user may restore both Secrets from a backup.
         return
     for name, state in several:
         if not state.loss:
@@ -136,8 +136,8 @@ def plan_secrets(
 def _find_owners(context: ReconcileContext, secret: str) -> tuple[Json, ...]:
     """Returns the owners of a Secret. Kubernetes deletes an object when its last owner is gone.
 
-    The volume claims also own the CAs, so that a cluster that is recreated with its retained
-    volumes keeps the same CAs.
+    The volume claims also own the CAs' Secrets, so that a cluster that is recreated with its
+    retained volumes keeps the same CAs.
     """
     names = context.names
     cluster = ownership.owner_reference(names.key, context.observed.cluster["metadata"]["uid"])

@@ -95,8 +95,8 @@ def check(
 def _loses_hosts(lacking: frozenset[str], before: OwnCertificate | None) -> bool:
     """Whether the new certificate lacks a host name that the previous certificate covers.
 
-    Host names that both certificates lack are ignored. Otherwise, the listener would reject every
-    renewal, and its certificate would expire.
+    Host names that both certificates lack are ignored. Otherwise, the operator would reject every
+    renewal of an incomplete certificate, and the certificate in use would expire.
     """
     if before is None:
         return bool(lacking)

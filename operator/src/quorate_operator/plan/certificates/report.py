@@ -21,7 +21,7 @@ from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT, Verdict, list_
 from quorate_operator.plan.context import ReconcileContext
 
 FALLBACK_MESSAGE: Final = (
-    "The previous certificate stays in use, or one issued by the cluster's own CA."
+    "The previous certificate stays in use. A new listener gets one from the cluster's own CA."
 )
 POLL_S: Final = 30.0
 """The polling interval while the operator waits for manual action, for cert-manager, or for brokers
@@ -39,7 +39,7 @@ NEEDS_MANUAL_ACTION: Final = frozenset(
 CHECK_S: Final = 600.0
 """The interval at which externally issued certificates are checked for changes."""
 EXPIRY_NOTICE: Final = datetime.timedelta(days=60)
-"""The warning period. The status warns when a user-provided CA expires within this period."""
+"""The status warns when a user-provided CA expires within this period."""
 
 
 def build_report(

@@ -38,8 +38,8 @@ class CaState:
     """The time at which the files of the current step became available to all brokers and
     clients."""
     loss: str = ""
-    """The message that explains why the CA's key is missing. It is set until a user restores or
-    replaces the CA."""
+    """The message that explains why the CA's key is missing. The message remains until a user
+    restores or replaces the CA."""
     fulfils: str = ""
     """The value of the `renew-ca` annotation that triggered this rotation."""
 
@@ -53,7 +53,8 @@ class CaState:
         return issuing.find_renewal_time(self.authority.current.certificate)
 
     def is_expired(self, now: datetime.datetime) -> bool:
-        """Whether the CA has expired, so no peer can connect and no broker can confirm a step."""
+        """Whether the CA has expired. All connections then fail, so no broker can confirm a
+        step."""
         found = issuing.read_certificate(self.authority.current.certificate)
         return found.not_valid_after_utc <= now
 
@@ -68,8 +69,8 @@ def begin(state: CaState, create: Callable[[], KeyPair], now: datetime.datetime)
 def rotate_to(state: CaState, wanted: KeyPair, now: datetime.datetime) -> CaState:
     """Returns the next state of a rotation to `wanted`, the user-provided CA.
 
-    A rotation to a different CA may be in progress. That rotation is cancelled if its CA has not
-    signed anything yet, and is completed first otherwise.
+    A rotation to a different CA may be in progress. If that CA has not signed anything yet, the
+    rotation is cancelled. Otherwise, that rotation is completed first.
     """
     before = state.authority
     if wanted == before.next and not state.is_expired(now):

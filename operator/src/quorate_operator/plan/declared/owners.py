@@ -74,8 +74,9 @@ def _refusal(context: DeclaredContext[D], one: D) -> str:
 
 
 def find_wait(context: DeclaredContext[D], one: D, *, is_answered: bool) -> Problem | None:
-    """Returns a problem if the resource has to wait. It waits while the brokers do not respond, or
-    while the operator cannot list a namespace that may declare the same name.
+    """Returns a problem if the resource has to wait. The resource waits while the brokers do not
+    respond. It also waits while the operator cannot list another namespace, if a resource there
+    could declare the same name.
 
     `is_answered` is true if the brokers have reported their state.
     """

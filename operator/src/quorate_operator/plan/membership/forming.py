@@ -1,10 +1,10 @@
 """Plans a change of the number of brokers before the brokers have formed a cluster.
 
-Each broker reads the list of seed brokers from its configuration file at startup, and waits for all
-seed brokers. If five brokers were requested but only three can be scheduled, those three would wait
-forever, even after the spec is lowered to three. The operator therefore restarts the brokers with
-the shorter list, which is called reseeding. The restart is safe, because the brokers store no data
-yet.
+At startup, each broker reads the list of the cluster's initial members (the seed brokers) from its
+configuration file. The broker then waits until all seed brokers are up. If five brokers were
+requested but only three can be scheduled, those three would wait forever, even after the spec is
+lowered to three. The operator therefore restarts the brokers with the shorter list, which is called
+reseeding. The restart is safe, because the brokers store no data yet.
 
 This module does no I/O. Read next: `size.py`, which decides whether it is certain that no cluster
 has formed.

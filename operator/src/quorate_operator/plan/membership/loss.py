@@ -1,8 +1,8 @@
 """Detects the loss of all or most disks, from which a cluster never recovers automatically.
 
 A broker with an empty disk may join the existing cluster, but may not form a new cluster.
-Otherwise, two of three brokers that come back empty could form a second cluster. After all disks
-are lost, however, there is no cluster left to join.
+Otherwise, if two of three brokers lost their disks, those two could form a second cluster. After
+all disks are lost, however, there is no cluster left to join.
 
 The operator annotates each volume claim with the cluster id once the claim's broker reports that id
 (`plan/volumes/volumes.py`). All disks count as lost if no claim has the annotation and a majority
@@ -10,9 +10,9 @@ of the brokers responds without a cluster id. Ephemeral storage has no claims, a
 briefly reports no cluster id. With ephemeral storage, the loss is therefore reported only after a
 delay.
 
-If most disks are empty but some are not, no leader can be elected, and brokers with empty disks can
-only join a cluster that has a leader. A user can recover the cluster from the remaining disks
-(`quorate-broker recover`).
+If half or more of the disks are lost, the brokers that still have data cannot elect a leader. The
+brokers with empty disks cannot help, because they can only join a cluster that has a leader. A user
+can recover the cluster from the remaining disks (`quorate-broker recover`).
 
 This module does no I/O. Read next: `plan/status/conditions.py`, which reports the loss.
 """

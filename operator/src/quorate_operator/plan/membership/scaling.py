@@ -82,8 +82,8 @@ def _plan_decommissions(
         else:
             yield Readmit(pod.name, pod.uid, pod.resource_version, number)
     for member in cluster.view.members:
-        # A surplus broker is decommissioned even if it has no pod. This happens if the pod was
-        # deleted just as the broker joined.
+        # A broker whose id exceeds `spec.replicas` is decommissioned even if it has no pod. A
+        # member can lack a pod if the pod was deleted just as the broker joined.
         surplus = member.node_id > context.spec.replicas
         if member.draining != surplus:
             yield Decommission(member.node_id, surplus)
@@ -161,8 +161,8 @@ def _plan_volume_removal(context: ReconcileContext) -> Iterator[MarkDrained | De
 def _find_surplus_volumes(context: ReconcileContext) -> Iterator[VolumeClaim]:
     """Yields the claims of removed brokers, if the retention policy is `Delete`.
 
-    Claims with another cluster's data are skipped: this cluster's membership says nothing about
-    whether that data is needed.
+    Claims with another cluster's data are skipped. That data may still be needed, even though the
+    broker is not a member of this cluster.
     """
     if context.spec.storage.retention.when_scaled != "Delete":
         return

@@ -3,10 +3,10 @@
     current    the number last applied to the StatefulSet; it is lowered only after a drain
     next       the number to apply in this reconcile pass, which moves toward `spec.replicas`
 
-Scaling up waits until the brokers have formed a cluster, because the list of seed brokers must not
-change while the brokers discover each other. After that, a new broker can only join the existing
-cluster. Scaling down starts at the highest ordinal and removes only brokers that are no longer
-members.
+Scaling up waits until the brokers have formed a cluster, because the list of initial members (the
+seed brokers) must not change while the brokers discover each other. After that, a new broker can
+only join the existing cluster. Scaling down starts at the highest ordinal and removes only brokers
+that are no longer members.
 
 A cluster forms only after all brokers have been up. If one broker has never run, no cluster exists,
 and the number of brokers can change freely (`forming.py`).
@@ -33,11 +33,10 @@ MIN_FORMATION_TIME: Final = datetime.timedelta(seconds=5)
 
 @memoize
 def count_current(context: ReconcileContext) -> int:
-    """Returns the current number of brokers. The number is recorded in several places, and the
-    largest value counts, so that a manual edit in one place cannot remove a broker.
-
-    Without a StatefulSet, the retained volumes determine the number. Without volumes, the number is
-    0.
+    """Returns the current number of brokers. The number is recorded in the status and on the
+    StatefulSet. The largest value counts, so that a manual edit in one place cannot remove a
+    broker. If the StatefulSet does not exist, the retained volumes determine the number. For a new
+    cluster without volumes, the number is 0.
     """
     workload = context.workload("broker")
     recorded = context.previous.effective_replicas or 0
@@ -55,9 +54,9 @@ def _count_from_volumes(context: ReconcileContext, mark: str) -> int:
     """Counts the brokers from the bound claims whose cluster id annotation equals `mark`.
 
     A cluster that is recreated with its retained volumes starts with all its previous brokers,
-    since fewer brokers may not form a majority. Brokers that the spec no longer asks for then leave
-    as usual. A bound claim without the annotation may also hold data, because a broker may have
-    used the claim before the operator could annotate it.
+    since fewer brokers may not form a majority. Brokers that the spec no longer asks for are then
+    decommissioned as usual. A bound claim without the annotation may also hold data, because a
+    broker may have used the claim before the operator could annotate it.
     """
     return max(
         (
@@ -86,11 +85,14 @@ def count_next(context: ReconcileContext) -> int:
 
 @memoize
 def has_never_formed(context: ReconcileContext) -> bool:
-    """Whether it is certain that no cluster has formed: one broker has never run, and all others
-    currently report that they belong to no cluster.
+    """Whether it is certain that no cluster has formed.
 
-    Every other broker has to respond. Otherwise, a cluster may have formed without the operator
-    noticing, and the broker that seems never to have run may only have lost its volume.
+    Two conditions must hold: one broker has never run, and all other brokers currently report that
+    they belong to no cluster.
+
+    Every other broker has to respond. A broker that does not respond could be a member of a cluster
+    that the operator has not noticed. In that case, the broker that seems never to have run may
+    only have lost its volume.
     """
     if identity.may_have_formed(context):
         return False
@@ -134,10 +136,11 @@ def _has_never_run(context: ReconcileContext, pod: Pod) -> bool:
 def _had_a_volume(context: ReconcileContext, pod: Pod) -> bool:
     """Whether the broker had a volume before this pod.
 
-    A bound volume is no proof, because the binding mode `Immediate` also gives a volume to a pod
-    that never ran. The volume is known to be unused if it was created together with this pod. It is
-    also unused if it was created together with the volume of a broker that reports no cluster id.
-    Had a cluster formed on these volumes, that broker would have stored the id.
+    A bound volume does not prove that the broker has run, because the binding mode `Immediate` also
+    gives a volume to a pod that never ran. The volume is known to be unused if it was created
+    together with this pod. The volume is also unused if another broker's volume has the same age,
+    and that broker reports no cluster id. If a cluster had formed on these volumes, that broker
+    would have stored the id.
     """
     claim = next((one for one in context.observed.volumes if one.ordinal == pod.ordinal), None)
     if claim is None or not claim.bound:

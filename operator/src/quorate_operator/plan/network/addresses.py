@@ -41,9 +41,7 @@ def find_addresses(context: ReconcileContext) -> tuple[ListenerAddresses, ...]:
 
 
 def certificate_hosts(context: ReconcileContext) -> dict[str, tuple[str, ...]]:
-    """Returns, by listener, the known host names and IP addresses that its certificate must
-    cover.
-    """
+    """Returns the known host names and IP addresses that each listener's certificate must cover."""
     return {
         one.listener.name: tuple(
             sorted({_host(it) for it in (*one.bootstrap, *one.brokers.values())})

@@ -2,6 +2,9 @@
 
     (no TLS) ──▶ allow ──▶ prefer ──▶ require
 
+With `allow`, a broker accepts TLS but connects without it. With `prefer`, a broker connects with
+TLS but still accepts plaintext. With `require`, a broker uses only TLS.
+
 Brokers can connect to each other only if their modes are equal or adjacent (`net/peers/peer_tls.py`
 of the broker). So the next mode is written into the brokers' configuration file only after every
 broker reports the current mode. `allow` requires a restart; the other modes are applied at run

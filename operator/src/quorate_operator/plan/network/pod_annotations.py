@@ -2,8 +2,8 @@
 
 A pod never moves to another Kubernetes node, so its rack is looked up only once. An address is
 written as soon as Kubernetes has assigned it. The broker reads both annotations while it runs, so
-neither annotation causes a restart. While a value is not known, the pod keeps its previous
-annotation.
+neither annotation causes a restart. While the rack or an address is not known, the pod keeps its
+previous annotation.
 
 This module does no I/O. Read next: `addresses.py`.
 """

@@ -1,8 +1,8 @@
 """Reads the status of the routes of listeners that use a gateway.
 
-The operator writes a route, and a third-party gateway accepts or rejects it in the route's status.
-If the API server does not serve that kind of route, nothing is written, and the cluster's status
-names what is not installed.
+The operator writes a route, and a third-party gateway reports in the route's status whether it
+accepts the route. If the API server does not serve that kind of route, nothing is written, and the
+cluster's status names what is not installed.
 
 This module does no I/O. Read next: `manifests/routes.py`, which builds the routes; `addresses.py`.
 """
@@ -29,7 +29,7 @@ def missing_kinds(context: ReconcileContext) -> tuple[Blocked, ...]:
     """Kinds of routes that listeners need and the API server does not serve."""
     wanted = {routes.KINDS[one.type] for one in context.spec.listeners if listeners.is_routed(one)}
     return tuple(
-        Blocked(Reason.NOT_INSTALLED, kind, f"they need {INSTALL[kind]}")
+        Blocked(Reason.NOT_INSTALLED, kind, f"the kind comes with {INSTALL[kind]}")
         for kind in sorted(wanted & context.observed.absent)
     )
 

@@ -88,9 +88,9 @@ def plan_removals(
     """Plans the removal of children that the operator created for this cluster (`uid`) and that are
     no longer desired.
 
-    Objects without an owner are included if the operator is their field manager. Such objects
-    remain after a cluster is deleted with `--cascade=orphan`. The field manager distinguishes them
-    from copies that a user has made.
+    Deleting a cluster with `--cascade=orphan` leaves its children without an owner. An object
+    without an owner is therefore also removed if the operator is its field manager. A copy that a
+    user has made has a different field manager, and is kept.
     """
     wanted = {(one["kind"], one["metadata"]["name"]) for one in desired}
     for (kind, name), child in live.items():
@@ -111,8 +111,8 @@ def _is_written_by_us(metadata: Json) -> bool:
 def plan_autoscaler_handover(
     seen: Iterable[Json], desired: Iterable[Json], live: Mapping[tuple[str, str], Json]
 ) -> Iterator[HandOverReplicasField]:
-    """Plans to hand over `replicas` of each StatefulSet that an autoscaler will control after the
-    next apply.
+    """Plans to transfer the ownership of a StatefulSet's `replicas` field when autoscaling is
+    enabled.
 
     `seen` has the manifests that can be applied now. The StatefulSet gets at least the autoscaler's
     `minReplicas`, even if the autoscaler cannot be created yet. An autoscaler never scales up from

@@ -23,7 +23,7 @@ from quorate_operator.plan import quantity
 _ZERO_VALUES: Final = ("", 0, False)
 """The zero values. The API server omits fields that have one of these values."""
 _Steps = tuple[Any, ...]
-"""The path to a field. Each step is a field name or, inside a list, the applied list item."""
+"""The path to a field. Each step is a field name, or a list item from the applied manifest."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

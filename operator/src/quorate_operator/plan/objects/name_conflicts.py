@@ -2,8 +2,8 @@
 to the cluster (a foreign object) has a name that the cluster needs.
 
 Foreign objects are left unchanged, and the rest of the cluster is still reconciled. Pods must not
-use a foreign ConfigMap, ServiceAccount or volume. In such a conflict, the operator does not apply
-the affected StatefulSet or restart its pods.
+use a foreign ConfigMap, ServiceAccount or volume. If one of those objects is foreign, the operator
+does not apply the affected StatefulSet or restart its pods.
 
 This module does no I/O. Read next: `manifests/ownership.py`, which recognizes the cluster's own
 objects.
@@ -38,7 +38,7 @@ OUTSIDE_OF_PODS: Final = frozenset(
         "TLSRoute",
     }
 )
-"""The kinds whose contents pods never read or write. Pods are assumed to use every other kind,
+"""The kinds of objects that pods never read or write. Pods are assumed to use every other kind,
 including kinds that are added later."""
 
 
@@ -55,7 +55,8 @@ def may_be_applied(context: ReconcileContext, manifest: Json) -> bool:
     if kind in routes.KINDS.values() and kind in context.observed.absent:
         return False
     if kind == AUTOSCALER:
-        # Without the list of StatefulSets, the autoscaler's target could be foreign.
+        # If StatefulSets could not be listed, the operator cannot check that the autoscaler's
+        # target belongs to this cluster.
         return "StatefulSet" not in context.observed.unseen
     return kind != "StatefulSet" or not (
         _filter_used_by_pods(taken) or _find_workload_claims(taken, name)

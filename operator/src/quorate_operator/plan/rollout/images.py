@@ -7,9 +7,10 @@
                               `status.failedImage` records the failure until a user requests
                               another image or a restart.
 
-An image is known to work only after a broker has run it. It may not exist, may be built for another
-CPU architecture, or may be unable to read the cluster's data. This module does no I/O. Read next:
-`levels.py`, which blocks the rollout of an image that is known to be too old.
+The operator knows that an image works only after a broker has run it. A new image may not exist,
+may be built for another CPU architecture, or may be unable to read the cluster's data. This module
+does no I/O. Read next: `levels.py`, which blocks the rollout of an image that is known to be too
+old.
 """
 
 from __future__ import annotations
@@ -76,8 +77,8 @@ def find_pod_image(context: ReconcileContext, pod: Pod) -> str:
     """Returns the image that the operator applied for the pod, before any admission webhook rewrote
     the image.
 
-    Returns "" while the StatefulSet controller has not observed the last change, since the pod's
-    revision is meaningless until then.
+    Returns "" until the StatefulSet controller has observed the StatefulSet's last change. Before
+    that, the StatefulSet's status may name an outdated revision as the current revision.
     """
     workload = context.workload("broker")
     status, before = workload.get("status") or {}, context.observed.templates.get(pod.revision)

@@ -2,10 +2,11 @@
 too old for the current level.
 
 The level is raised when all brokers support the new level and run the current pod template. The
-level is never raised above `spec.metadataVersion`. It is never lowered, so an image that supports
-only a lower level must not be rolled out. The levels that an image supports are known only after a
-broker has run the image. The status records the levels of the last few images. An image that has
-not run yet is tried on one broker; if that broker refuses to start, the rollout stops there.
+level is never raised above `spec.metadataVersion`. The level cannot be lowered, so an image that
+supports only a lower level must not be rolled out. The levels that an image supports are known only
+after a broker has run the image. The status records the levels of the last few images. An image
+that has not run yet is tried on one broker; if that broker refuses to start, the rollout stops
+there.
 
 This module does no I/O. Read next: `rollout.py`.
 """
@@ -29,8 +30,8 @@ MAX_SEEN_IMAGES: Final = 8
 def plan_upgrade(
     context: ReconcileContext, cluster: ClusterState, *, rolling: bool
 ) -> Iterator[RaiseLevel]:
-    """Raises the feature level to what all brokers support, unless the spec pins the level or
-    brokers still have to be restarted."""
+    """Raises the feature level to the highest level that all brokers support, up to
+    `spec.metadataVersion`. The level stays unchanged during a rolling restart."""
     view = cluster.view
     if view is None or rolling or context.spec.hibernate or not view.feature_level:
         return

@@ -8,8 +8,8 @@ succeeds only if the pod still has the observed uid and resource version.
 
 The permit may move to another pod only after the first pod is gone or its permit was revoked. To
 revoke a permit, the operator adds the annotation `quorate.dev/spared` to the pod. That changes the
-pod's resource version, so a deletion that was decided earlier fails. This fences an operator
-process that hangs between its decision and the deletion.
+pod's resource version, so a deletion that was decided earlier fails. If an operator process hangs
+after it has decided to delete the pod, that process therefore cannot delete the pod later.
 
     pod/uid/token     the permit's format; the token is the observed version of the StatefulSet
 
@@ -44,7 +44,7 @@ def find_granted(context: ReconcileContext) -> tuple[Permit, Pod] | None:
 
 
 def find_last_restarted_pod(context: ReconcileContext) -> str:
-    """Returns the name of the pod in the permit if that pod has since been deleted, or else ""."""
+    """Returns the name of the pod in the permit, or "" if that pod has not been deleted yet."""
     last = _read_permit(context)
     same = any(pod.uid == last.uid for pod in context.observed.pods_of("broker"))
     return "" if same else last.pod

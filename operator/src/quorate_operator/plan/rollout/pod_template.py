@@ -32,8 +32,8 @@ def keep_live_templates(
     desired: Iterable[Json], live: Mapping[tuple[str, str], Json]
 ) -> Iterator[Json]:
     """Yields the desired objects. If a StatefulSet may keep its existing pod template, that
-    template replaces the newly rendered template. Such a StatefulSet is omitted if nothing else in
-    it has to change."""
+    template replaces the newly rendered template. If the StatefulSet then needs no change at all,
+    it is omitted."""
     for manifest in desired:
         found = live.get((manifest["kind"], manifest["metadata"]["name"]))
         if found is None or not _can_keep(manifest, found):

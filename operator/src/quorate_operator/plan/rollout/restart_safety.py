@@ -2,12 +2,13 @@
 
 All other brokers have to be up, and every partition must have a leader. In each partition of the
 broker, the replicas on the other brokers must be in sync. This safety check uses what the cluster
-leader (Kafka's controller) reported in this reconcile pass (the survey). Topics with a single
-replica are an accepted risk: they are listed, but block nothing.
+leader (Kafka's controller) reported in this reconcile pass (the survey). Partitions with a single
+replica are unavailable during the restart. The status lists these partitions, but they do not block
+the restart.
 
-A failing sidecar makes a pod unready. If the pod is due for a restart and its broker container is
-ready, the pod still counts as up. Otherwise, a broken sidecar would block the rolling restart that
-fixes it.
+A failing sidecar makes a pod unready. The sidecar could therefore block the rolling restart that
+would fix it. To prevent that, a pod that is waiting for its restart counts as up if its broker
+container is ready.
 
 This module does no I/O. Read next: `rollout.py`, which calls the check.
 """
@@ -51,7 +52,7 @@ def restart_blockers(
 
 
 def allows_eviction(context: ReconcileContext, cluster: ClusterState) -> bool:
-    """Whether any one broker may be evicted: all are up, and all partitions are fully replicated.
+    """Whether Kubernetes may evict a broker. All brokers must be up, and all replicas in sync.
 
     The result determines the PodDisruptionBudget, so this check runs in every reconcile pass. It
     therefore uses the brokers' cached reports, and does not request a survey.
@@ -113,8 +114,8 @@ def _is_replicated_without(partition: Partition, going: int) -> bool:
 
 
 def find_two_replica_partitions(survey: Survey, going: int) -> tuple[str, ...]:
-    """Returns the broker's partitions that have two replicas. One replica of two is not a
-    majority."""
+    """Returns the broker's partitions that have two replicas. These partitions lose their quorum if
+    the broker's data is deleted."""
     return tuple(
         one.path for one in survey.partitions if len(one.replicas) == 2 and going in one.replicas
     )[:LISTED]
@@ -124,10 +125,9 @@ def find_departure_blockers(
     context: ReconcileContext, cluster: ClusterState, going: int
 ) -> Iterator[Blocked]:
     """Checks that a majority survives if the data of broker `going` is deleted during a scale-down.
-    If too few brokers would remain, yields a blocker for each broker that is being removed.
-
     Brokers that are being removed do not count towards the majority, because their replicas may be
-    deleted at any moment.
+    deleted at any moment. If too few other brokers remain, the function yields a reason to wait for
+    each broker that is being removed.
     """
     view, members = cluster.view, context.survey.members if context.survey else ()
     leaving = [

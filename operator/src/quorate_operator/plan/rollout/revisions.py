@@ -2,11 +2,12 @@
 them.
 
 Some admission webhooks change the pod template on every write to the StatefulSet, for example by
-inserting a timestamp. The operator annotates the StatefulSet before each restart. Every restart
-would thus create a new revision, and the brokers would restart forever.
+inserting a timestamp. The operator annotates the StatefulSet before each restart. That write
+triggers the webhook, so every restart would create a new revision, and the brokers would restart
+forever.
 
-A template therefore counts as changed only if the operator or another field manager changed it. A
-removed field is always attributed to another field manager.
+A template therefore counts as changed only if the operator or another field manager changed it. The
+removal of a field always counts as a change.
 
 This module does no I/O. Read next: `outdated.py`, which calls this module; `rollout.py`, where one
 approval covers all equivalent revisions.

@@ -240,9 +240,12 @@ def _quorum_loss_blockers(
 def _is_empty(context: ReconcileContext, pod: Pod) -> bool:
     """Whether no broker has ever run in the pod, so that deleting it loses no data.
 
-    An unscheduled pod is safe to delete: scheduling would change its resource version, and the
-    deletion would fail. A scheduled pod may be running on a Kubernetes node that cannot report to
-    the API server. The cluster leader therefore has to confirm that the broker is not up.
+    An unscheduled pod is safe to delete. If the pod is scheduled in the meantime, its resource
+    version changes and the deletion fails.
+
+    A scheduled pod may be running although its status says otherwise, because its Kubernetes node
+    may be unable to reach the API server. For a scheduled pod, the cluster leader therefore has to
+    confirm that the broker is not up.
     """
     if pod.has_run or not pod.idle:
         return False
@@ -257,8 +260,10 @@ def _has_ephemeral_data(context: ReconcileContext) -> bool:
 
 
 def revision(context: ReconcileContext, cluster: ClusterState) -> str:
-    """Returns the revision to roll out: the pod template's revision, followed by the version of the
-    settings if a changed setting needs a restart."""
+    """Returns the revision to roll out, which is the revision of the pod template.
+
+    If a changed setting needs a restart, the version of the cluster's settings is appended.
+    """
     template = (context.workload("broker").get("status") or {}).get("updateRevision") or ""
     if cluster.view is None or not config.find_pending_restarts(context, cluster):
         return str(template)
@@ -279,8 +284,8 @@ def find_approval_blockers(context: ReconcileContext, cluster: ClusterState) -> 
 
 
 def _is_approved(context: ReconcileContext, asked: str) -> bool:
-    """Whether the revision is approved. An approval stays valid if only admission webhooks or
-    policies have changed the template since then."""
+    """Whether the revision is approved. Later changes to the pod template by admission webhooks or
+    policies do not invalidate an approval."""
     approved = context.annotation(APPROVED_ANNOTATION)
     (template, _, settings), (before, _, others) = asked.partition("."), approved.partition(".")
     is_same = template == before or revisions.is_equivalent(context, before)
@@ -293,11 +298,13 @@ def _choose_next(
     older: list[tuple[Pod, RestartReason]],
     granted: Pod | None,
 ) -> tuple[Pod, RestartReason]:
-    """Chooses the next broker.
+    """Chooses the next broker to restart. Earlier rules take precedence over later rules.
 
-    Brokers that do not serve come first, because they block all other restarts; then the broker
-    that holds the permit. Among the rest, volume replacements come last, unready brokers come
-    before ready ones, and the leader comes after the others.
+    1. Brokers that serve no clients come first, because they block all other restarts.
+    2. The broker that holds the permit comes before other brokers.
+    3. Ordinary restarts come before volume replacements.
+    4. Unready brokers come before ready brokers.
+    5. The cluster leader comes last.
     """
     leader = cluster.leader.node_id if cluster.leader else 0
     return min(

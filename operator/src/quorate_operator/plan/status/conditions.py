@@ -9,7 +9,8 @@
 - Scaled=False and the warnings Drift, Insecure, DroppingRecords, EvenBrokers, Mutated, NameTaken,
   Paused and ConsentGiven are present only while they apply.
 
-Messages contain no counters and no times, so that a steady cluster keeps a steady status.
+Messages contain no counters and no times, so that the status changes only when the cluster's state
+changes.
 
 This module does no I/O.
 """
@@ -344,7 +345,7 @@ def _find_warnings(context: ReconcileContext, passed: ExecutionResult) -> list[V
     if drops := disks.find_drops(context):
         found.append(drops)
     if context.spec.replicas % 2 == 0:
-        message = "Use an odd number of brokers. For example, 4 tolerate only one failure, like 3."
+        message = "Use an odd number of brokers: four tolerate no more failures than three."
         found.append(Verdict("EvenBrokers", "True", "EvenBrokerCount", message))
     if passed.admission:
         head = (

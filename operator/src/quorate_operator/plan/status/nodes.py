@@ -33,7 +33,7 @@ class _Identity(TypedDict):
 def list_nodes(
     context: ReconcileContext, cluster: ClusterState, remaining: Mapping[str, str]
 ) -> list[Node]:
-    """Lists all brokers, including missing ones, and then the existing flanking nodes, by node id.
+    """Lists the brokers and then the flanking nodes. A broker is listed even if it has no pod.
 
     `remaining` maps the pods that need a restart to the reason.
     """
@@ -115,8 +115,9 @@ def _list_flanking_nodes(context: ReconcileContext, cluster: ClusterState) -> li
 
 
 def _identity(member: Member | None, before: Node | None) -> _Identity:
-    """Returns a node's disk id (incarnation), version and rack from the leader, or from the last
-    status while there is no leader.
+    """Returns a node's disk id (incarnation), version and rack, as the cluster leader reports them.
+
+    While there is no leader, the values come from the previous status.
     """
     if member is not None:
         return {
@@ -147,9 +148,9 @@ def describe_pods(context: ReconcileContext, names: Iterable[str]) -> str:
 
 
 def describe_pending_pods(context: ReconcileContext, cluster: ClusterState) -> str:
-    """Lists the StatefulSets that have too few or too many pods. If there are no such StatefulSets,
-    lists the pods that have yet to become ready or join the cluster. Returns "" if nothing is
-    pending.
+    """Lists the StatefulSets that have too few or too many pods. If all StatefulSets have the right
+    number of pods, the function instead lists the pods that have yet to become ready or join the
+    cluster. Returns "" if nothing is pending.
     """
     asleep = context.spec.hibernate
     wanted: tuple[tuple[Role, int], ...] = (

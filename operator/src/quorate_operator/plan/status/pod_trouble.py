@@ -31,9 +31,9 @@ ADVICE: Final = {
 def find_blockers(context: ReconcileContext, cluster: ClusterState) -> Iterator[Blocked]:
     """Yields a blocker (an entry of `status.blockedBy`) for each broker that is down.
 
-    Two cases are reported elsewhere. `plan/volumes/volumes.py` reports brokers that cannot run on
-    their volume's Kubernetes node. The condition Ready lists unresponsive brokers while the cluster
-    has no leader.
+    Two cases are reported elsewhere. If a broker cannot run on its volume's Kubernetes node,
+    `plan/volumes/volumes.py` reports the broker. While the cluster has no leader, the Ready
+    condition lists the unresponsive brokers.
     """
     known = {pod.name for pod, _ in volumes.find_stranded_brokers(context)}
     for pod in nodes.find_down_pods(context, cluster):

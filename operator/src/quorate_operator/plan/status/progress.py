@@ -5,11 +5,11 @@ are never both True.
     Stalled      manual action is required. Reconciling is then False, but its reason and
                  message still describe the change that was in progress
 
-Flux, Argo CD and `kubectl wait` read these two conditions and Ready. To keep them from waiting
-forever, a cluster that makes no progress for ten minutes counts as Stalled until its
-status changes. Examples are a pod that does not start, a step that always fails, and brokers that
-elect no leader. `status.unchangedSince` records the time of the last progress. Restarts and data
-movement are exempt, because they have their own timeouts (`updateStrategy.timeoutPerNode`,
+Flux, Argo CD and `kubectl wait` read these two conditions and Ready. These tools must not wait
+forever, so a cluster that makes no progress for ten minutes counts as Stalled until its status
+changes. Examples are a pod that does not start, a step that always fails, and brokers that elect no
+leader. `status.unchangedSince` records the time of the last progress. Restarts and data movement
+are exempt, because they have their own timeouts (`updateStrategy.timeoutPerNode`,
 `scaling.timeout`).
 
 This module does no I/O. Read next: `plan/blocked.py` for the reasons that stall a cluster
@@ -61,7 +61,7 @@ IN_PROGRESS: Final = frozenset(
         "Configuring",
     }
 )
-"""The reasons of Reconciling that mean that a change is in progress."""
+"""A change is in progress if the Reconciling condition has one of these reasons."""
 
 
 def build_verdicts(
@@ -126,8 +126,8 @@ def _find_tracked_condition(
 
 
 def _key(one: Verdict | Condition) -> tuple[str, ...]:
-    """Returns the fields of the condition in which a change counts as progress. The message of
-    Ready is ignored, because it contains pod states that flap.
+    """Returns the condition's fields that are compared to detect progress. The message of Ready is
+    ignored, because it contains pod states that flap.
     """
     return (one.reason,) if one.type == "Ready" else (one.reason, one.message)
 
@@ -168,8 +168,8 @@ def _limit(context: ReconcileContext, reason: str) -> datetime.timedelta | None:
 def _describe_activity(
     context: ReconcileContext, cluster: ClusterState, passed: ExecutionResult
 ) -> tuple[str, str]:
-    """Returns the reason and message of `Reconciling`. If no change is in progress, they explain
-    why.
+    """Returns the reason and message of `Reconciling`. If no change is in progress, the message
+    explains why not.
     """
     if passed.failed:
         return "Retrying", join_message("Retrying: ", passed.failed)

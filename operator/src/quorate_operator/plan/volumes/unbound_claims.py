@@ -1,9 +1,10 @@
 """Plans the deletion of outdated, unbound volume claims that an earlier StatefulSet left behind.
 
-Like all claims, unbound claims outlive their cluster. A claim with a mistyped storage class would
-keep a broker of the recreated cluster from starting, and the class of a claim is immutable. An
-unbound claim holds no data, so the operator deletes it and the StatefulSet recreates it from the
-current template. Claims that a user prepared (from a snapshot or with a selector) are kept.
+Like all claims, unbound claims outlive their cluster. Suppose that a user mistypes the storage
+class, deletes the cluster, and recreates it with the correct class. The old claim would keep its
+broker from starting, because the class of a claim is immutable. An unbound claim holds no data, so
+the operator deletes it and the StatefulSet recreates it from the current template. Claims that a
+user prepared (from a snapshot or with a selector) are kept.
 
 This module does no I/O. Read next: `volumes.py`, for claims that have a volume.
 """

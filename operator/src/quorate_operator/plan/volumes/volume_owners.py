@@ -7,9 +7,8 @@ has no owner. The StatefulSet is never an owner, since a user or a GitOps tool m
 StatefulSet while the cluster stays.
 
 Earlier operator versions set a retention policy that made the StatefulSet an owner of the claims.
-This module removes that owner reference once the StatefulSet no longer has the policy. Kubernetes
-also removes the reference, but only from claims whose pod exists. Owners that others have set are
-kept.
+Once that policy is gone, Kubernetes removes the owner reference only from claims whose pod exists.
+This module therefore removes the reference from all claims. Owners that others have set are kept.
 
 This module does no I/O. Read next: `volumes.py`.
 """

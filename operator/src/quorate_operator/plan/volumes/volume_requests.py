@@ -1,9 +1,9 @@
-"""Plans to revert a mistaken volume expansion that has not taken effect, such as a request for 20Ti
-instead of 20Gi.
+"""Plans to cancel a volume expansion that has not taken effect yet. For example, a user may have
+requested 20Ti instead of 20Gi.
 
 A volume never shrinks, but an unfulfilled request can be lowered to the current capacity.
-Kubernetes requires the new request to exceed the capacity, if only by one byte. Requests that a
-user made manually are left unchanged.
+Kubernetes requires the new request to exceed the capacity, so the operator adds one byte. Requests
+that a user made manually are left unchanged.
 
 This module does no I/O. Read next: `volumes.py`, which expands volumes; `model/cluster.py`, which
 allows the lower size in the spec.

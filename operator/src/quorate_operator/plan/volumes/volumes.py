@@ -17,8 +17,11 @@ A volume is replaced only if every partition on it keeps a majority of its repli
 volume. A partition with one replica would lose its data. A partition with two replicas would lose
 its quorum, and so could never add the new replica.
 
-The broker comes back with a new disk id, and replicates its data from the other brokers. The old
-disk id loses its Raft vote, in case the old broker process is still running.
+
+
+After a replacement, the broker starts with an empty volume and replicates its data from the other
+brokers. Each volume has its own disk id. The old disk id is removed from the Raft voters, because
+the old broker process may still be running.
 
 A volume that a user has expanded beyond the spec is left alone: the larger size counts as the
 desired size.
@@ -66,8 +69,8 @@ def plan_updates(context: ReconcileContext) -> Iterator[GrowVolume | MarkVolume]
 
 
 def has_capacity(claim: VolumeClaim) -> bool:
-    """Whether the claim is bound. Kubernetes does not allow resizing an unbound claim, so a new
-    claim has the template's size, and is expanded as soon as it is bound."""
+    """Whether the claim is bound. Kubernetes cannot resize an unbound claim. A new claim therefore
+    keeps the size from the claim template until the claim is bound."""
     return quantity.parse(claim.capacity) is not None
 
 
@@ -170,8 +173,8 @@ def _period(text: str) -> datetime.timedelta:
 def _find_node_loss_time(claim: VolumeClaim, holder: Holder) -> datetime.datetime | None:
     """Returns when the volume's node was lost, or None if the node is ready or the time is unknown.
 
-    For a deleted node, the only source of that time is the annotation that the operator wrote on
-    the claim when it first found the node missing.
+    Kubernetes does not record when a node was deleted. The operator therefore annotates the claim
+    when it first finds the node missing, and uses that time.
     """
     moments = [holder.not_ready_since] if holder.not_ready_since else []
     if not holder.lost or (holder.gone and claim.node_gone_since is None):
@@ -237,7 +240,7 @@ def _explain_retention(context: ReconcileContext, claim: VolumeClaim) -> str:
         return "storage.unbindAfter has no effect: no single Kubernetes node holds the volume"
     names = ", ".join(holder.nodes)
     if holder.lost:
-        return f"storage.unbindAfter is counting: Kubernetes node {names} is lost"
+        return f"waiting for storage.unbindAfter to expire: Kubernetes node {names} is lost"
     return f"storage.unbindAfter has no effect: Kubernetes node {names} is ready"
 
 
@@ -290,8 +293,9 @@ def needs_new_claim_template(context: ReconcileContext, desired: Iterable[Json])
 def plan_recreation(context: ReconcileContext) -> Iterator[Recreate]:
     """Plans to recreate the StatefulSet, unless a pod holds the restart permit.
 
-    The permit is a lock that lets only one broker restart at a time. It is stored in an annotation,
-    so recreating the StatefulSet would release the lock while a restart may be in flight.
+    The permit is a lock that lets only one broker restart at a time. The permit is an annotation of
+    the StatefulSet, so recreating the StatefulSet would release the lock while a restart may be in
+    flight.
     """
     metadata = context.workload("broker")["metadata"]
     if permit.find_granted(context) is None and "deletionTimestamp" not in metadata:

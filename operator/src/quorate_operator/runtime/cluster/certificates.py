@@ -258,8 +258,9 @@ def _build_api_error_state(context: ReconcileContext, error: KubeError) -> Certi
 def _build_failure_state(context: ReconcileContext, reason: str, message: str) -> Certificates:
     """Returns the state of the certificates after a failure.
 
-    If the pod template does not mount the certificate Secrets yet, they are reported as missing,
-    which pauses the reconciliation. Otherwise, new pods would wait forever for the Secrets.
+    While TLS is first being enabled, the pod template does not mount the certificate Secrets yet.
+    The Secrets are then reported as missing, which pauses the reconciliation. Without that pause,
+    the operator would create pods that wait forever for the Secrets.
     """
     live = context.workload("broker").get("spec", {}).get("template", {}).get("spec", {})
     mounted = [one.get("secret", {}).get("secretName") for one in live.get("volumes") or []]

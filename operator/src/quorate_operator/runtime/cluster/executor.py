@@ -180,9 +180,9 @@ class PlanExecutor:
                 await self._merge(observed, "Pod", pod, metadata)
 
     async def _reseed(self, context: ReconcileContext, action: Reseed) -> None:
-        """Changes the list of seed brokers. The StatefulSet is written last. If the operator is
-        interrupted, the StatefulSet still has the old number of brokers, so the next pass starts
-        over."""
+        """Changes the list of the cluster's initial members (the seed brokers). The StatefulSet is
+        written last. If the operator is interrupted, the StatefulSet still has the old number of
+        brokers, so the next pass starts over."""
         if action.config:
             await self._execute(context, action.config)
         for step in (*action.restarts, action.workload):
@@ -191,8 +191,9 @@ class PlanExecutor:
     async def _execute_with_fresh_version(
         self, context: ReconcileContext, step: Restart | Apply | Recreate
     ) -> None:
-        """Executes a step with a freshly read resource version. The observed version is outdated by
-        then, because deleting a pod changes its StatefulSet's status, and scheduling changes a pod.
+        """Executes a step with a freshly read resource version. The version from the start of the
+        pass may be outdated. Deleting a pod changes the version of its StatefulSet, and scheduling
+        a pod changes the pod's version.
         """
         for tries_left in reversed(range(TRIES)):
             current = await reseeding.refresh_step(self._kube, context.observed, step)
@@ -388,8 +389,8 @@ def _require_observed_object(observed: Observed, manifest: Json) -> Json:
     uid. Otherwise, the object must not exist yet.
 
     Every applied manifest goes through this function, so that no apply overwrites an object that
-    was created in the meantime. The API server rejects such an apply, and the next pass observes
-    the object.
+    was created in the meantime. If the precondition fails, the API server rejects the apply, and
+    the next pass observes the object.
     """
     metadata = manifest["metadata"]
     found = observed.children.get((manifest["kind"], metadata["name"]))

@@ -1,8 +1,9 @@
-"""Looks up, by name, each desired object that was not found by the cluster's label.
+"""Checks whether the names of a cluster's missing objects are already in use.
 
-Such an object may not exist, have lost its label, or belong to another owner
-(`manifests/ownership.py`). The look-up is a list with a field selector, which needs only the `list`
-permission. In a steady state no object is missing, so no request is sent.
+The operator lists a cluster's objects by label. If a desired object is not in that list, this
+module looks up the object by name. An object with that name may have lost its label, or may belong
+to another owner (`manifests/ownership.py`). The look-up is a list with a field selector, which
+needs only the `list` permission. In a steady state no object is missing, so no request is sent.
 
 Read next: `reconcile.py`, which calls this module.
 """

@@ -74,8 +74,8 @@ NEEDED: Final = frozenset({"ConfigMap", "StatefulSet", "Pod", "PersistentVolumeC
 listed, only the objects of that kind are skipped.
 """
 WAITS: Final = frozenset({Reason.APPROVAL, Reason.WINDOW, Reason.ONLY_COPY, Reason.NO_MAJORITY})
-"""The reasons for waiting that release the cluster's rollout slot to other clusters
-(`budget.py`)."""
+"""If a rollout waits for one of these reasons, the cluster gives up its rollout slot. The slots
+limit how many clusters restart their brokers at the same time (`budget.py`)."""
 QUEUE_S: Final = 300.0
 """The interval between passes of a cluster that waits for a rollout slot. Each pass updates the
 status with the cluster that currently holds the slot."""
@@ -154,7 +154,7 @@ class Result:
     due_in_s: float | None = None
     """The maximum delay until the next pass, for example until a maintenance window opens."""
     next_to_roll: Key | None = None
-    """Another cluster that was waiting for a slot in the rollout budget and may now ask again."""
+    """Another cluster to wake, because it is waiting for a rollout slot and a slot is now free."""
     managed: ManagedCluster | None = None
     """The input for reconciling topics and users. None if the cluster is gone, or if the pass ended
     before planning.
@@ -353,12 +353,12 @@ class Reconciler:
         reasons = frozenset(one.reason for one in status.blocked_by)
         ready, changing = status.condition("Ready"), progress.may_restart(status)
         asleep = context.spec.paused or context.spec.hibernate
-        # Release the rollout slot unless a rollout can make progress. Having planned actions is not
-        # enough, because a rejected action is planned again in every pass.
+        # Release the rollout slot unless a rollout can make progress. Planned actions do not prove
+        # progress, because a rejected action is planned again in every pass.
         if asleep or bool(WAITS & reasons) or (status.rollout is None and not changing):
             self.budget.release(context.observed.key)
-        # The following changes may trigger no watch event, so the operator has to poll: a pod that
-        # cannot run reaches the end of its grace period, or a Kubernetes node gets its labels.
+        # The following changes may trigger no watch event, so the operator has to poll: the timeout
+        # for a stuck pod expires, or a Kubernetes node gets its labels.
         stranded = any(pod.stranded_since for pod in context.observed.pods)
         # Routes are not watched, since not every Kubernetes cluster has their CRDs.
         needs_polling = (

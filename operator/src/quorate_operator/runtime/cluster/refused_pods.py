@@ -1,6 +1,6 @@
 """Finds why Kubernetes refuses to create pods: a quota, pod security or admission control.
 
-Only the StatefulSet's events give the reason, so the operator lists these events, but only while
+The reason appears only in the StatefulSet's events. The operator therefore lists these events while
 pods are missing. The StatefulSet controller retries automatically.
 
 Read next: `plan/status/blockers.py`, which reports the reason.

@@ -1,8 +1,9 @@
 """Rechecks each step of a `Reseed` action just before it runs, and updates its resource version.
 
-A `Reseed` restarts the brokers with a new list of seed brokers. This is safe only while the brokers
-have not formed a cluster. The action is aborted if a pod has become ready since it was planned, or
-if the StatefulSet was edited. The next reconcile pass then makes a new plan.
+A `Reseed` restarts the brokers with a new list of the cluster's initial members (the seed brokers).
+The restart is safe only while the brokers have not formed a cluster. The action is aborted if a pod
+has become ready since the action was planned, or if the StatefulSet was edited. The next reconcile
+pass then makes a new plan.
 """
 
 from __future__ import annotations

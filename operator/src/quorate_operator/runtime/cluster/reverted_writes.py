@@ -2,8 +2,8 @@
 them every time.
 
 The operator accepts most changes by webhooks and policies (`plan/objects/admission_changes.py`).
-However, if the operator would have to repeat a write in every reconcile pass, the write is treated
-as rejected. It is then reported, and retried with exponential backoff.
+However, some of these changes would make the operator repeat a write in every reconcile pass. The
+operator treats that write as rejected: it reports the write, and retries with exponential backoff.
 
 Read next: `executor.py`, which makes the writes.
 """

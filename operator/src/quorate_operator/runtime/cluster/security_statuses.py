@@ -1,8 +1,8 @@
 """Fetches each broker's TLS mode, authorization mode and loaded certificates.
 
-Both a CA rotation and enabling TLS between brokers need this information, often in the same
-reconcile pass, but each broker is asked only once per pass. Read next: `plan/network/peer_tls.py`
-and `plan/certificates/rotation.py`, which use the reports.
+The operator needs this information to rotate a certificate authority (CA), and to enable TLS
+between brokers. Even if a reconcile pass does both, each broker is asked only once. Read next:
+`plan/network/peer_tls.py` and `plan/certificates/rotation.py`, which use the reports.
 """
 
 from __future__ import annotations

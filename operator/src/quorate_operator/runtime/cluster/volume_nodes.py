@@ -1,8 +1,8 @@
 """Looks up which Kubernetes nodes hold a volume, and whether these nodes are lost.
 
 A volume may be replaced automatically only if the node that holds it is known to be gone or not
-ready. The node affinity of a local PersistentVolume identifies that node. For a network volume, it
-is the node on which the volume's pod is scheduled. If the node or the PersistentVolume cannot be
+ready. The node affinity of a local PersistentVolume identifies that node. A network volume is held
+by the node on which the volume's pod is scheduled. If the node or the PersistentVolume cannot be
 read, the volume is kept.
 
 Read next: `plan/volumes/volumes.py`, which decides on the replacement.

@@ -44,7 +44,7 @@ RESPONSE_TIMEOUT_S: Final = 60.0
 CHECK_S: Final = 15.0
 """The interval at which a long reconcile pass checks for a candidate."""
 ASK_INTERVAL_S: Final = 300.0
-"""The interval at which a rejected candidate asks again, since the other operator may be gone."""
+"""The interval at which a rejected candidate checks again whether the other operator is gone."""
 TAKEOVER_MESSAGE: Final = "this operator manages the cluster from now on"
 UNDECLARED: Final = "not declared in schema"
 """The API server's error text if the installed CRD is too old to have `status.operator`. The
@@ -133,8 +133,8 @@ class Claims:
                 checking.cancel()
 
     async def _check(self, key: Key) -> None:
-        """Checks for a candidate periodically, so that a long reconcile pass does not make this
-        operator look dead.
+        """Responds to candidates during a long reconcile pass. Otherwise, a candidate would
+        consider this operator gone, and take over the cluster.
         """
         while True:
             await asyncio.sleep(CHECK_S)

@@ -9,8 +9,9 @@
 
 The clocks of two machines may differ, so a standby measures locally how long the lease has not
 changed. However, the clocks are assumed to differ by less than a minute, so a lease whose
-`renewTime` is older than that is taken over immediately. This helps an operator that starts after
-an outage, or that keeps crashing before it can finish the measurement.
+`renewTime` is older than that is taken over immediately. An operator that starts after an outage
+therefore does not have to wait. An operator that keeps crashing before `duration_s` has passed can
+also become active.
 
 An active operator stops writing (`may_write`) well before another operator may become active.
 Writes that are still in flight by then fail their preconditions (`plan/rollout/permit.py`).
@@ -74,8 +75,8 @@ class Record:
     since_s: float
     is_abandoned: bool = False
     is_marked: bool = False
-    """Whether the holder wrote the annotation `MARK`. Such a holder does not lock out other Helm
-    releases."""
+    """Whether the holder wrote the annotation `MARK`. If so, the operators of other Helm releases
+    may be active at the same time."""
 
 
 class Lease:

@@ -8,8 +8,9 @@ An operator of the current version also renews the shared lease, with the placeh
 the holder. Operators of earlier versions then stay on standby. This matters during an upgrade or a
 rollback, and while another Helm release in the namespace has not been upgraded yet.
 
-One special case is a Helm release whose own lease is called `quorate-operator`. Its operator holds
-only that lease, and adds the annotation `MARK` to show that it is of the current version.
+A Helm release's own lease may also be called `quorate-operator`. The operator of that Helm release
+then holds only this one lease. It adds the annotation `MARK` to the lease, so that other operators
+do not mistake it for an earlier version.
 
     holder of the shared lease        earlier-version operator    current-version operator
     nobody                            becomes active              sets the holder to `SHARED`

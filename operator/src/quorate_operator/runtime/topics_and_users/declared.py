@@ -6,8 +6,8 @@ in the cluster's worker task, so no two tasks write to the same resource.
 
 The resources are compared with the brokers' state after any change to a resource, to the cluster's
 spec, or to the brokers' topics or users. They are also compared after a leader election, after a
-failed reconcile pass, and periodically. Clusters without such resources cost nothing. Read next:
-`declared_pass.py`.
+failed reconcile pass, and periodically. No requests are sent for a cluster that has no managed
+topics or users. Read next: `declared_pass.py`.
 """
 
 from __future__ import annotations

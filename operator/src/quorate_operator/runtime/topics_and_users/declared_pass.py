@@ -2,9 +2,9 @@
 pass lists the resources, compares them with the brokers' state, makes the changes, and writes the
 statuses.
 
-Changes are sent to the brokers in batches, and statuses are written a few at a time. A pass handles
-at most `PART` resources that need work, so that the reconciliation of the `BrokerCluster` itself is
-not delayed for long. `DeclaredResult.after` marks where the next pass begins.
+Changes are sent to the brokers in batches, and statuses are written a few at a time. A pass updates
+at most `PART` resources, so that the reconciliation of the `BrokerCluster` itself is not delayed
+for long. `DeclaredResult.after` marks where the next pass begins.
 
 A namespace that cannot be listed is not treated as empty. Until the resources of all namespaces are
 known, nothing is deleted, and no resource takes over a topic or a user. Read next: `topics.py` and
@@ -71,8 +71,12 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
         self._namespaces: tuple[str | None, ...] = tuple(dict.fromkeys(namespaces)) or (None,)
         self._clock = clock
         self._released: dict[str, dict[str, tuple[Key, D]]] = {}
-        """The resources in terminating namespaces whose finalizer was removed before their topic or
-        user was deleted. Maps the namespace and the uid to the cluster and the resource."""
+        """Copies of the resources in terminating namespaces, each with its cluster, by namespace
+        and uid.
+
+        The operator has already removed the finalizers of these resources, but still has to delete
+        their topics and users.
+        """
         self._releases: collections.Counter[Key] = collections.Counter()
 
     # -- Methods that the subclass for each kind implements

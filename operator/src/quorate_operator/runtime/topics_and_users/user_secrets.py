@@ -174,7 +174,7 @@ class UserSecrets:
         """
         if listener.certificate is None:
             return cluster_ca.trusted
-        # Check the certificate that the brokers actually use first. If the listener's Secret is
+        # First check which certificate the brokers actually use. If the listener's Secret is
         # invalid, the brokers still use the previous certificate.
         mounted = await self._read(key, Names(key).broker_certificates)
         if contents.name_ca_file(listener.name) in mounted:

@@ -3,9 +3,9 @@
 With `watchNamespaces`, the operator's permissions in a namespace come from a Role in that
 namespace. Kubernetes deletes that Role together with the `BrokerTopic`s and `BrokerUser`s, and
 nobody could remove the resources' finalizers afterwards. Kubernetes starts these deletions five
-seconds after the namespace is marked for deletion. The operator therefore removes the finalizers
-first, and keeps a copy of the resources in memory. It then uses that copy to delete the users and
-topics on the brokers.
+seconds after the namespace is marked for deletion. The operator uses those five seconds to remove
+the finalizers, and keeps a copy of the resources in memory. It then uses that copy to delete the
+users and topics on the brokers.
 
 Read next: `declared_pass.py`, which keeps that copy.
 """

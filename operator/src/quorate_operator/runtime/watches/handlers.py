@@ -96,7 +96,7 @@ class NoDiffs(kopf.DiffBaseStorage):
         return None
 
     def store(self, *, body: kopf.Body, patch: kopf.Patch, essence: kopf.BodyEssence) -> None:
-        raise NotImplementedError("nothing here is handled by what has changed")
+        raise NotImplementedError("kopf must not store diffs, because no handler uses them")
 
 
 class EndlessBackoff:
@@ -114,7 +114,7 @@ class EndlessBackoff:
 
 
 def settings() -> kopf.OperatorSettings:
-    """Returns kopf's settings: watches have an inactivity timeout, and kopf writes to no object."""
+    """Configures kopf to time out inactive watches, and never to write to objects."""
     found = kopf.OperatorSettings()
     found.posting.enabled = False
     # Do not list namespaces and CRDs, which would require cluster-wide permissions.
@@ -129,7 +129,8 @@ def settings() -> kopf.OperatorSettings:
     # kopf runs one task per object with events. This is how long the task waits for more.
     found.queueing.idle_timeout = 1.0
     found.process.ultimate_exiting_timeout = 60
-    # If a handler ever needs a finalizer or annotations, they use the operator's own prefix.
+    # kopf currently writes no finalizers or annotations. If it ever does, it must use the
+    # operator's own prefix.
     found.persistence.finalizer = f"{model.GROUP}/kopf"
     found.persistence.progress_storage = kopf.AnnotationsProgressStorage(prefix=model.GROUP)
     found.persistence.diffbase_storage = NoDiffs()

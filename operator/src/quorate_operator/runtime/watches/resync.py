@@ -3,14 +3,15 @@
     list all watched kinds --an object has a version that no watch delivered--> wake its worker
                            --a cluster has no worker--------------------------> start a worker
 
-An idle cluster therefore needs no full reconciliation. The resync sends about a dozen metadata-only
-list requests for all clusters together, whereas a reconciliation sends that many for each cluster.
-`health.py` records the listed versions to detect a watch that no longer delivers events. The
-recorded versions also keep a watch's initial events from waking the workers again.
+This periodic check is called the resync. It is cheaper than reconciling every idle cluster. The
+resync sends about a dozen metadata-only list requests for all clusters together, whereas a
+reconciliation sends that many for each cluster. `health.py` records the listed versions to detect a
+watch that no longer delivers events. The recorded versions also keep a watch's initial events from
+waking the workers again.
 
-A namespace that cannot be listed is reported and does not block the other namespaces. This happens
-when a namespace is deleted together with the operator's RoleBinding. Every resync tries the
-namespace again.
+A namespace that cannot be listed is reported and does not block the other namespaces. A list can
+fail, for example, when a namespace is deleted together with the operator's RoleBinding. Every
+resync tries the namespace again.
 
 Read next: `workers.py`; `watch_events.py`, for the events.
 """
@@ -110,8 +111,11 @@ class Resync:
             await asyncio.sleep(RESYNC_S)
 
     async def _list_all(self) -> tuple[list[Key], set[Key], set[Key]]:
-        """Lists all objects. Returns the existing clusters, the missing clusters that a
-        `BrokerTopic` or `BrokerUser` refers to, and the clusters with missed changes.
+        """Lists all objects. The result has three parts:
+
+        - the existing clusters
+        - the clusters that do not exist, although a `BrokerTopic` or `BrokerUser` refers to them
+        - the clusters with changes that the watches have missed
         """
         clusters, unseen = await self._list(model.PLURAL, frozenset())
         UNSEEN_NAMESPACES.set(len(unseen))
@@ -157,9 +161,11 @@ class Resync:
     async def _restore_rollouts(self, unseen: frozenset[str | None]) -> set[Key]:
         """Registers the rollouts that were in progress when the operator started (`budget.py`).
 
-        Call this method after the clusters were listed, so that each cluster has a worker that
-        frees its slot when the cluster is gone. Returns the clusters in namespaces that are seen
-        for the first time.
+        Each of these rollouts takes one of a limited number of slots, and the cluster's worker
+        later frees the slot. Call this method only after the clusters were listed, so that a
+        cluster gets a worker even if it is deleted in the meantime.
+
+        Returns the clusters in the namespaces that were listed for the first time.
         """
         found = set()
         for namespace in self._namespaces:

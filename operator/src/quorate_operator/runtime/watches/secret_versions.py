@@ -2,10 +2,11 @@
 
     watch event, or two-minute timer -> list the Secrets' metadata -> wake the changed clusters
 
-A watch event only triggers a list request, so a lost event delays a change and does no other harm.
-The operator framework kopf does not run these watches, because it would need permission to watch
-Secrets in all namespaces. The operator has that permission only in the namespaces that are listed
-in its Helm values. Read next: `user_secrets.py`, which records what a reconcile pass has seen.
+A watch event only triggers a list request. If an event is lost, the next periodic list finds the
+change. The operator framework kopf does not run these watches, because it would need permission to
+watch Secrets in all namespaces. The operator has that permission only in the namespaces that are
+listed in its Helm values. Read next: `user_secrets.py`, which records what a reconcile pass has
+seen.
 """
 
 from __future__ import annotations
@@ -117,7 +118,7 @@ class SecretVersions:
 
     def _receive(self, namespace: str, what: str, metadata: Json) -> None:
         """Schedules a list request if a Secret has changed. A newly started watch also triggers a
-        list request, because it does not report earlier deletions.
+        list request, because a new watch sends no events for Secrets that were deleted earlier.
         """
         place = (namespace, metadata.get("name", ""))
         version = "" if what == "DELETED" else str(metadata.get("resourceVersion", ""))

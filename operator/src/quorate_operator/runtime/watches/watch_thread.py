@@ -2,9 +2,9 @@
 whenever it exits.
 
 kopf exits on many transient errors: an error in a watch, a response that is not JSON, or a briefly
-missing CRD. It then cancels every task of its event loop, and kills the process a minute later. In
-a separate thread, kopf cancels only the tasks of its own event loop, and the resync (`resync.py`)
-finds the changes that kopf missed in the meantime.
+missing CRD. In the main thread, an exiting kopf would cancel all of the operator's tasks, and kill
+the process a minute later. In a separate thread, kopf cancels only the tasks of its own event loop,
+and the resync (`resync.py`) finds the changes that kopf missed in the meantime.
 
 Read next: `handlers.py`, for what kopf does; `watch_events.py`, which receives the events.
 """
