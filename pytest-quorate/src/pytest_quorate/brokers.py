@@ -1,4 +1,4 @@
-"""Controls the broker processes of one cluster from the test run.
+"""Starts, stops and pauses the broker processes of one cluster. This module runs inside pytest.
 
 The brokers have the same files and settings as with `quorate-broker dev`. Their ports stay
 reserved, so that any number of test runs can work in parallel. Read next: `starter`, which starts

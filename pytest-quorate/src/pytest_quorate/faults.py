@@ -1,8 +1,9 @@
 """Faults that a test switches on and off in a running broker.
 
 The test writes the faults to a file, which the broker checks whenever a fault could apply. The
-faults therefore survive a restart, as a full disk does, and do not depend on a connection that
-could also fail. Read next: `broker_process`, where they take effect.
+faults therefore survive a restart of the broker, as a real full disk would. The test also needs no
+working connection to the broker to change them. Read next: `broker_process`, where they take
+effect.
 """
 
 from __future__ import annotations

@@ -23,7 +23,8 @@ KNOWN_S = 2.0
 """How long to wait for the brokers to learn of a topic that a client has created."""
 DISK_S = 20.0
 Undo = contextlib.AbstractContextManager[object]
-"""A context manager that undoes a fault. If it is not used, the fault lasts until the test ends."""
+"""A context manager that undoes a fault. Without a `with` block, the fault lasts until the test
+ends."""
 
 
 class Kafka:
@@ -183,7 +184,7 @@ class Kafka:
     def slow(self, node: int, ms: int) -> Undo:
         """Delay every response of a broker to its clients by `ms`. 0 removes the delay."""
         if ms < 0:
-            raise ValueError(f"a broker cannot answer {-ms} ms earlier: give 0 or more")
+            raise ValueError(f"a delay of {ms} ms is not possible: give 0 or more")
         self._brokers.set_faults(
             self._require_broker(node), lambda now: msgspec.structs.replace(now, delay_ms=ms)
         )

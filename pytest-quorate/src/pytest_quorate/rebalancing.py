@@ -1,10 +1,11 @@
 """Forces a consumer group to rebalance, whichever client library its members use.
 
-With the classic protocol, an extra member joins and leaves immediately, which makes all others
-rejoin. A group with `group.protocol=consumer` (KIP-848) has no group-wide rebalance, since its
-partitions move one by one. Instead, each member is removed, as if its session had timed out, and
-rejoins. Neither method waits for the members, because the caller's own thread may be the one that
-polls them.
+With the classic protocol, an extra member joins and leaves immediately, which makes all other
+members rejoin. A group with `group.protocol=consumer` (KIP-848) has no group-wide rebalance, since
+its partitions move one by one. This module therefore removes each member from the group, as a
+session timeout would, and the members rejoin. In both cases, this module does not wait for the
+members to rejoin. A consumer rejoins when it is polled, and waiting could block the test's thread
+that polls the consumers.
 """
 
 from __future__ import annotations

@@ -54,7 +54,7 @@ class Starter:
         return pid
 
     def poll(self, pid: int) -> int | None:
-        """Return a process's exit code, which can be read only once, or None while it runs."""
+        """Return the exit code, or None while the process runs. The code can be read only once."""
         code: int | None = self._ask({"poll": pid})["code"]
         return code
 
