@@ -1,8 +1,8 @@
 """`quorate-broker inspect`: shows the contents of a data directory and verifies them.
 
 The command writes nothing and takes no lock, so it also works on the directory of a running broker.
-In that case, the output notes that the result is a snapshot. Every batch is read and its checksum
-verified. `read` reads the files, `facts` defines the results, and `show` prints them.
+In that case, the output notes that writes in progress may look incomplete. Every batch is read and
+its checksum verified. `read` reads the files, `facts` defines the results, and `show` prints them.
 """
 
 from quorate_broker.inspection.facts import Report as Report

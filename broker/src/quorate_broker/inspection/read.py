@@ -1,7 +1,8 @@
 """Inspects a data directory, the directory of a Raft group or a single segment, without writing.
 
-In the directory of a running broker the files change while they are read, so a group that looks
-damaged there is read a second time. Read next: `segments`, `show`.
+A Raft group's directory holds one replica of a partition. A running broker changes its files while
+they are read, which can look like damage. If a replica of a running broker looks damaged, it is
+therefore read a second time. Read next: `segments`, `show`.
 """
 
 from __future__ import annotations

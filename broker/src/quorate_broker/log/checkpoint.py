@@ -1,7 +1,8 @@
 """A log's checkpoint file, which records how much of the log is known to be on disk.
 
-Recovery uses the checkpoint to classify invalid bytes. Before the checkpoint they are corruption,
-because those bytes were synced. After it, they may be a write that a crash interrupted.
+Recovery uses the checkpoint to classify invalid bytes. Invalid bytes before the checkpoint are
+corruption, because they were synced. Invalid bytes after the checkpoint may be a write that a crash
+interrupted.
 
 The checkpoint also stores state that must survive when retention deletes old entries. This state is
 the mapping from Raft indexes to offsets, the terms, the memberships, the log start offset and the
@@ -70,7 +71,8 @@ class Checkpoint(msgspec.Struct, frozen=True):
     swaps: list[Swap] = msgspec.field(default_factory=list)
     """The renames of compacted segments that may not have been carried out yet."""
     sweeping: bool = False  # recovery must delete all segments that are not listed here
-    # The last membership of a two-voter group that lost this log; see `recovery.quarantine`.
+    # The group's last membership, if this replica has lost its log in a group of two voters. See
+    # `recovery.quarantine`.
     pair: bytes = b""
 
 

@@ -9,12 +9,13 @@
     retired/                         quarantined data: never used again, and never deleted
 
 A new data directory gets a random id, its *incarnation*. Raft identifies a member by node id and
-incarnation, so a broker that has lost its data returns as a new member. This holds even if
-node.json has survived.
+incarnation, so a broker that has lost its data returns as a new member. The broker gets a new
+incarnation even if node.json has survived.
 
 A copy of a directory, such as a restored backup, also gets a new incarnation, because it may lack
-recent votes and records. To detect a copy, node.json stores its own inode number and generation
-(in the field `birthmark`), which copying changes. The file is recreated at every start.
+recent votes and records. To detect a copy, node.json stores its own inode number and generation in
+the field `birthmark`. A copy of the file has different values. The file is recreated at every
+start.
 """
 
 from __future__ import annotations

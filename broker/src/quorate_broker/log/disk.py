@@ -26,8 +26,8 @@ _IOV_MAX = 1024
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 """The error numbers that a full disk returns."""
 UNLIMITED_BYTES = 1 << 62
-"""A file system that reports at least this size (4 EiB) has no fixed capacity. Its reserve is a
-fixed number of bytes instead of a percentage."""
+"""A file system that reports at least this size (4 EiB) has no fixed capacity. On such a file
+system, the broker keeps a fixed number of bytes free instead of a percentage."""
 _PREALLOCATION_ERRORS = FULL | {errno.EFBIG, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS}
 _MAX_SEPARATE_SYNCS = 4
 """Up to this many files are synced one by one. For more files, a single syncfs is faster, although
@@ -53,7 +53,7 @@ class Unsynced:
     folders: Sequence[str] = ()
     error_handle: int | None = None
     """The handle to pass to syncfs. It must have been opened before the first change, because
-    syncfs reports only the write errors that occurred since then."""
+    syncfs reports only the write errors that occurred after the handle was opened."""
 
 
 class Disk(Protocol):

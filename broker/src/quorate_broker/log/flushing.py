@@ -270,7 +270,7 @@ class FlushedLog(LogView):
         self._swaps_in_flight, self._strays_in_flight = [], []
         synced = job.last_index if cut is None else min(job.last_index, cut.index)
         # The native extension may have synced more entries while the job wrote a checkpoint.
-        assert synced >= self._synced_index or not job.writes, "what is synced stays synced"
+        assert synced >= self._synced_index or not job.writes, "the synced index must not decrease"
         self._synced_index = max(synced, self._synced_index)
         entries = sum(len(write.buffers) for write in job.writes)
         self._limit_cache(entries, sum(write.end - write.at for write in job.writes))

@@ -123,7 +123,8 @@ class Job:
     """The checkpoint that is written before the swaps. `checkpoint` is written after them."""
     checkpoint: bytes | None = None
     fills: bool = False
-    """Whether the checkpoint records that a replica that lost its log has caught up again."""
+    """Whether this checkpoint marks the end of a recovery, in which the replica has copied its lost
+    log from the leader."""
     removals: list[int] = field(default_factory=list)
     """The base offsets of the segments that retention has dropped."""
     strays: list[str] = field(default_factory=list)

@@ -74,8 +74,8 @@ class JournalJob:
     def run(self) -> None:
         """Append and sync, or rewrite. Raises OSError, which stops the journal permanently.
 
-        The journal is not stopped if the disk was found full before the sync. `error` then stays
-        None, and the job can be run again later.
+        A full disk does not stop the journal if the error occurs before the sync. `error` then
+        stays None, and the job can be run again later.
         """
         assert not self.done, "a job runs once"
         assert self.error is None, "a failed job never runs again"

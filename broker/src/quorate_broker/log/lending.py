@@ -1,13 +1,15 @@
-"""The part of a log that lends the end of the log to the native extension. The extension then
-writes and syncs the active segment.
+"""Lets the native extension append to a log instead of Python.
 
-    | this log's entries | the borrower's entries, not reported yet |
+During such a *loan*, the extension writes and syncs the active segment. The loan ends when Python
+takes the log back (a *recall*). Until then, Python knows only the first part of the log:
 
-The extension reports entries once they are on disk, as whole batches or as a summary, and reports
-the remaining entries when the loan is recalled. During the loan, the log serves reads and writes
-checkpoints as usual, but only the extension may change the end of the log. A write of the extension
-may still be running when the loan ends. Python waits until that write has ended, and then writes
-the same entries again. Next: `partition.lending`.
+    | entries that Python knows | entries that the extension has not reported yet |
+
+The extension reports entries once they are on disk, either as whole batches or as a summary without
+the records. At the recall, it reports all remaining entries. During the loan, the log serves reads
+and writes checkpoints as usual, but only the extension may change the end of the log. A write of
+the extension may still be running when the loan ends. Python waits until that write has ended, and
+then writes the same entries again. Next: `partition.lending`.
 """
 
 from __future__ import annotations
@@ -52,19 +54,20 @@ class Cursor(NamedTuple):
 
 
 class LendingLog(FlushedLog):
-    """A log whose end can be lent."""
+    """A log that the native extension can append to."""
 
     def offer_loan(self) -> LogEnd | None:
         """Returns the log's end for a new loan, or None if the log cannot be lent now.
 
-        The log can be lent only if it has no unfinished work, except for a running job that appends
+        A log with unfinished work cannot be lent. The exception is a running job that only appends
         to the open active segment.
         """
         layout, job = self._layout, self._job
         if self.pending_entries or self._cut or self._reset or self._lent_write_runs:
             return None
-        # An empty log is not lent, because the next checkpoint would roll its segment. Neither is a
-        # log with a pending log start entry, because its commit would move the log start.
+        # During a loan, the log must neither roll nor move its start offset. That excludes an empty
+        # log, which the next checkpoint would roll, and a log with a pending change of its start
+        # offset.
         if self.failed or self.corrupt or self.starts or self.start_offset == self.next_offset:
             return None
         active, index = layout.active, layout.active.index
@@ -134,7 +137,7 @@ class LendingLog(FlushedLog):
         contains no records, so these batches are not cached."""
         layout, segment = self._layout, self._layout.active
         assert segment.index is not None, "the active segment's index is in memory"
-        assert self._synced_index == self.last_index, "they follow what is synced"
+        assert self._synced_index == self.last_index, "all earlier entries must be synced"
         tail = IndexTail(summary.header_crc, summary.max_timestamp)
         segment.index.extend(summary.index_entries, summary.index_position, tail)
         if segment.first_timestamp == NO_TIME:

@@ -114,7 +114,7 @@ class Log(LendingLog):
 
     def _append(self, buf: Buffer, header: BatchHeader) -> None:
         assert self.corrupt is None, "a corrupt log is read-only"
-        assert not self.is_lent, "recalled before anything is appended"
+        assert not self.is_lent, "cannot append while the native extension writes the log"
         layout = self._layout
         if layout.must_roll(header, self.settings.segment_bytes, self.settings.segment_ms):
             self._unsealed.append(layout.roll())
@@ -124,7 +124,7 @@ class Log(LendingLog):
         """Appends an entry that the native extension has written to the active segment. The segment
         is not rolled, whatever its size.
         """
-        assert header.size == len(buf), "exactly one whole entry"
+        assert header.size == len(buf), "the buffer must hold exactly one whole entry"
         layout = self._layout
         place = layout.place(header, buf)
         self._cache.append(
@@ -148,7 +148,7 @@ class Log(LendingLog):
         layout = self._layout
         assert self.corrupt is None, "a corrupt log is read-only"
         assert self.first_index - 1 <= index <= self.last_index, "the position is outside the log"
-        assert not self.is_lent, "recalled before a truncation"
+        assert not self.is_lent, "cannot truncate while the native extension writes the log"
         if index == self.last_index:
             return
         segment = layout.segment_of_index(index + 1)
@@ -179,7 +179,8 @@ class Log(LendingLog):
         raise AssertionError(f"no entry at index {index}")
 
     def _reindex(self, segment: Segment, position: int, last_index: int) -> None:
-        """Truncate the sparse index at `position`, and re-add the batches since its last entry."""
+        """Truncate the sparse index at `position`, and re-add the batches that follow the last
+        remaining index entry."""
         place = self._files.writable_index(segment).cut(position)
         if place is None:
             return
@@ -237,7 +238,7 @@ class Log(LendingLog):
         entries may be uncommitted.
         """
         assert self.start_offset <= offset <= self.next_offset, "the position is outside the log"
-        assert not self.is_lent, "recalled before the start moves"
+        assert not self.is_lent, "cannot move the start while the native extension writes the log"
         self._layout.advance_start(offset)
         self._wants_checkpoint = True
         self._trim_front()
@@ -245,7 +246,7 @@ class Log(LendingLog):
     def roll(self) -> None:
         """Start a new segment unless the active segment has no records. The next job seals the old
         segment."""
-        assert not self.is_lent, "recalled before its segment ends"
+        assert not self.is_lent, "cannot roll while the native extension writes the log"
         layout = self._layout
         if layout.segments and layout.may_roll:
             self._unsealed.append(layout.roll())
@@ -267,7 +268,7 @@ class Log(LendingLog):
         that job is done, no entry counts as synced.
         """
         assert self.corrupt is None, "a corrupt log is read-only"
-        assert not self.is_lent, "recalled before a snapshot"
+        assert not self.is_lent, "cannot install a snapshot during a loan to the native extension"
         self._reset_state()
         self._layout.restart_after(prefix)
         self._synced_index = self._on_disk_index = -1
@@ -282,7 +283,7 @@ class Log(LendingLog):
         Returns False if an old segment has left the log meanwhile, or the new files cannot be
         opened. The log is then unchanged, and a job removes the new files.
         """
-        assert not self.swapping, "one cleaning at a time"
+        assert not self.swapping, "the previous compaction must have finished"
         handles = self._open_cleaned(cleaned)
         if handles is None:
             for new in cleaned.segments:
@@ -317,9 +318,9 @@ class Log(LendingLog):
     def close(self) -> None:
         """Write pending changes and a checkpoint, free preallocated space, and close. Blocking.
 
-        No job may be running. If the log has failed or is corrupt, this method only closes the
-        files. The same applies if the native extension is still appending to the log. Recovery then
-        finds those appends at the next start.
+        No job may be running. If the log has failed, is corrupt, or is still being written by the
+        native extension, this method closes the files without writing. Recovery finds the
+        extension's appends at the next start.
         """
         is_borrowed = self.is_lent or self._lent_write_runs
         if self.corrupt is None and self.failed is None and not is_borrowed:

@@ -117,8 +117,8 @@ class LogView:
 
     @property
     def pair(self) -> bytes:
-        """The encoded membership of a two-voter group, kept while this log is `recovering`. See
-        `recovery.quarantine`."""
+        """If this replica has lost its log in a group of two voters, that group's encoded
+        membership. It is kept while the log is `recovering`. See `recovery.quarantine`."""
         return self._layout.pair
 
     @property
@@ -142,8 +142,9 @@ class LogView:
 
         As in Kafka, only whole segments are deleted. A segment expires when its newest record is
         older than `retention_ms`, or when the log would still hold `retention_bytes` without it.
-        The active segment can expire too, if all of it is committed. A segment without timestamps
-        uses its file's modification time, and also expires when a later segment expires by age.
+        The active segment can expire too, if all of it is committed. For a segment without
+        timestamps, the file's modification time counts instead. Such a segment also expires when a
+        later segment expires by age.
         """
         start = self.start_offset
         excess = self.size_bytes - retention_bytes

@@ -2,9 +2,9 @@
 
 The broker can *lend* a log or a client connection to the native data path (the Rust extension),
 which then serves it instead of Python. The extension keeps a fixed number of segments open for
-writing. A lent consumer needs one more file descriptor for each partition that it reads, so only
-busy consumers are lent as the process nears its open file limit. In the table, "quiet" means little
-traffic and "idle" means none:
+writing. It also needs a file descriptor for each partition that a lent consumer reads. As the
+process nears its open file limit, the broker therefore lends only the connections of busy
+consumers. In the table, "quiet" means little traffic and "idle" means none:
 
     fraction of the limit in use   up to 1/2    up to 5/8    up to 7/8    more
     a quiet consumer is lent       yes          no           no           no

@@ -1,10 +1,12 @@
-"""The sockets that are lent to the native data path: client connections and connections to other
-brokers ("links").
+"""Tracks the sockets that the native data path (the Rust extension) serves instead of Python.
 
-asyncio keeps its transport, with reading paused. The data path uses the transport's file
-descriptor and, with TLS, its TLS session (`tcp.record_layers`). If the transport is closed, the
-descriptor stays open until the data path has returned the socket.
-Next: `clients.connection_loan` for clients, `peers.rpc.RpcProtocol` for links.
+These sockets are *lent* to the data path. They belong to client connections, and to connections
+between brokers (*links*).
+
+While a socket is lent, its asyncio transport stays open but does not read. The data path uses the
+transport's file descriptor and, with TLS, its TLS session (`tcp.record_layers`). If the transport
+is closed, the descriptor stays open until the data path has returned the socket. Next:
+`clients.connection_loan` for clients, `peers.rpc.RpcProtocol` for links.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ def _pin(transport: asyncio.Transport) -> socket.SocketIO:
     """Keep the transport's file descriptor open until the returned object is closed.
 
     A socket closes its descriptor only after all objects from its `makefile` are closed. asyncio's
-    wrapper of the socket lacks that method.
+    wrapper of the socket has no `makefile`, so this function uses the wrapped socket.
     """
     wrapped: socket.socket = transport.get_extra_info("socket")._sock
     return wrapped.makefile("rb", buffering=0)

@@ -315,7 +315,8 @@ class Broker:
             self._view.refresh_soon()
 
     def connected(self) -> None:
-        """Send the full gossip state when a connection to another broker has opened."""
+        """Send this broker's complete status message (gossip) when a connection to another broker
+        has opened."""
         self._gossip.send_all()
 
     def _wake_groups_led_by(self, node_ids: set[int]) -> None:

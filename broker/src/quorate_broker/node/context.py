@@ -236,8 +236,8 @@ class NodeContext:
     def remove_topics(self, topic_ids: frozenset[uuid.UUID]) -> None:
         """Make the local coordinators drop the committed offsets of deleted topics.
 
-        As in Kafka, a coordinator that is still loading misses the deletion. It keeps the offsets,
-        but never returns them to clients.
+        As in Kafka, a coordinator that is still loading misses the deletion. That coordinator keeps
+        the offsets, but never returns them to clients.
         """
         for host in self._coordinators.values():
             if host.machine is not None:

@@ -110,8 +110,8 @@ class Disks:
     def retain_groups(self, living: Set[str]) -> None:
         """Remove the terms and votes of deleted Raft groups. `living` lists the existing groups.
 
-        The vote is kept if the group still exists and its replica has only moved to another broker.
-        The replica may move back, and must not vote a second time in the same term.
+        A vote is kept if this broker's replica has merely moved to another broker. The replica may
+        move back, and must not vote a second time in the same term.
         """
         assert self._journal is not None
         for group in sorted(self._journal.states.keys() - living):

@@ -42,7 +42,8 @@ class NativeEnvironment:
     """The external dependencies of the native data path."""
 
     start: Callable[[int, int, int], DataPath]
-    """Starts the extension's I/O with this many network threads, disk threads and open segments."""
+    """Starts the extension's I/O. The arguments are the number of network threads, the number of
+    disk threads, and the maximum number of open segments."""
     make_file_budget: Callable[[], file_budget.FileBudget]
     supports_journal: Callable[[str], bool]
     """Returns whether the file system of a directory supports the append journal."""
@@ -76,7 +77,8 @@ class Environment:
 
 
 def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | None:
-    """The extension's threads use the system's clock and disk, and would bypass any others."""
+    """Returns None for a simulated clock or disk, because the extension's threads always use the
+    system's clock and disk."""
     if type(clock) is not SystemClock or type(disk) is not OsDisk:
         return None
 

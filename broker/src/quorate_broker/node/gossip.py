@@ -3,7 +3,7 @@ announcements.
 
 Changes are sent at the end of the event loop iteration. The full state, which lists all groups that
 this broker leads, is sent every few seconds and on a new connection. An empty message is sent twice
-a second as a heartbeat. Its cost does not depend on the number of groups.
+a second as a heartbeat. The cost of this heartbeat does not depend on the number of groups.
 
 Some Raft groups send no heartbeats of their own, for example because they are idle (quiescent).
 These groups rely on the full state to detect a failed replica:
@@ -104,8 +104,8 @@ class GossipService:
         )
 
     def send_all_soon(self) -> None:
-        """Send the full state on the next tick. When a local leader replica fails, this message is
-        how its followers find out."""
+        """Send the full state on the next tick. If a leader replica on this broker has failed, its
+        followers learn of the failure from this message."""
         self._turn, self._due_ms = -1, 0
 
     def announce_stop(self) -> None:

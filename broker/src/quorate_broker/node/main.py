@@ -262,7 +262,8 @@ class Node:
             await stack.enter_async_context(self._peering(tasks))
             was_copied = self._datadir.copied is not None
             genesis = await self._forming.run(self._peers)
-            # A copied data directory gets its final identity during formation, so restart with that
+            # If the data directory is a copy, such as a restored backup, the broker has only now
+            # learned whether it keeps its old identity or gets a new one. Restart with the final
             # identity.
             if was_copied:
                 self.restarts = True
@@ -355,7 +356,8 @@ class Node:
         return datadir
 
     def _trim_journal(self) -> bool:
-        """Free the journal's preallocated space. Returns False if the directory is locked.
+        """Free the preallocated space of the journal of terms and votes. Returns False if the
+        directory is locked.
 
         On a full disk, the broker normally gets space by shrinking the ballast file, which it has
         allocated for that purpose. This method is the fallback if the ballast is used up, or if an
@@ -453,8 +455,8 @@ class Node:
         if self.broker is not None:
             self.broker.parts.replica_manager.receive(sender, group, message)
         elif len(self._early) < EARLY_MESSAGES:
-            # Another seed broker has finished forming the cluster before this one. Keep its message
-            # until the metadata replica is open.
+            # Another seed broker has finished forming the cluster before this broker. Keep its
+            # message until the metadata replica is open.
             self._early.append((sender, group, message))
 
     async def on_request(self, sender: Peer, method: str, body: bytes, bulk: memoryview) -> bytes:

@@ -4,10 +4,11 @@ The addresses of seed brokers always come from this broker's configuration. If t
 metadata, outdated addresses could never be corrected: changing the metadata requires a majority of
 the brokers to be connected.
 
-Brokers also announce their own addresses in their periodic status messages (gossip). Such an
-address is used if the broker is not in the local metadata yet. This matters when that broker is the
-metadata leader. To catch up, this broker must reply to the leader, and it can reply only on a
-connection that it has opened itself. Read next: `net.peers.peers`.
+Brokers also announce their own addresses in their periodic status messages (gossip). An announced
+address is used if its broker is not in the local metadata yet. Otherwise this broker could never
+catch up with a metadata leader that has joined recently. To catch up, this broker must reply to the
+leader, and it can reply only on a connection that it has opened itself. Read next:
+`net.peers.peers`.
 """
 
 from __future__ import annotations

@@ -149,7 +149,7 @@ class PeerRequests:
             return await group_explanation.serve(self._parts, self._context, body)
         if method in SERVED_WITH_CONTEXT:
             return await SERVED_WITH_CONTEXT[method](self._context, body)
-        assert method == PRODUCE, f"nothing serves {method}"
+        assert method == PRODUCE, f"no handler for the method {method}"
         asked = msgspec.msgpack.decode(body, type=Produce)
         _check_sender(self._context, asked)
         offset = await append_here(self._context, asked, bulk)

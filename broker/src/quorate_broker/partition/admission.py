@@ -1,15 +1,15 @@
 """Validates every batch before it is appended to a partition, whichever API delivered it.
 
 `admit` takes a client's bytes, the topic's rules and the current time, and returns the batch to
-append, or raises an error. It applies the rules of Kafka's LogValidator: there must be one batch
-with a valid checksum and exactly as many complete records as its header says. Each record needs a
-timestamp within the topic's bounds, and a key if the topic is compacted. The header's maximum
-timestamp is always recomputed, because retention and searches by timestamp depend on it. `admit`
-also applies the topic's settings: it sets the timestamp for LogAppendTime, and recompresses the
-batch for a topic with its own `compression.type`.
+append. It raises an error if the batch is invalid. The rules are those of Kafka's LogValidator:
+there must be one batch with a valid checksum and exactly as many complete records as its header
+says. Each record needs a timestamp within the topic's bounds, and a key if the topic is compacted.
+The header's maximum timestamp is always recomputed, because retention and searches by timestamp
+depend on it. `admit` also applies the topic's settings: it sets the timestamp for LogAppendTime,
+and recompresses the batch for a topic with its own `compression.type`.
 
-This module uses no event loop and no thread. `api.produce.batch_appender` calls it, in a thread if
-the batch is expensive to check. Next: `wire.walker`.
+This module uses no event loop and no thread. `api.produce.batch_appender` calls `admit`, and does
+so in a separate thread if the batch is expensive to check. Next: `wire.walker`.
 
 Source: Kafka's LogValidator and UnifiedLog.analyzeAndValidateRecords.
 """
@@ -34,8 +34,8 @@ MAX_ERRORS = 1_000
 MAX_RENUMBERED = 100_000
 """The maximum number of records in a batch whose offset deltas are renumbered."""
 CHEAP_RECORDS, CHEAP_BYTES = 2_000, 64 * 1024
-"""The largest record count and size of a batch that is checked or decompressed on the event
-loop."""
+"""The limits for checking a batch on the event loop. `CHEAP_BYTES` applies only to batches that
+have to be decompressed or recompressed."""
 
 
 class RejectedRecords(KafkaError):
@@ -106,8 +106,9 @@ def admit(
 ) -> Admitted:
     """Validates `buf` and returns the batch to append. It may modify `buf`.
 
-    Raises KafkaError. Raises ExpensiveError if the batch decompresses to more than `most_bytes`,
-    and `most_bytes` is lower than the broker's general limit.
+    Raises KafkaError for an invalid batch. The caller can set `most_bytes` below the broker's
+    general limit. A batch that decompresses to more than this lower limit raises
+    DecompressionLimitError.
     """
     header = batch.validate_produced(buf)
     _check_attributes(header)

@@ -1,9 +1,9 @@
 """Decides when a replica writes its next checkpoint. This module does no I/O.
 
 A checkpoint limits how much a recovery has to read and copy, but costs several syncs. The time of
-the next checkpoint therefore depends on how much the log has grown. For a log that has grown only a
-little, the checkpoint interval increases with the number of logs on the broker, so that a broker
-writes about two such checkpoints a second in total. Next: `replica`.
+the next checkpoint therefore depends on how much the log has grown. A log that has grown only a
+little uses a longer interval. That interval increases with the number of logs on the broker, so
+that all slowly growing logs together write about two checkpoints a second. Next: `replica`.
 """
 
 from __future__ import annotations

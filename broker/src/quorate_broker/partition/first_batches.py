@@ -1,17 +1,18 @@
 """Decides whether to accept the first batch of a producer that the partition does not know.
 
-That batch may have any sequence number, because the topic may have been recreated, or the producer
-may have expired. But it may also be the second of two batches in flight, after a broker has just
-rejected the first batch. If the second batch were appended now, the retry of the first batch would
-land after it.
+A producer's first batch may have any sequence number, because the topic may have been recreated, or
+the producer may have expired. However, the producer may also have sent two batches, A and B, of
+which a broker has just rejected A. If the leader now accepted B as the first batch, the retry of A
+would arrive out of order.
 
 The leader cannot know whether a previous leader has rejected an earlier batch, so it relies on the
-order of the client's retries. A client retries a batch only after all earlier unacknowledged
-batches, on the same connection. (The Java client retries only the earliest batch. librdkafka and
-franz-go wait for the old leader's responses before they switch to the new leader. Other clients
-have only one batch in flight.) So if a batch arrives for the second time, and no earlier batch
-arrived in between, it is the producer's earliest unacknowledged batch. The leader therefore rejects
-such a first batch once, and accepts its retry.
+order of the client's retries. A client retries a batch only after it has retried all earlier
+unacknowledged batches on the same connection. (The Java client retries only the earliest batch.
+librdkafka and franz-go wait for the old leader's responses before they switch to the new leader.
+Other clients have only one batch in flight.) So if a batch arrives for the second time, and no
+earlier batch arrived in between, it is the producer's earliest unacknowledged batch. The leader
+therefore rejects an unknown producer's batch once if its sequence number is not 0, and accepts the
+retry.
 
 Kafka accepts any first sequence number immediately (KIP-360), and so sometimes reorders batches.
 The drawback of Quorate's approach is that the producer's first batch is delayed by its retry
@@ -29,10 +30,9 @@ MAX_PRODUCERS = 20_000
 _MAX_BATCHES = 5
 """The maximum number of batches that a producer has in flight."""
 _MAX_ATTEMPTS = 8
-"""A batch that arrives `_MAX_ATTEMPTS` times, with no earlier batch in between, is accepted
-regardless of other rejections. Otherwise one client with oversized batches could block other
-producers forever.
-"""
+"""The number of consecutive attempts after which a batch is accepted despite `require_again`.
+Without this limit, one client that keeps sending oversized batches could block other producers
+forever."""
 _SEQUENCES = 1 << 31
 
 
@@ -84,8 +84,8 @@ class FirstBatches:
         self._era += 1
 
     def clear(self) -> None:
-        """Clears the list after a leader change, because the other leader may have rejected more
-        batches."""
+        """Clears the rejected batches after a leader change. The list may be incomplete, because
+        another leader may have rejected further batches in the meantime."""
         self._refused.clear()
 
     def _find(self, header: BatchHeader) -> _Refused | None:

@@ -18,8 +18,9 @@ node still leads in the same term before it sends any reply.
 `Follower` applies the committed records to an in-memory state on every node, including the leader.
 
 `Host` and `Follower` both start from the snapshot that the log stores (`log.put_state`), if there
-is one, and continue with the records after it. If a follower's next record is gone from the log
-because the leader sent a snapshot, the follower restores that snapshot.
+is one, and continue with the records after it. When a lagging replica receives a snapshot from the
+leader, the records that `Follower` would read next may be gone. `Follower` then restores that
+snapshot.
 """
 
 from __future__ import annotations
@@ -76,8 +77,9 @@ _STATE = struct.Struct(">q")
 def keep_state(partition: Partition, next_offset: int, content: bytes) -> bool:
     """Store a state machine's snapshot in the log. It covers the records before `next_offset`.
 
-    The records must be committed. Returns False while they are not all synced on this replica,
-    because a crash could otherwise leave a snapshot that is ahead of the log.
+    The records must be committed. If this replica has not synced all of them yet, the function
+    stores nothing and returns False. A crash could otherwise leave a snapshot that is ahead of the
+    log.
     """
     log = partition.replica.log
     index = log.index_of_offset(next_offset) - 1
@@ -91,7 +93,7 @@ def keep_state(partition: Partition, next_offset: int, content: bytes) -> bool:
 def _unpacked(state: bytes) -> tuple[int, bytes]:
     """Splits a snapshot into (next offset, content). Raises ValueError."""
     if len(state) < _STATE.size:
-        raise ValueError("a state that is cut short")
+        raise ValueError("the state machine's snapshot is shorter than its header")
     return _STATE.unpack_from(state)[0], state[_STATE.size :]
 
 
@@ -106,10 +108,11 @@ class _Reader:
         self._begin()
 
     def _begin(self) -> None:
-        """Restore the log's snapshot if it is ahead of the records read so far. Raises _Gone.
+        """Restore the log's snapshot if it is ahead of the records read so far.
 
         A target that cannot restore snapshots is built from the remaining records, as Kafka's group
-        coordinators are built from a compacted log.
+        coordinators are built from a compacted log. For other targets, a missing record raises
+        _RecordDeleted.
         """
         if not isinstance(self._target, SnapshotRestorer):
             self.next_offset = max(self.next_offset, self._partition.state.start_offset)
@@ -128,7 +131,8 @@ class _Reader:
     def read_on(self, end_offset: int) -> bool:
         """Applies the next chunk of records. Returns True when `end_offset` is reached.
 
-        Raises KafkaError if the disk fails, which takes the replica offline. May also raise _Gone.
+        Raises KafkaError if the disk fails, which takes the replica offline. May also raise
+        _RecordDeleted.
         """
         if self.next_offset < self._partition.state.start_offset:
             self._begin()
@@ -224,8 +228,9 @@ class Host:
         self._tickets: dict[int, asyncio.Future[Any]] = {}
         self._held: deque[tuple[int, int, object]] = deque()
         self._appended_index = -1
-        """The index of the machine's last record. `log.last_index` may be lower, because the native
-        extension reports only committed records."""
+        """The index of the machine's last record. `log.last_index` may be lower, because records
+        that are appended through the native extension appear in `log` only after they are
+        committed."""
         self._timer: asyncio.TimerHandle | None = None
         self._armed_ms: int | None = None
         """When the timer will call the machine's `expire`."""
@@ -422,9 +427,10 @@ class Host:
                 future.set_exception(KafkaError(self._not_leader, None))
 
     def _write(self, append: Callable[[], None]) -> bool:
-        """Calls `append`. If that is refused, drops the machine and returns False.
+        """Calls `append`. If the replica rejects the append, drops the machine and returns False.
 
-        The machine's state is then ahead of the log, so it has to be reloaded.
+        After a rejected append, the machine's state is ahead of the log, so the machine has to be
+        reloaded.
         """
         try:
             append()
@@ -505,7 +511,8 @@ class Host:
         self._timer = self._loop.call_later(delay_ms / 1000, self._expire)
 
     def _reload(self) -> None:
-        """Reloads the machine if this node still leads, because no later event might do so."""
+        """Reloads the machine after a rejected append, if this node still leads. A timer calls this
+        method, because there may be no other event that triggers the reload."""
         self._timer = None
         self._changed()
 
@@ -523,9 +530,9 @@ async def submit_to_all(
 ) -> list[R]:
     """Submits a command to all machines that are active on this broker, and returns the replies.
 
-    Raises KafkaError COORDINATOR_LOAD_IN_PROGRESS if a machine is still loading its log, and also
-    if a machine has just moved to another broker, because tools retry a list request only on this
-    error.
+    Raises KafkaError COORDINATOR_LOAD_IN_PROGRESS if a machine is still loading its log. The same
+    error is raised if a machine has just moved to another broker, because tools retry a list
+    request only on this error.
     """
     active = [host for host in hosts if host.machine is not None or host.loading]
     try:

@@ -1,5 +1,8 @@
-"""Lets the native extension append to a replica's log (a loan), and takes the log back (a recall).
-In the code, the extension is called `borrower`. This module does no I/O.
+"""Lends a replica's log to the native (Rust) extension, and takes it back.
+
+During a *loan*, the extension appends to the log instead of Python, and sends Python *reports*
+about the new entries. A *recall* ends the loan. In the code, the extension is called `borrower`.
+This module does no I/O.
 
     not lent -- lend --> lent -- reports: Python learns of committed and synced entries
         ^                  |
@@ -7,10 +10,12 @@ In the code, the extension is called `borrower`. This module does no I/O.
 
 A log is lent at its first append, and stays lent while it is idle. The extension handles only the
 common cases: the first batch of a new producer, the next batch of a producer that this replica has
-already checked, or the leader's next append. Any other input recalls the loan within the same call,
-and is then handled as if the log had not been lent. The replica decides where a transaction begins
-and ends. It appends the transaction's first batch and commit marker through the extension. An abort
-marker recalls the loan. Next: `raft.lending`, `log.lending`, `node.data_path.data_path`.
+already checked, or, on a follower, the next append request from the leader. For any other input,
+the replica recalls the loan immediately, and then handles the input in Python.
+
+The replica decides where a transaction begins and ends. It appends the transaction's first batch
+and commit marker through the extension. An abort marker recalls the loan. Next: `raft.lending`,
+`log.lending`, `node.data_path.data_path`.
 """
 
 from __future__ import annotations
@@ -42,12 +47,12 @@ if TYPE_CHECKING:
     from quorate_native import Appended, Report, Waiter
 
 WANTED_MS = 10_000
-"""A log may be lent for this long after an append. After a recall, most logs are therefore lent
-again without waiting for another append."""
+"""For this time after its last append, a log qualifies for a loan. After a recall, most logs are
+therefore lent again without waiting for another append."""
 SHORT_LOAN_MS = 1_000
 LEAST_PAUSE_MS, MOST_PAUSE_MS = 20, 5_000
 """The minimum and maximum pause between two loans. The pause doubles after each short loan, because
-a short loan costs more than it saves."""
+lending and recalling cost more work than a short loan saves."""
 NO_LINK_PAUSE_MS = 100
 READER_MS = 2_000
 """For this long after Python has read the log, the extension's reports include the complete
@@ -69,7 +74,7 @@ class ReturnedWaiter(NamedTuple):
 
 @dataclass(slots=True)
 class LoanOutputs:
-    """The results of loans that the replica's driver has not collected yet."""
+    """The results of loans that `Partition` has not collected yet."""
 
     waiters: list[ReturnedWaiter] = field(default_factory=list)
     produced_bytes: int = 0
@@ -86,7 +91,7 @@ class Boundary(NamedTuple):
 
 
 class Advice(NamedTuple):
-    """The options of a loan that change without a recall."""
+    """The options of a loan that can change without a recall."""
 
     keeps_batches: bool = False
     is_direct: bool = False
@@ -110,7 +115,8 @@ class Loan:
     """Whether Python has called the extension since the last `end_turn`."""
 
     def is_outdated(self, settings: LogSettings, now_ms: int) -> bool:
-        """Whether the log's settings, or the set of followers that keep up, have changed."""
+        """Whether the loan has to be recalled because the log's settings have changed, or because a
+        follower has fallen behind or caught up."""
         is_old = now_ms - self.since_ms >= SHORT_LOAN_MS
         return (
             self.raft.has_lost_a_follower
@@ -136,7 +142,7 @@ class Lender:
     # -- lending
 
     def record_append(self) -> None:
-        """Records that Python has appended an entry, so that the log should be lent."""
+        """Records that Python has appended an entry, which qualifies the log for a loan."""
         self._appended_ms = self._raft.now_ms
 
     @property
@@ -152,7 +158,7 @@ class Lender:
     def lend(self, offer: Offer, settings: RaftSettings) -> Loan | None:
         """Lends the log, or returns None if it cannot be lent now.
 
-        Call it after the effects that `Replica.drain` returned have been carried out.
+        Call this method only after starting the I/O that `Replica.drain` returned.
         """
         log_end = self._log.offer_loan()
         if log_end is None:
@@ -180,7 +186,7 @@ class Lender:
         self.end_turn()
         return self.loan
 
-    # -- inputs of the replica, while it is lent
+    # -- inputs of the replica during a loan
 
     def append(self, buf: Buffer, header: BatchHeader, is_checked: bool) -> Appended | None:
         """Appends a batch through the loan, and returns its base offset and last index.
@@ -290,7 +296,7 @@ class Lender:
         """Adds the reported entries to the log. Apply each report before the next call to the
         extension, so that the entries stay in order."""
         loan = self.loan
-        assert loan is not None, "reports come while it is lent"
+        assert loan is not None, "a report requires an active loan"
         if self._log.corrupt is None:
             self._append_entries(loan, report)
             if loan.boundaries:
@@ -307,8 +313,8 @@ class Lender:
             self._appended_ms = NEVER_MS
 
     def recall(self) -> None:
-        """Ends the loan. The extension then stops appending, acknowledging and answering for this
-        log."""
+        """Ends the loan. The extension stops appending to this log, acknowledging its entries to
+        the leader, and responding to its producers."""
         loan, self.loan = self.loan, None
         if loan is None:
             return
@@ -333,8 +339,8 @@ class Lender:
         loan.raft.end()
 
     def end_write(self, error: OSError | None) -> None:
-        """Records the end of the last write of `writing_loan`. After an `error`, the log accepts no
-        more writes."""
+        """Records the end of the write that was still running at the recall. If `error` is set, the
+        log accepts no more writes."""
         self.writing_loan = None
         self._log.lent_write_done(error)
 
@@ -387,7 +393,8 @@ def _answer(offer: Offer, waiter: Waiter, code: int) -> None:
 def _may_check(loan: Loan, buf: Buffer, header: BatchHeader) -> bool:
     """Whether the replica can check this batch without a recall.
 
-    That requires the replica's tables to have all earlier batches of the producer.
+    The check is possible only if the replica's producer table has all earlier batches of the
+    producer.
     """
     producer_id = header.producer_id
     if producer_id < 0 or producer_id in loan.boundaries or _is_abort(buf, header):

@@ -1,7 +1,8 @@
-"""Makes each public method of a replica recall the log from the native extension before it runs.
+"""Makes each public method of a replica take the log back from the native extension first.
 
-A new method is therefore safe by default, because it sees the complete log. A decorator on the
-method can change this default:
+While the extension appends to a log (a *loan*), Python does not see the newest entries. Taking the
+log back (a *recall*) makes these entries visible, so a newly added method is safe by default. A
+decorator on the method can change this default:
 
     recalls_if(condition)        The loan is recalled only if the condition holds for this call.
     keeps_loan                   The method does not depend on the end of the log, or it passes its
@@ -33,7 +34,8 @@ _DECORATED: set[object] = set()
 
 
 def recalls_by_default(owner: _Class) -> _Class:
-    """Makes each public method without one of the other decorators recall the loan first."""
+    """Makes the public methods of a class recall the loan before they run. Methods that have
+    another decorator of this module are left unchanged."""
     for name, member in list(vars(owner).items()):
         is_input = isinstance(member, types.FunctionType) and not name.startswith("_")
         if is_input and member not in _DECORATED:

@@ -1,5 +1,8 @@
-"""Defines `LoanSpec`, which a replica passes to the native extension when it lends the end of its
-log. Next: `lending`."""
+"""Defines `LoanSpec`, the data that the native extension needs in order to append to a log.
+
+A replica *lends* its log when it lets the extension append instead of Python. The *loan* lasts
+until the replica takes the log back (a *recall*). Next: `lending`.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +54,8 @@ class Offer(NamedTuple):
     block_bytes: int = BLOCK_BYTES
     journal: AppendJournal | None = None
     find_leader: Callable[[int], LeaderHint | None] = lambda _: None
-    """Returns the partition's leader hint for the lent connection with this id."""
+    """Returns the partition's current leader for a client. The argument is the extension's id of
+    the client's connection."""
 
     def has_link(self, peer: Peer) -> bool:
         return self.find_link(peer) is not None
@@ -69,11 +73,11 @@ class Limits(NamedTuple):
     """How many bytes the local disk or a follower may lag behind."""
     stall_ms: int
     """A follower counts as lagging if it has not received an entry after `stall_ms`, which is
-    Raft's retry interval. The loan ends when an entry has waited four times `stall_ms` for a disk
-    or a majority."""
+    Raft's retry interval. The loan ends when an entry has waited four times `stall_ms` to be synced
+    or committed."""
     idle_ms: int
-    """How long a loan may last without a new entry, if its Raft group still sends its own
-    heartbeats. An idle group can stop these heartbeats only after the recall."""
+    """The time without a new entry after which the loan ends, so that the idle Raft group can stop
+    its heartbeats. This limit does not apply to a group that uses `raft.shared_heartbeats`."""
 
 
 class NextBatch(NamedTuple):
@@ -143,18 +147,19 @@ def make_limits(log: LogSettings, raft: RaftSettings, block_bytes: int) -> Limit
 
 
 def choose_lease_ms(raft: RaftSettings) -> int:
-    """Returns how long the extension keeps working after Python has last renewed its lease.
+    """Returns the duration of the extension's lease.
 
-    The lease is long enough to survive an overloaded event loop, because leader elections would
-    only add to the load.
+    The extension stops working if Python does not renew the lease in time, so that a hung broker
+    cannot remain a leader. The lease is long enough to survive an overloaded event loop, because
+    leader elections would only add to the load.
     """
     return LEASE_ELECTIONS * raft.election_min_ms
 
 
 def choose_contact_timeout_ms(raft: RaftSettings) -> int:
-    """Returns the time without a frame after which a broker counts as unreachable.
+    """Returns how long another broker may send nothing before it counts as unreachable.
 
-    This time is shorter than the election timeout, so it ends before a follower could start an
-    election.
+    This time is shorter than the election timeout, so a follower notices an unreachable leader
+    before an election is due.
     """
     return raft.election_min_ms - raft.heartbeat_ms

@@ -12,7 +12,10 @@ A waiter is a delayed request, as in Kafka's purgatory. It completes when its re
 (acks=all) or on this replica's disk (acks=1). With `write_caching`, the record only has to be in
 memory. A waiter fails when it times out, or when the leader that appended its record loses
 leadership. An unexpected exception leaves this replica in an unknown state, so the replica goes
-offline, as after a disk error. Read next: `hosted`.
+offline, as after a disk error.
+
+The replica can *lend* its log to the native extension, which then appends instead of Python. A
+*recall* ends this *loan* (see `lending`). Read next: `hosted`.
 """
 
 from __future__ import annotations
@@ -74,8 +77,9 @@ class Partition:
         self._rounds = Waiters()
         self._round_due: list[Waiter] = []
         self._watchers: dict[Callable[[], None], bool] = {}
-        """The callbacks that run when the high watermark or the leader changes. The value says
-        whether the native extension must report each commit immediately for this callback."""
+        """The callbacks that run when the high watermark or the leader changes. Each callback maps
+        to a flag that says whether the native extension must report each commit immediately for
+        this callback."""
         self._verifications = Verifications()
         self._known_term = replica.state.term
         self._in_sync: frozenset[int] = frozenset()
@@ -239,7 +243,8 @@ class Partition:
         """Reads batches, and skips those at the beginning that have no records.
 
         Some clients make no progress if a response contains only batches that compaction has
-        emptied. Such a response is sent only at the end of the log, where no other batch exists.
+        emptied. A response therefore consists of empty batches only at the end of the log, where no
+        batch with records follows.
         """
         first = read = self.scan(offset, max_bytes, end)
         while read and batches.is_empty(read[0]):
@@ -317,7 +322,7 @@ class Partition:
 
     def add_waiter(self, callback: Callable[[], None], is_urgent: bool = True) -> None:
         """Calls `callback` whenever the high watermark or the leader changes. Without `is_urgent`,
-        the call may be delayed while the log is lent."""
+        the call may be delayed while the native extension appends to the log."""
         self._watchers[callback] = is_urgent
         if is_urgent and self.state.loan is not None:
             self.replica.record_read(self._ports.clock.monotonic_ms())
@@ -424,7 +429,7 @@ class Partition:
 
     def replace_replica(self, replica: Replica) -> None:
         """Replaces a failed replica with a new one, whose log was reopened."""
-        assert self.replica.error is not None, "one that takes part is not replaced"
+        assert self.replica.error is not None, "only a failed replica may be replaced"
         replica.pause_writes(self.state.is_paused)
         replica.set_write_caching(self.replica.write_caching)
         self.replica = replica
@@ -453,13 +458,14 @@ class Partition:
         return self._closed or self.replica.error is not None
 
     async def settled(self) -> None:
-        """Waits until all writes to the log and of the term and vote have ended, and no `busy`
-        block is running."""
+        """Waits until the partition has no I/O in progress. That covers writes to the log, writes
+        of the term and vote, and `busy` blocks."""
         self.collect_loan_outputs()
         await self._idle.wait()
 
     def lent_write_done(self, error: OSError | None) -> None:
-        """Handles a write of the extension that failed, was slow, or ended after the recall."""
+        """Handles the end of a write by the native extension. The extension reports a write only if
+        the write failed, was slow, or ended after the recall."""
         self.feed(self.replica.lent_write_done, error)
         self.collect_loan_outputs()
 
@@ -497,7 +503,8 @@ class Partition:
         self._ports.deadline_moved(self)
 
     def collect_loan_outputs(self) -> None:
-        """Takes over a loan's unanswered requests, its traffic counts and its running write."""
+        """Collects traffic counts and unanswered Produce requests from the native extension. Also
+        tracks whether the extension is still writing to the log after a recall."""
         if (outputs := self.replica.take_loan_outputs()) is not None:
             for returned in outputs.waiters:
                 waiters = self._committed if returned.needs_commit else self._synced
@@ -514,7 +521,9 @@ class Partition:
     def _update_loan(self) -> None:
         if self.replica.state.wants_loan:
             self._ports.wants_loan(self)
-        if self._synced.waiting:  # the extension may have synced them; must follow `_fail_waiters`
+        if self._synced.waiting:
+            # The extension may have synced the batches of these waiters. This check must run after
+            # `_fail_waiters`, which removes the waiters of an earlier term.
             self._synced.reached(self.replica.log.synced_index)
         if any(self._watchers.values()) or self._committed.waiting or self._synced.waiting:
             self.replica.watch_commit()
@@ -549,9 +558,8 @@ class Partition:
         elif self.replica.state.serving and self.replica.state.in_sync != self._in_sync:
             self._in_sync = self.replica.state.in_sync
             self._ports.in_sync_changed(self)
-        if (
-            self._received.waiting
-        ):  # after `_fail_waiters`, so all remaining waiters are of this term
+        # This check runs after `_fail_waiters`, so all remaining waiters belong to this term.
+        if self._received.waiting:
             self._received.reached(self.replica.state.visible_index)
         has_more = effects.committed is not None or effects.received is not None
         if has_more or effects.leader is not None or effects.began_anew:

@@ -59,5 +59,6 @@ class Ports(Protocol[PartitionT]):
     def partition_failed(self, partition: PartitionT, error: Exception) -> None: ...
 
     def wants_loan(self, partition: PartitionT) -> None:
-        """Reports that the partition had recent appends, and that its log may be lent now."""
+        """Reports that the partition had recent appends, and that the native extension may now take
+        over appending to its log."""
         ...

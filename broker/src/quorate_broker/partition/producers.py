@@ -10,7 +10,7 @@ checkpoint.
 
 Each replica expires inactive producers independently, because the timestamps in the log come from
 clients and cannot be trusted. A leader may therefore know a producer that the next leader does not.
-The `KEPT_PRODUCERS` most recent producers never expire, so this only happens on partitions with
+The `KEPT_PRODUCERS` most recent producers never expire, so replicas differ only on partitions with
 many short-lived producers.
 
 An unknown producer may begin with any sequence number (KIP-360), subject to the rules in
@@ -162,8 +162,8 @@ class ProducerTable:
     def record(self, header: BatchHeader, base_offset: int, last_index: int) -> None:
         """Applies an appended batch, on a leader or a follower, without validating it.
 
-        A leader's snapshot may be ahead of this log, so batches that the snapshot covers are
-        skipped.
+        A snapshot from the leader may already include batches that this log receives later. Those
+        batches are skipped.
         """
         before = self.find(header.producer_id)
         if before is not None and last_index <= _last_index(before):
@@ -186,7 +186,7 @@ class ProducerTable:
 
     def rollback(self, index: int) -> None:
         """Undoes the batches after `index`, which were truncated from the log."""
-        assert index >= self._settled, "what is settled is never cut off"
+        assert index >= self._settled, "settled entries must not be truncated"
         undo = self._undo
         while undo and undo[-1][0] > index:
             _, producer_id, before = undo.pop()

@@ -8,11 +8,14 @@ drivers. Both call it in the same sequence:
                 run `job` on a disk thread, then call job_done; run each of `reads` on a disk
                 thread, then call read_ahead; drain again after each of these
 
-`drain` returns the work that the inputs have caused. It is cheap when nothing has happened, and one
-call covers all batches that were proposed since the last call. It returns a message only when the
-state that the message depends on is on disk. It returns a disk job only when the term of the job's
-entries is on disk. While the native extension appends to the log (`lending`), an input first takes
-the log back from the extension (`loan_gate`). Next: `derived_state`, `raft.core`.
+`drain` returns the work that the inputs have caused. The call is cheap when nothing has happened,
+and one call covers all batches that were proposed since the last call. `drain` returns a message
+only when the state that the message depends on is on disk. It returns a disk job only when the term
+of the job's entries is on disk.
+
+The replica can *lend* its log to the native extension, which then appends instead of Python
+(`lending`). By default, each input first *recalls* this *loan*, which means that Python takes the
+log back (`loan_gate`). Next: `derived_state`, `raft.core`.
 """
 
 from __future__ import annotations
@@ -65,8 +68,8 @@ class ProposeResult:
     """The position of a proposed batch. The batch is committed when the commit index reaches
     `last_index`.
 
-    A duplicate batch may already be committed. The caller must check that before it waits for
-    `Effects.committed`.
+    A duplicate batch may already be committed. The caller must check the commit index before it
+    waits for `Effects.committed`.
     """
 
     base_offset: int
@@ -94,9 +97,11 @@ class Effects(NamedTuple):
 
     messages: Sequence[tuple[Peer, Message]] = ()
     hard_state: HardState | None = None
-    """The term and vote to write to the journal. Then call `hard_state_synced` with this value."""
+    """The term and vote to write to the journal. After the sync, call `hard_state_synced` with this
+    value."""
     job: Job | None = None
-    """A job for a disk thread. Then call `job_done(job)` or `fail(error)` on the event loop."""
+    """A job to run on a disk thread. Afterwards, call `job_done(job)` or `fail(error)` on the event
+    loop."""
     reads: Sequence[Prefetch] = ()
     """Reads of old entries for lagging followers, to be run on disk threads. After each read, call
     `read_ahead` on the event loop, even if the read failed."""
@@ -284,12 +289,14 @@ class Replica:
 
     @keeps_loan
     def record_read(self, now_ms: int, is_from_disk: bool = False) -> None:
-        """Records that Python reads this log, so that new batches of a loan are cached for it."""
+        """Records that Python has read this log, so that the batches that the extension appends
+        next are cached for further reads."""
         self._lender.record_read(now_ms, is_from_disk)
 
     def lent_write_done(self, error: OSError | None) -> None:
-        """Handles a write of the extension that failed, was slow, or ended after the recall.
+        """Handles the end of a write by the native extension.
 
+        The extension reports a write only if the write failed, was slow, or ended after the recall.
         If `error` is set, the replica goes offline.
         """
         self._lender.end_write(error)
@@ -312,8 +319,8 @@ class Replica:
         is committed.
 
         Raises KafkaError: NOT_LEADER_OR_FOLLOWER, or OFFSET_OUT_OF_RANGE if `offset` is above the
-        high watermark. If the log already starts there, or a pending entry will move it there,
-        nothing is appended and the caller waits only for the pending entries.
+        high watermark. Nothing is appended if the log already starts at `offset`, or if an earlier
+        entry already requests the move. The returned index then covers those earlier entries.
         """
         self._check_corruption()
         raft = self._raft
@@ -450,7 +457,8 @@ class Replica:
 
     @keeps_loan
     def take_loan_outputs(self) -> LoanOutputs | None:
-        """Returns the new outputs of loans. Call it before carrying out the effects of a drain."""
+        """Returns the traffic counts and unanswered requests that the extension has handed over.
+        Call this method before starting the I/O that `drain` returned."""
         return self._lender.take_outputs()
 
     def _take_job(self, now_ms: int) -> Job | None:
@@ -466,8 +474,9 @@ class Replica:
         """The change of leadership since the last drain.
 
         A new leader may have committed a different entry at the index for which a request waits.
-        That request must fail instead of being acknowledged. A drain that reports a lost leadership
-        therefore leaves the commit index to the next drain.
+        That request must fail instead of being acknowledged. After a lost leadership, `drain`
+        therefore reports only the loss, which fails the waiting requests. The next `drain` reports
+        the new commit index.
         """
         before, self._believed = self._believed, self._leadership()
         if self._believed[2] and before != self._believed:
@@ -500,8 +509,8 @@ class Replica:
     @property
     def pair(self) -> bytes:
         """The encoded membership if the partition has exactly two voters, and otherwise empty. If
-        this log is corrupt, the new log that replaces it needs this value
-        (`log.recovery.quarantine`)."""
+        this log is replaced because it is corrupt, the new log keeps this value, so that the
+        replica can still vote for the other voter (`log.recovery.quarantine`)."""
         partner = self._raft.partner if self._was_whole else None
         return b"" if partner is None else membership.of((self.member.me, partner)).encode()
 
@@ -516,8 +525,9 @@ class Replica:
 
     @keeps_loan
     def accept_uncommitted(self, accepts: bool) -> None:
-        """Sets whether a paused follower accepts the entries that its leader has already appended.
-        That is needed while the leader's disk is also full."""
+        """Sets whether a follower with a full disk still accepts uncommitted entries. The follower
+        must accept them while the leader's disk is also full, or no later entry could be
+        committed."""
         self._raft.accepts_uncommitted = accepts
 
     @property

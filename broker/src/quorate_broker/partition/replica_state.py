@@ -16,7 +16,8 @@ NO_LEADER = -1
 
 class ReplicaState:
     """The offsets, leader and in-sync replicas of a partition (`api.context.PartitionState`). While
-    the log is lent, the offsets may be out of date until `Partition.refresh` is called."""
+    the native extension appends to the log (a *loan*, see `lending`), the offsets may be out of
+    date until `Partition.refresh` is called."""
 
     def __init__(
         self, me: Peer, raft: Raft, log: Log, derived: DerivedState, lender: Lender
@@ -140,7 +141,8 @@ class ReplicaState:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the replica is offline, or is replicating data again that it has lost."""
+        """Whether the replica is offline, or has lost data and is still copying that data from the
+        leader."""
         return self._raft.is_failed or self._log.recovering
 
     @property
@@ -215,10 +217,11 @@ class ReplicaState:
 
     @property
     def writing_loan(self) -> int | None:
-        """The id of a recalled loan whose last write is still running."""
+        """The id of a loan that has ended while its last write is still running, or None."""
         return self._lender.writing_loan
 
     @property
     def wants_loan(self) -> bool:
-        """Whether the log has had recent appends, and should be lent now."""
+        """Whether the log has had recent appends, and should be handed over to the native extension
+        now."""
         return self._lender.wants_loan

@@ -97,7 +97,7 @@ class ReplicatedLog:
     def unpack(self, index: int, term: int, content: bytes) -> None:
         contents = snapshot.decode(content)
         if (contents.index, contents.term) != (index, term):
-            raise ValueError("a snapshot of another place than it says")
+            raise ValueError("the snapshot's index and term differ from those in its message")
         membership.decode(contents.membership)
         self._derived.begin(index, contents.producers)
         ours, theirs = self._log.state, contents.state

@@ -3,9 +3,9 @@ hosted state machine.
 
 The leader sends a snapshot to a follower that needs entries which the leader has already deleted.
 The follower discards its log, and continues at the leader's first entry. The producer state and the
-state machine's state may be newer than that entry. Later entries that these states already include
-are skipped when they arrive: `producers.record` skips such batches, and a state machine's host
-skips the records that its state covers.
+state machine's state may be newer than that entry. The follower then receives entries that the
+snapshot already includes, and must not apply them twice: `producers.record` skips such batches, and
+a state machine's host skips the records that its state covers.
 """
 
 from __future__ import annotations
@@ -67,9 +67,9 @@ def decode(content: bytes) -> Contents:
     """Parses a snapshot. Raises ValueError."""
     contents = _decoder.decode(content)  # msgspec.ValidationError is a ValueError
     if contents.version != _VERSION:
-        raise ValueError(f"a snapshot of version {contents.version}")
+        raise ValueError(f"the snapshot has the unsupported version {contents.version}")
     if contents.offset != contents.index + 1 - contents.internals:
-        raise ValueError("a snapshot whose offset and index do not belong together")
+        raise ValueError("the snapshot's offset and index do not belong together")
     return contents
 
 

@@ -56,7 +56,8 @@ class AbortedTransaction(NamedTuple):
     last_offset: int
     """The offset of the marker."""
     stable_offset: int
-    """The last stable offset after the marker. Every transaction that began before it has ended."""
+    """The last stable offset after the marker. Every transaction that began before this offset has
+    ended."""
     last_index: int
     """The index of the marker."""
 
@@ -248,8 +249,9 @@ class TransactionTable:
     def _restore_aborted(self, producer_id: int, first: int, last: int, index: int) -> None:
         """Adds an aborted transaction that the snapshot lacks.
 
-        The replica that took the snapshot may have removed the transaction's records by compaction,
-        but another leader may still have sent those records to this replica.
+        A replica drops an aborted transaction once compaction has removed its records, so its
+        snapshot does not list the transaction. This replica may later receive those records from
+        another leader that has not compacted them yet.
         """
         at = bisect_left(self._aborted, last, key=_LAST_OFFSET)
         if at == len(self._aborted) or self._aborted[at].last_offset != last:
@@ -260,8 +262,8 @@ class TransactionTable:
     def _is_covered(self, known: TransactionalProducer | None, index: int) -> bool:
         """Whether the table already includes this entry.
 
-        If the producer is not in the table, it has expired. A producer expires only after its
-        transactions have ended.
+        If the producer is not in the table, but the snapshot covers the entry, the producer has
+        expired. A producer expires only after its transactions have ended.
         """
         return index <= (self._covered_index if known is None else known.last_index)
 

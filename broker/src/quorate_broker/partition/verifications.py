@@ -45,8 +45,8 @@ class Verifications:
     def begin(self, producer: ProducerIdAndEpoch, term: int) -> Verification | None:
         """Returns the verification to request, or None if the producer is already confirmed.
 
-        A confirmed producer can get here again, because its next batch may arrive while its first
-        batch is still being validated.
+        This method can be called again for a confirmed producer, because the producer's next batch
+        may arrive while its first batch is still being validated.
         """
         found = self._by_producer.get(producer.producer_id)
         if found is not None and (found.epoch, found.term) == (producer.epoch, term):
@@ -58,9 +58,9 @@ class Verifications:
     def check(self, producer: ProducerIdAndEpoch, term: int) -> None:
         """Raises KafkaError unless the producer is verified.
 
-        The error is INVALID_TXN_STATE if the producer may not begin a transaction. It is
-        NOT_LEADER_OR_FOLLOWER, which the producer retries, if the verification was made in another
-        term.
+        The error is INVALID_TXN_STATE if the producer may not begin a transaction. If the
+        verification was made in another leader epoch, the error is NOT_LEADER_OR_FOLLOWER, so that
+        the producer retries.
         """
         found = self._by_producer.get(producer.producer_id)
         if found is not None and found.term != term:

@@ -1,9 +1,9 @@
 """Decides when a topic with `write.caching=true` writes and syncs the entries in memory.
 
-Producers get their acknowledgement, and consumers see a record, once a majority has the record in
-memory. Raft still commits only what a majority has synced, so elections, transactions, compaction
-and the log start offset keep their guarantees. Next: `replica`, which consults this module before
-it starts a disk write.
+Producers get their acknowledgement, and consumers see a record, once a majority of the replicas has
+the record in memory. Raft still commits only what a majority has synced, so elections,
+transactions, compaction and the log start offset keep their guarantees. Next: `replica`, which
+consults this module before it starts a disk write.
 """
 
 from __future__ import annotations

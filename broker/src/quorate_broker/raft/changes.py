@@ -9,8 +9,9 @@ The caller must keep setting the target membership, because a leader discards th
 steps down. Each step is derived from the current membership, so a new leader resumes where the
 previous leader stopped. `plan` implements these rules:
 
-- The leader takes one step at a time, after the previous step is committed. It must also have
-  committed an entry of its own term, so that no step of an earlier leader can still take effect.
+- The leader takes one step at a time, after the previous step is committed. Before the first step,
+  the leader must commit an entry of its own term, so that no step of an earlier leader can still
+  take effect.
 - New members are learners (non-voting replicas) until they have nearly caught up, so that they do
   not delay commits.
 - If the target changes during a joint configuration, the group reverts to A. It does not wait for
@@ -122,7 +123,8 @@ def _has_intact_majority(state: State, leader: LeaderState) -> bool:
     """Whether a majority of the voters have intact logs.
 
     The joint configuration could not commit without such a majority. A group of two voters has a
-    second reason to wait: a voter that lost its log cannot vote for any of the new members.
+    second reason to wait: a voter that has lost its log may vote only for the other voter, and
+    never for a new member (see `election`).
     """
     followers = leader.followers
     intact = [

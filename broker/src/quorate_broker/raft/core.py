@@ -115,8 +115,8 @@ class Raft:
         self._wake_for(message)
         _HANDLERS[type(message)](state, sender, message)  # type: ignore[operator]
         if isinstance(message, PreVote | Vote):
-            # Wake an idle follower only after it has handled the request. While it is idle, it
-            # assumes that its leader is alive and rejects the vote.
+            # Wake an idle follower only after the request is handled. An idle follower assumes that
+            # its leader is alive, and therefore rejects the vote.
             election.wake(state)
 
     def _wake_for(self, message: Message) -> None:
@@ -148,7 +148,7 @@ class Raft:
         state.leading.add_uncommitted(state.log.last_index, header.size)
 
     def append_internal(self, kind: InternalKind, content: bytes) -> int:
-        """As leader, append an internal entry of this kind and return its index."""
+        """Append one of Raft's own entries, and return its index. Call this only on a leader."""
         state = self._state
         assert state.leading is not None, "only a leader appends"
         quiescence.wake(state, state.leading)
@@ -190,7 +190,7 @@ class Raft:
             election.wake(state)
 
     def start_read_index(self, now_ms: int) -> int:
-        """As leader, start a round of heartbeats that confirms the leadership (ReadIndex).
+        """Start a round of heartbeats that confirms this member's leadership (ReadIndex).
 
         Returns the timestamp of the round. The leadership is confirmed once `quorum_contact_ms`
         reaches that timestamp. On a follower, the confirmation never comes.
@@ -408,7 +408,7 @@ class Raft:
 
     @property
     def is_current(self) -> bool:
-        """Whether this member has every entry that was committed before it started.
+        """Whether this member has every entry that was committed before this member started.
 
         An entry of the current term must be committed, which also commits all entries of older
         terms. A follower must also have reached the commit index that it received from the leader.

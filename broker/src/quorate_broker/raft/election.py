@@ -6,8 +6,8 @@
   date as its own, compared by (last term, last index). A vote is written to disk before it is sent.
   A candidate's vote for itself also counts only when it is on disk.
 - A leader grants no votes, and neither does a member that received a message from its leader within
-  `election_min_ms`. This period is the leader's *lease*. The exception is an election that the
-  leader started (a transfer).
+  `election_min_ms`. This period is the leader's *lease*. The lease does not apply to an election
+  that the leader has requested in order to transfer its leadership.
 - A follower that loses its connection to the leader ends the lease and starts its pre-vote early.
   When a leader crashes, all followers do this at about the same time, which could split the vote
   and cost another election timeout. A member therefore abandons its own pre-vote when it receives
@@ -18,13 +18,13 @@
   that it once acknowledged, so it neither starts elections nor votes (Protocol-Aware Recovery,
   FAST'18).
 - A group of two voters is an exception, because it could never elect a leader without the
-  recovering voter. That voter may vote for the other voter (its *partner*). This is safe because
-  the partner has every committed entry: in such a group, each commit needs both disks. That
-  includes the membership changes into and out of the two-voter configuration (`changes`). A partner
-  that had lost its log too would not be a candidate. The exception ends when the recovering replica
-  receives a membership with other voters.
-- Every message from the leader restarts the election timer, even a rejected append, because a
-  follower that lags far behind must not start elections that it cannot win (Redpanda #30815).
+  recovering voter. The recovering voter may vote for the other voter (its *partner*). This is safe
+  because the partner has every committed entry: in such a group, each commit needs both disks. Both
+  disks are also needed to commit a membership change to or from two voters (`changes`). If the
+  partner had lost its log too, it would not start an election. The exception ends when the
+  recovering replica receives a membership with other voters.
+- Every message from the leader restarts the election timer, even a rejected append. Otherwise a
+  follower that lags far behind would start elections that it cannot win (Redpanda #30815).
 
 Sources: Ongaro's dissertation, 3.4, 4.2.3, 9.6; etcd-io/raft for PreVote together with CheckQuorum.
 As in etcd, a member that gets a message from a leader of a lower term answers with its own term.

@@ -87,13 +87,13 @@ def decode(head: Buffer, bulk: memoryview) -> Message:
             return _snapshot(decoded, bulk)
         case _:
             if len(bulk):
-                raise ValueError("bytes behind a message that has no entries")
+                raise ValueError("a message that has no entries is followed by extra bytes")
             return decoded
 
 
 def _append(head: _AppendHead, bulk: memoryview) -> messages.Append:
     if sum(head.lengths) != len(bulk):
-        raise ValueError("the entries' lengths do not add up to the bytes behind the head")
+        raise ValueError("the entries' lengths do not add up to the bytes after the head")
     entries = _cut(bulk, head.lengths)
     return messages.Append(
         head.term, head.prev_index, head.prev_term, head.commit, entries, head.skip
@@ -102,7 +102,7 @@ def _append(head: _AppendHead, bulk: memoryview) -> messages.Append:
 
 def _snapshot(head: _SnapshotHead, bulk: memoryview) -> messages.Snapshot:
     if head.position + len(bulk) > head.total:
-        raise ValueError("a piece of a snapshot that reaches beyond its end")
+        raise ValueError("the snapshot has a chunk that reaches beyond its end")
     at = (head.index, head.last_term)
     return messages.Snapshot(head.term, *at, head.position, head.total, head.crc, bulk)
 

@@ -12,7 +12,8 @@
 - A replica that is new or has lost its log is *recovering*. It must install a snapshot before it
   accepts entries. Only the snapshot lists the group's initial members, which the replica needs in
   order to start an election.
-- The follower answers a leader of an older term with the newer term, so that leader steps down.
+- If a message comes from the leader of an older term, the follower replies with the newer term,
+  which makes the old leader step down.
 """
 
 from __future__ import annotations
@@ -183,8 +184,8 @@ def _append_entries(state: State, message: Append) -> int:
             break
         known = max(last, _common_end(state, end, header.leader_epoch))
         if log.last_index > known:
-            assert known >= state.commit_index, "committed entries are never cut off"
-            assert known >= state.matched, "this leader contradicts itself"
+            assert known >= state.commit_index, "committed entries must not be truncated"
+            assert known >= state.matched, "the leader's entries conflict with its earlier entries"
             log.truncate_after(known)
         if not _is_acceptable(state, message.term, header, known - last, buf):
             break

@@ -14,7 +14,8 @@ from quorate_broker.raft.progress import NEVER_MS
 
 MAX_FACTOR = 8
 TOLERATED_DELAY_MS = 50
-"""The event loop delay that unscaled timeouts tolerate. An election takes about ten such delays."""
+"""The event loop delay up to which the timeouts are not extended. An election takes about ten times
+the event loop delay."""
 HOLD_MS = 2_000
 """The factor is halved when no broker has needed it for this time."""
 ANNOUNCE_MS = 500
@@ -27,8 +28,8 @@ class BrokerHealth:
     def __init__(self) -> None:
         self.timeout_factor = 1
         self.heartbeat_factor = 1
-        """Multiplies the heartbeat interval. It is at most half of a raised timeout factor, because
-        brokers of older versions do not extend their timeouts."""
+        """The factor for the heartbeat interval. It is 1, or at most half of the timeout factor,
+        because brokers of older versions do not extend their timeouts."""
         self.own_factor = 1
         """The factor that this broker's own event loop needs. Only this value is announced, so that
         brokers do not keep each other's factors high."""

@@ -7,14 +7,14 @@
   before it has synced them, so that the leader and the followers sync in parallel.
 - Appends are pipelined per follower (`progress`).
 - If a follower rejects an append, the leader searches backwards one term at a time, as with KRaft's
-  diverging epoch. The follower reports its latest term up to the rejected term, and where that term
-  ends in its log. The leader compares this with the end of the term in its own log, and resumes
-  from the earlier of the two.
+  diverging epoch. The follower reports the latest term in its log that is not above the append's
+  `prev_term`, and the index at which that term ends. The leader looks up where the same term ends
+  in its own log, and resumes from the lower of the two indexes.
 - CheckQuorum: the leader steps down if no majority replies within `election_max_ms`.
 - Leadership transfer: the leader rejects new writes until the target has caught up. It then sends
   TimeoutNow, and the target starts an election.
 - All groups of a node send their heartbeats at the same moments, so that the heartbeats share
-  frames.
+  network frames.
 
 One call of `replicate` sends all entries that were appended since the previous call. Read next:
 `following` for the follower's side, and `changes` for membership changes.
@@ -47,7 +47,8 @@ from quorate_broker.wire.batch import InternalKind
 
 
 def become_leader(state: State) -> None:
-    """A majority voted for this member: append the first entry of the new term."""
+    """Make this member the leader after it has won an election, and append the first entry of the
+    new term."""
     state.become(Role.LEADER)
     state.leader = state.me
     leading = LeaderState(state.peers, state.log.last_index, state.now_ms)
@@ -64,7 +65,7 @@ def append_members(state: State, leading: LeaderState, members: Membership) -> N
     before = frozenset(state.peers)
     last_index = state.log.append_internal(InternalKind.MEMBERSHIP, state.term, members.encode())
     state.read_members()
-    assert state.members_index == last_index, "the log knows its newest membership"
+    assert state.members_index == last_index, "the appended membership must be the newest"
     for peer in before.difference(state.peers):
         leading.leaving[peer] = state.now_ms + 2 * state.settings.election_max_ms
     for peer in state.peers:
@@ -216,8 +217,8 @@ def choose_throttle(
 ) -> ReplicationThrottle | None:
     """The rate limit for a follower that catches up; None for one that is in sync.
 
-    No follower is throttled while no majority is in sync, because commits then wait for the lagging
-    followers.
+    The limit applies only while a majority is in sync, because commits otherwise wait for the
+    lagging followers.
     """
     oldest_ms = state.now_ms - state.settings.lag_ms
     if follower.caught_up_ms >= oldest_ms:
@@ -251,7 +252,7 @@ def _send_append(
 ) -> None:
     prev_index = follower.next - 1
     prev_term = state.log.term_at(prev_index) if prev_index >= 0 else 0
-    assert prev_term is not None, "the log knows the term before its first entry"
+    assert prev_term is not None, "the term before the log's first entry must be known"
     follower.sent_commit = state.commit_index
     commit = state.commit_index
     state.send(peer, Append(state.term, prev_index, prev_term, commit, entries, skip))
@@ -300,10 +301,10 @@ def _find_common_end(log: RaftLog, message: AppendReply) -> int:
     """Returns the last index up to which the logs may match. That index is always the last index of
     one of the leader's entries.
 
-    If both logs contain the term that the follower reported, they match up to the earlier of the
-    two ends of that term. Otherwise the follower's index cannot be used, because it may point into
-    the middle of one of the leader's batches. The leader then goes back to the end of one of its
-    own terms.
+    If both logs contain the term that the follower reported, they match up to the last index that
+    has this term in both logs. Otherwise the follower's index cannot be used, because it may point
+    into the middle of one of the leader's batches. The leader then goes back to the end of one of
+    its own terms.
     """
     term, end = log.end_of_term(message.hint_term)
     if term == message.hint_term:

@@ -1,11 +1,12 @@
-"""Raft's side of a loan: when the end of the log can be lent to the native extension (the
-borrower), and how Raft learns of the entries that the borrower appends.
+"""Decides when the native extension may append to a Raft log, and tracks the extension's progress.
 
-The borrower appends, replicates and commits within one term, for one set of voters. Meanwhile this
-member sees only the committed and synced part of its log, and serves the lagging followers. Every
-other operation needs the exact end of the log, so the loan must be recalled first. Next:
-`shared_heartbeats`, which replace the group's own heartbeats; `partition.lending`, which recalls
-the loan.
+During a *loan*, the extension (the *borrower*) appends, replicates and commits entries instead of
+Python. A loan is valid for one term and one set of voters. Meanwhile, the Python code sees only the
+committed and synced part of the log, which is enough to replicate to lagging followers. Every other
+operation needs the exact end of the log, so Python must first take the log back (a *recall*).
+
+Read next: `shared_heartbeats` for the heartbeats during a loan, and `partition.lending` for the
+recall.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 
 Reply = AppendReply | HeartbeatReply
 HasLink = Callable[[Peer], bool]
-"""Whether the borrower has a connection to this member."""
+"""A function that returns whether the extension has a connection to a given member."""
 
 
 class FollowerEnd(NamedTuple):
@@ -46,12 +47,13 @@ class FollowerEnd(NamedTuple):
 
 
 class RaftLoan:
-    """Raft's side of one loan."""
+    """The Raft state of one loan."""
 
     def __init__(self, state: State, peers: Sequence[Peer]) -> None:
         self._state = state
         self.peers = tuple(peers)
-        """The followers that the borrower replicates to or, on a follower, the leader."""
+        """On a leader, the followers to which the extension replicates. On a follower, the
+        leader."""
         self.term = state.term
         self.commit_index = state.commit_index
         self.is_leader = state.leading is not None
@@ -64,18 +66,18 @@ class RaftLoan:
         return self._state.scale(timeout_ms)
 
     def begin(self, contacts: BrokerContacts) -> None:
-        """Records that the borrower has taken the log."""
+        """Records that the extension has taken over the log."""
         self._state.sharing = Sharing(contacts, self.peers, self._state.log.last_index)
 
     def end(self) -> None:
-        """Ends the loan. Call it after the recall, once the borrower's progress is recorded."""
+        """Ends the loan. Call it after the recall, once the extension's progress is recorded."""
         shared_heartbeats.stop(self._state)
         self._state.sharing = None
 
     @property
     def shares_heartbeats(self) -> bool:
-        """Whether the group needs neither its own heartbeats nor regular reports of the
-        borrower."""
+        """Whether the group needs neither its own heartbeats nor regular reports from the
+        extension."""
         state = self._state
         is_alone = state.leading is not None and not state.leading.followers
         return is_alone or shared_heartbeats.find_active(state) is not None
@@ -85,8 +87,8 @@ class RaftLoan:
     def is_ended_by(self, sender: Peer, message: Message) -> bool:
         """Whether the loan must be recalled before this message is handled.
 
-        Elections compare the last entries of the logs, and a leader of another term may truncate
-        the log.
+        An election needs a recall because it compares the last entries of the logs. A message of
+        another term needs a recall because a new leader may truncate the log.
         """
         if message.term != self.term:
             return True
@@ -101,7 +103,7 @@ class RaftLoan:
         return is_rejected or message.full or message.nonce != 0
 
     def is_ended_by_tick(self, now_ms: int) -> bool:
-        """Whether a tick would make a follower campaign, or a leader step down."""
+        """Whether a tick would make a follower start an election, or a leader step down."""
         state = self._state
         if state.leading is None:
             shared_heartbeats.extend_election_timeout(state)
@@ -110,7 +112,8 @@ class RaftLoan:
 
     @property
     def has_lost_a_follower(self) -> bool:
-        """Whether Raft has stopped replicating to one of the borrower's followers, to probe it."""
+        """Whether a follower that the extension serves has left the REPLICATE mode, because the
+        leader has to find out again where their logs match (see `progress`)."""
         leader = self._state.leading
         return leader is not None and any(
             leader.followers[peer].mode is not Mode.REPLICATE for peer in self.peers
@@ -126,24 +129,25 @@ class RaftLoan:
 
     @property
     def serves_followers(self) -> bool:
-        """Whether Raft itself replicates to any follower that the borrower does not serve."""
+        """Whether the Python code replicates to any follower that the extension does not serve."""
         leader = self._state.leading
         others = () if leader is None else leader.followers.keys() - self.peers
         return leader is not None and any(
             leader.followers[peer].mode is Mode.REPLICATE for peer in others
         )
 
-    # -- what the borrower has done
+    # -- the extension's progress
 
     def limit_to_log(self, reply: Reply) -> Reply:
-        """Caps a reply at the known end of the log. A follower may have the borrower's entries."""
+        """Caps the indexes in a follower's reply at the last index that Python knows. The follower
+        may already have entries that the extension has not reported to Python yet."""
         last_index = self._state.log.last_index
         if reply.received <= last_index:
             return reply
         return structs.replace(reply, received=last_index, match=min(reply.match, last_index))
 
     def record_sent(self, sent_index: int, inflight_bytes: Sequence[int] = ()) -> None:
-        """Records that the followers were sent the log up to `sent_index`.
+        """Records that the extension has sent the entries up to `sent_index` to the followers.
 
         `inflight_bytes` has the unacknowledged bytes of each follower.
         """
@@ -161,7 +165,8 @@ class RaftLoan:
             self._state.leading.add_uncommitted(last_index, size)
 
     def record_progress(self, progress: Sequence[FollowerProgress], commit_index: int) -> None:
-        """Records the `progress` from the borrower's report. Call it after the log has grown."""
+        """Records the followers' progress and the commit index from a report of the extension. Add
+        the report's entries to the log before calling this method."""
         state = self._state
         last_index = state.log.last_index
         if min(commit_index, last_index) > state.commit_index:
@@ -191,8 +196,9 @@ class RaftLoan:
     def record_activity(self) -> None:
         """Records that entries were appended since the last report.
 
-        With shared heartbeats, the last report may be old. The new entries then do not prove that
-        the leader is still alive.
+        On a follower, new entries normally restart the election timer. With shared heartbeats they
+        do not: reports are then infrequent, so the entries may be too old to prove that the leader
+        is still alive.
         """
         state = self._state
         if state.leading is not None:
@@ -234,12 +240,13 @@ def _offer_as_leader(state: State, leader: LeaderState, has_link: HasLink) -> Ra
 
 
 def _has_committed_in_its_term(state: State, leader: LeaderState) -> bool:
-    """The borrower may commit by counting replicas only if this is true (Raft 5.4.2)."""
+    """Whether the leader has committed an entry of its own term. Only then may the extension treat
+    every entry that a majority has synced as committed (Raft paper, section 5.4.2)."""
     return state.commit_index >= leader.term_start
 
 
 def _list_current(state: State, leader: LeaderState) -> Iterator[Peer]:
-    """The voters that were sent the whole log."""
+    """Yields the voters to which the leader has sent all its entries."""
     for peer in state.other_voters:
         follower = leader.followers[peer]
         is_sound = follower.mode is Mode.REPLICATE and not (follower.full or follower.nonce)

@@ -48,7 +48,7 @@ class Membership(msgspec.Struct, frozen=True, array_like=True):
 
     def encode(self) -> bytes:
         """Returns the content of a membership entry."""
-        assert self.voters, "a group has voters"
+        assert self.voters, "a group must have at least one voter"
         _check(self)
         return _encoder.encode(self)
 

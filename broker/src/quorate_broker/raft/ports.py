@@ -58,7 +58,7 @@ class RaftLog(Protocol):
 
     @property
     def pair(self) -> bytes:
-        """The encoded membership from before this log was lost, if the group had two voters.
+        """If this replica lost its log in a group of two voters, that group's encoded membership.
 
         In all other cases the value is empty. `election` explains why two voters are special.
         """

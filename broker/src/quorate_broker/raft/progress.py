@@ -157,7 +157,7 @@ class Progress:
         self.mark = (self.mark[0], max(self.mark[1], at_ms))
 
     def start_replicating(self) -> None:
-        """Start to pipeline appends, because the probe matched."""
+        """Start to pipeline appends, because the follower has accepted the probe."""
         self.mode = Mode.REPLICATE
         self.probe_sent_ms = None
         self.next = max(self.received, self.match) + 1
@@ -185,8 +185,8 @@ class Progress:
         self.probe_sent_ms = None if moved else now_ms
 
     def start_snapshot(self, packed: PackedSnapshot) -> None:
-        """Start to send a snapshot. If the follower already has part of it, its first reply makes
-        the leader skip that part."""
+        """Start to send a snapshot. A follower that already has part of the snapshot says so in its
+        first reply, and the leader then skips that part."""
         self.mode = Mode.SNAPSHOT
         self.packed = packed
         self.position = 0

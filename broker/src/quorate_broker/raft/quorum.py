@@ -19,7 +19,7 @@ class Outcome(Enum):
 
 def majority(members: int) -> int:
     """Return the number of votes that make a majority of `members` voters."""
-    assert members > 0, "a group has a voter"
+    assert members > 0, "a group must have at least one voter"
     return members // 2 + 1
 
 

@@ -10,9 +10,9 @@ that any survivor knew to be committed.
 - The new leader begins with a membership that contains only itself, so that neither commits nor
   later elections need the lost members. The other survivors rejoin as new members (`changes`).
 - The new leader's term is far above every known term, because the lost members may have held
-  elections that the survivors missed. Each node picks the term from its own range. If this node
-  fails too and the recovery is repeated elsewhere, the two recoveries therefore use different
-  terms.
+  elections that the survivors missed. Each node picks the term from a range that no other node
+  uses. The terms therefore differ even if the new leader fails too, and the recovery is repeated on
+  another node.
 - The recovery is rejected while enough members can vote to elect a leader.
 
 As with any leader, no entry is written before the term is on disk. A crash before that point leaves

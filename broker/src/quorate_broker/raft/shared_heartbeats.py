@@ -7,20 +7,20 @@ its appends. Python takes the log back with a *recall*.
               ^                                               |
               +-- a recall, an unreachable broker, a lagging follower, ReadIndex, `Raft.wake`
 
-Unlike an idle (quiesced) group, such a group keeps appending. The extension replicates the entries,
-sends the commit index, and reports lagging followers. The leader proposes shared heartbeats in a
-normal heartbeat, and a follower agrees if its own log is lent. A broker of an older version ignores
-the proposal.
+Unlike an idle (quiesced) group, a group with shared heartbeats keeps appending. The extension
+replicates the entries, sends the commit index, and reports lagging followers. The leader proposes
+shared heartbeats in a normal heartbeat, and a follower agrees if its own log is lent. A broker of
+an older version ignores the proposal.
 
-Every frame from the leader's broker then counts as the group's heartbeat, and every frame from a
-follower's broker as the follower's reply, so election timeouts and CheckQuorum keep their timing. A
-follower on an unreachable broker does not prevent the other followers from using shared heartbeats.
-Shared heartbeats cannot affect safety: a commit still needs the acknowledgements of a majority, and
-ReadIndex still needs the group's own heartbeats.
+A follower then counts every network frame from the leader's broker as a heartbeat. The leader
+counts every frame from a follower's broker as a reply. Election timeouts and CheckQuorum therefore
+keep their timing. A follower on an unreachable broker does not prevent the other followers from
+using shared heartbeats. Shared heartbeats cannot affect safety: a commit still needs the
+acknowledgements of a majority, and ReadIndex still needs the group's own heartbeats.
 
 A single replica can also fail while its broker stays alive. The broker's periodic status message
-(`node.gossip`) reveals this, and the other members return to the group's own heartbeats. Read next:
-`contacts`, `lending`.
+(`node.gossip`) reports the failure, and the other members return to the group's own heartbeats.
+Read next: `contacts`, `lending`.
 """
 
 from __future__ import annotations
@@ -133,7 +133,8 @@ def answer_proposal(state: State, is_proposed: bool) -> bool:
 
 
 def extend_election_timeout(state: State) -> None:
-    """Restarts the election timer from the last frame of the leader's broker.
+    """Restarts the election timer as of the time when the last frame arrived from the leader's
+    broker.
 
     Call it before reading the timer.
     """

@@ -37,7 +37,7 @@ def pack(state: State, packed: PackedSnapshot | None) -> PackedSnapshot:
     if packed is not None and packed.index == index:
         return packed
     term = state.log.term_at(index)
-    assert term is not None, "the log knows the term before its first entry"
+    assert term is not None, "the term before the log's first entry must be known"
     content = state.log.pack()
     return PackedSnapshot(index, term, content, crc32c(content))
 

@@ -86,7 +86,7 @@ class State:
         settings: RaftSettings,
         random: RandomSource,
     ) -> None:
-        assert hard.term >= log.last_term, "entries of a term that was never journaled"
+        assert hard.term >= log.last_term, "the log's last term must not exceed the stored term"
         self.group = member.group
         self.me = member.me
         self.throttle = member.throttle
@@ -119,8 +119,8 @@ class State:
         self.surviving_voter = (
             self._other_of(membership.decode(log.pair).voter_sets) if log.recovering else None
         )
-        """If this replica lost its log in a group of two voters, the other voter. That voter still
-        has every committed entry. None in all other cases."""
+        """The other voter, if this replica has lost its log in a group of two voters. That voter
+        still has every committed entry. In all other cases, the value is None."""
         self.recovery_index: int | None = None
         """The index that a replica must reach to finish recovering from a lost log."""
 
@@ -128,7 +128,7 @@ class State:
         self.deadline_ms: int | None = None
         """When to start an election if no broker is overloaded; None until the first tick."""
         self.leader_contact_ms = NEVER_MS
-        """When the leader's last message arrived. For `election_min_ms`, no vote is granted."""
+        """When the leader's last message arrived. Votes are then refused for `election_min_ms`."""
         self.votes: dict[Peer, bool] = {}
         self.quiesced = False
         """Whether this follower expects no heartbeats because the group is idle (`quiescence`)."""
@@ -176,8 +176,8 @@ class State:
     def may_campaign(self) -> bool:
         """Whether this member may start an election. It must be a voter with an intact log.
 
-        A removed voter may campaign too, until it knows that its removal is committed, because it
-        may be the only member that can lead (Ongaro's dissertation, 4.2.2).
+        A removed voter may campaign too, until it knows that its removal is committed. Until then,
+        it may be the only member that can win an election (Ongaro's dissertation, 4.2.2).
         """
         if self.log.recovering:
             return False
@@ -215,7 +215,7 @@ class State:
     # ------------------------------------------------------------------------------------ roles
 
     def become(self, role: Role) -> None:
-        assert role in _MOVES[self.role], f"no way from {self.role} to {role}"
+        assert role in _MOVES[self.role], f"invalid transition from {self.role} to {role}"
         self.role = role
 
     def follow(self, term: int, leader: Peer | None) -> None:
@@ -269,7 +269,7 @@ class State:
         self.matched = self.acked = index
 
     def commit(self, index: int) -> None:
-        assert self.commit_index <= index <= self.log.last_index, "commits only grow"
+        assert self.commit_index <= index <= self.log.last_index, "commit index out of range"
         self.commit_index = index
 
     # ----------------------------------------------------------------------------------- outbox

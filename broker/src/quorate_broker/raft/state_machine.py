@@ -2,7 +2,7 @@
 
 `handle` and `expire` make decisions and return an `Outcome`. State changes only in `replay`, which
 receives exactly the records of the outcomes, in log order. The leader replays records when it
-appends them, and the other replicas when they are committed (`partition.hosted` drives this). State
+appends them, and the other replicas replay them after the commit (see `partition.hosted`). State
 machines read no clock: the monotonic `now_ms` is an argument, and any time that must survive a
 restart is written into the records.
 

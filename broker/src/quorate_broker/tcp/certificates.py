@@ -89,7 +89,8 @@ def _list_authority_names(truststore: str, read: Read) -> list[bytes]:
     does not find its CA in the list sends no certificate.
     """
     trusted = map(x509.parse, read_certificates(truststore, read) if truststore else ())
-    # A truststore may also hold individual client certificates. For those, list the issuer.
+    # A truststore may also hold individual client certificates. List the issuer of such a
+    # certificate instead of its subject.
     names = {one.subject_der if one.is_authority else one.issuer_der: None for one in trusted}
     size = sum(2 + len(name) for name in names)
     if size > MAX_AUTHORITY_NAMES_BYTES:

@@ -44,7 +44,8 @@ def allow_native_records(context: ssl.SSLContext) -> ssl.SSLContext:
 
 
 class OpenSslRecords:
-    """The OpenSSL record layer. Every connection starts with it, and `NativeRecords` mimics it."""
+    """The OpenSSL record layer, with which every connection starts. `NativeRecords` has the same
+    interface."""
 
     def __init__(self, context: ssl.SSLContext, server_hostname: str | None) -> None:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()

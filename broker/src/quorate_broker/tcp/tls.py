@@ -4,9 +4,9 @@
                                      (its transport)
 
 asyncio's own `SSLProtocol` has three drawbacks. First, each connection holds 256 KiB, even when it
-is idle. Second, a response of 50 MB is encrypted in one turn (iteration) of the event loop, and is
-then kept in addition to the plaintext until the client has read it. Third, failed handshakes are
-not logged.
+is idle. Second, a response of 50 MB is encrypted in one turn (iteration) of the event loop, and
+both the ciphertext and the plaintext then stay in memory until the client has read the response.
+Third, failed handshakes are not logged.
 
 In this module, all connections of a port share one buffer, and a response is encrypted only as fast
 as the client reads it. Only a few handshakes run in each turn of the event loop, because a thousand
@@ -648,8 +648,8 @@ async def connect(
 
     If the context checks host names, the certificate must also match the host of `address`. Raises
     OSError with the reason if the connection fails. Failures after this function has returned go to
-    `report_failure`. They include a rejected client certificate, which TLS 1.3 reports only after
-    the client has completed its handshake.
+    `report_failure`. One such failure is a rejected client certificate, which TLS 1.3 reports only
+    after the client has completed its handshake.
     """
     loop = asyncio.get_running_loop()
     connected: asyncio.Future[None] = loop.create_future()

@@ -3,9 +3,9 @@
 The append journal is a write-ahead log that all partitions share. A small write is synced in the
 journal, so its segment file can be synced later.
 
-The writer (the native extension) alternates between two files. When one is full, a single sync of
-the file system makes its records durable in their segments, and the file can be reused. While both
-files are full, the writer bypasses the journal and syncs each segment directly. The journal
+The writer (the native extension) alternates between two files. When one file is full, a single sync
+of the file system makes its records durable in their segments, and the file can be reused. While
+both files are full, the writer bypasses the journal and syncs each segment directly. The journal
 therefore never grows and never blocks a write.
 
 Replaying the journal after a crash must not bring back data that a log has removed. Before a

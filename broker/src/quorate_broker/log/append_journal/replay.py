@@ -76,9 +76,9 @@ def restore_segments(disk: Disk, contents: Contents, may_be_stale: bool) -> None
     A record is written even if the segment already appears to contain it, because after a failed
     sync the kernel may return pages that never reached the disk.
 
-    `may_be_stale` means that the journal is damaged or older than the segments. It could then
-    contain records that the log has since truncated. In that case a record only fills in missing
-    (zero) data, and never overwrites anything else.
+    `may_be_stale` means that the journal is damaged or older than the segments. The journal could
+    then contain records that the log has since truncated. With this flag, a record therefore only
+    fills in missing (zero) data, and never overwrites anything else.
     """
     paths = filter(disk.exists, contents.segments)
     while some := list(itertools.islice(paths, _OPEN_SEGMENTS)):

@@ -8,8 +8,8 @@ from the old segments.
     plan (loop)  ->  Cleaning.run (thread): survey, map of keys, rewrite  ->  Log.swap (loop, a job)
 
 A segment can be cleaned if it is sealed (no longer active), all its records are committed, and its
-transactions have ended. It must also lie before the replica's checkpoint. A restart replays the
-batch headers after the checkpoint, so those must stay intact.
+transactions have ended. The segment must also lie before the replica's checkpoint, because a
+restart rebuilds the producer state from the batch headers after the checkpoint.
 
 Segments are rewritten in offset order, so a tombstone is never removed before the records that it
 deletes. Each run has a limit on its memory and on the bytes that it writes. The callback `spent`
@@ -76,8 +76,8 @@ def plan(
     """Returns a cleaning if one is worthwhile, or None. Runs on the event loop and reads no file.
 
     `clean_below` is the last stable offset, below which all transactions have ended. `held_by_all`
-    is the offset up to which every replica has the log. Only tombstones below it may be removed, so
-    pass 0 if it is unknown.
+    is the offset up to which every replica has the log. Only tombstones below that offset may be
+    removed, so pass 0 if the offset is unknown.
     """
     if log.corrupt is not None or log.failed is not None or log.swapping:
         return None
@@ -245,8 +245,8 @@ class Cleaning:
             _remove(outputs)
             raise
         if not done and clean_to == self._clean_to:
-            # No progress is possible until the segment that ends an open transaction can be cleaned
-            # too.
+            # An open transaction blocks the cleaning until the segment with its marker can be
+            # cleaned too.
             return None
         return CleanerResult(
             segments=tuple(done),

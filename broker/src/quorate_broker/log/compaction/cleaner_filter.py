@@ -6,9 +6,9 @@ Compaction removes records that are superseded by a newer record with the same k
 aborted records, records before the log start offset, and records without a key.
 
 A tombstone (a record without a value) takes two compaction runs, or *cleanings*, to remove
-(KIP-534). The first removes the key's older records, and stamps the batch with a delete horizon
-that is `delete.retention.ms` in the future. A cleaning after that time removes the tombstone, on
-two conditions:
+(KIP-534). The first cleaning removes the key's older records, and stamps the batch with a delete
+horizon that is `delete.retention.ms` in the future. A cleaning after that time removes the
+tombstone, on two conditions:
 
 - Every replica has the tombstone (`held_by_all`). Otherwise a lagging replica would keep the old
   value forever, and would serve that value if it became the leader.
@@ -74,8 +74,8 @@ class Filter:
         self._transactions = transactions
         self._tombstones_stay = False
         self._remaining: set[int] = set()
-        """The producers whose current transaction still has a batch, so that its marker must
-        stay."""
+        """The producers whose current transaction still has a batch in the log. The marker of such
+        a transaction must be kept."""
 
     def apply(self, found: SegmentEntry) -> bytes | bytearray | memoryview | Gap:
         """Returns `found.data` itself if the entry is unchanged, and otherwise the replacement."""

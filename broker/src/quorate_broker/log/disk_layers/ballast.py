@@ -43,8 +43,9 @@ _BLOCK = 4096
 """The disk block size. Writes up to this size may use the whole ballast, because they may be
 essential Raft entries, such as a new log start offset."""
 _RESERVED_HALVES = {".log": 1, ".copy": 2, ".cleaned": 2}
-"""The part of the ballast that a write must leave untouched, by file suffix: 1 is half, 2 is all.
-Segments may use half of the ballast. Temporary files of recovery and compaction may not use it."""
+"""The part of the ballast that a write must leave unused, by file suffix. The value 1 means half of
+the ballast, and 2 means all of it. Segments may use one half. Temporary files of recovery and
+compaction may not use the ballast at all."""
 _UNLIMITED = 1 << 62
 _TRIES = 4
 """The maximum number of retries. If more space has not helped by then, the disk probably lacks
@@ -74,7 +75,8 @@ class BallastDisk(DiskLayer):
         self._has_shrunk = False
         """Whether the ballast has released space that it has not regained yet."""
         self._kept: dict[int, int] = {}
-        """For each open file, the part of the ballast that it must not use: 1 is half, 2 is all."""
+        """For each open file, the part of the ballast that its writes must leave unused (see
+        `_RESERVED_HALVES`)."""
         self._guard = threading.Lock()
 
     def report_after(self, size: int) -> None:
@@ -231,7 +233,8 @@ class BallastDisk(DiskLayer):
 
     @contextlib.contextmanager
     def _handle_full_disk(self) -> Iterator[None]:
-        """Handles a full disk during a sync, since some file systems allocate space only then."""
+        """Handles a full disk during a sync, since some file systems allocate space only when they
+        sync."""
         try:
             yield
         except OSError as error:

@@ -6,7 +6,8 @@
 3. If the scan stops at invalid bytes, the data after them decides what happens. If no valid batch
    follows, a crash interrupted the last write (a torn write), and the rest is truncated. If a valid
    batch follows, synced data has changed, so the log is marked as corrupt and left untouched. The
-   exception is an all-zero sector in the newest segment. Disks write sectors in any order, so this
+   exception is invalid data in the newest segment that includes an all-zero sector. Disks write
+   sectors in any order, so a crash can leave an unwritten sector before a valid batch. This case
    also counts as a torn write.
 4. The tail is copied to a new segment file and synced, and the old file is truncated at the
    checkpoint. Syncing the old file would not be enough: after a failed sync, the page cache can
@@ -388,8 +389,9 @@ class _Recovery:
     def _copy(self, segment: Segment, parts: list[_Source], files: ExitStack) -> _Copy:
         """Copy the scanned parts, and any earlier data of the segment, to a new file.
 
-        There is normally one part. If a tail holds only Raft's internal entries, which have no
-        offsets, its new segment would get the same name as the next file. The two are then merged.
+        There is normally one part. A tail that holds only Raft's internal entries covers no
+        offsets. Segments are named after their first offset, so the copy of that tail would get the
+        same name as the next file. The tail and that file are then merged.
         """
         name = f"{self.path}/{segment.name}{COPY}"
         writing = files.enter_context(opened(self.disk, name, create=True))
@@ -417,8 +419,8 @@ class _Recovery:
         """Verifies the copy. It replaces the original, so it must not contain bytes from a faulty
         read.
 
-        If the original is invalid at the same position, the log is corrupt. The scan cannot have
-        noticed that if the position lies before the checkpoint.
+        If the original is invalid at the same position, the log is corrupt. The earlier scan can
+        miss this corruption, because it reads only the data after the checkpoint.
         """
         segment = copy.segment
         sound = self._valid_until(copy.handle, segment)

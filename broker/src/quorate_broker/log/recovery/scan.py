@@ -34,7 +34,7 @@ class SegmentTail:
     valid_at: int | None
     """The position of the first valid batch after the invalid bytes, or None."""
     is_hole: bool = False
-    """Whether some of the bytes before that batch never reached the disk."""
+    """Whether some of the bytes before the batch at `valid_at` never reached the disk."""
 
 
 def data_end(disk: Disk, handle: int, begin: int) -> int:

@@ -1,4 +1,4 @@
-"""Tracks the changes of Raft membership and of the log start offset that a log contains.
+"""Tracks the log entries that change the Raft membership or the log start offset.
 
 Each change is an internal entry in the log, which clients never see. This module records a change
 with its Raft index, so that a truncation can undo it. The state is saved in every checkpoint, so it
@@ -82,4 +82,4 @@ def decode_start(content: bytes) -> int:
     try:
         return _start_decoder.decode(content)
     except msgspec.DecodeError as error:
-        raise CorruptLogError(f"a log start that cannot be read: {error}") from error
+        raise CorruptLogError(f"a LOG_START entry cannot be read: {error}") from error

@@ -150,8 +150,8 @@ class SparseIndex:
         return self.entry(max(0, after - 1))
 
     def cut(self, position: int) -> BatchLocation | None:
-        """Remove the entries at or after `position`, and also the last entry before `position`.
-        Returns the place of that last entry.
+        """Truncate the index, starting with the last entry before `position`. Returns the place of
+        that entry.
 
         The caller adds the batches between that place and `position` again, to restore the CRC and
         the timestamp.

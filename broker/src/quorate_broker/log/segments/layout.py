@@ -115,8 +115,8 @@ class Layout:
         self.recovering = False
         """Whether the log may lack entries that this replica once acknowledged."""
         self.pair = b""
-        """The encoded membership of a two-voter group, kept while this log is `recovering`. See
-        `recovery.quarantine`."""
+        """If this replica has lost its log in a group of two voters, that group's encoded
+        membership. It is kept while the log is `recovering`. See `recovery.quarantine`."""
 
     @property
     def first_index(self) -> int:
@@ -199,9 +199,9 @@ class Layout:
     def restart_after(self, prefix: Prefix) -> None:
         """Drop everything; the next entry is the one after `prefix`.
 
-        The log is now empty, so its start offset cannot lie after the end of the prefix. If the
-        leader's start offset is higher, this log catches up when it replicates the entry that set
-        it.
+        The log is now empty, so its start offset cannot lie after the end of the prefix. The
+        leader's start offset may be higher. This log adopts the higher offset later, when it
+        replicates the entry that moved the log start.
         """
         self.start_offset = min(prefix.start_offset, prefix.offset)
         self.next_offset = prefix.offset
@@ -218,8 +218,8 @@ class Layout:
         self.control.drop_starts_up_to(offset)
 
     def drop_before_start(self, committed: int) -> list[Segment]:
-        """Drops and returns the sealed segments that lie before the log start offset and have no
-        entry after the index `committed`."""
+        """Drops and returns the sealed segments before the log start offset. A segment is kept if
+        it has an entry after the index `committed`."""
         offset = self.start_offset
         gone = 0
         while (

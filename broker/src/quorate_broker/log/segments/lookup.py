@@ -64,7 +64,7 @@ def _greatest_in(log: IndexedLog, segment: Segment, end_offset: int) -> int:
     greatest = NO_TIME
     if segment.base_offset >= log.start_offset:
         # An index entry stores the highest timestamp of all earlier batches, so only the batches
-        # after it have to be read.
+        # after the index entry have to be read.
         entry = log.query_index(segment, lambda index: index.last_before(end_offset))
         greatest = entry.time
     else:

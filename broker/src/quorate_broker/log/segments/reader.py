@@ -156,7 +156,7 @@ class SegmentReader:
         except batch.BatchError as error:
             raise self._corrupt(place, str(error)) from error
         if reason is None and self._terms.at(place.index) != header.leader_epoch:
-            reason = f"term {header.leader_epoch} where the term table says otherwise"
+            reason = f"term {header.leader_epoch} does not match the term table"
         if reason is not None:
             raise self._corrupt(place, reason)
 

@@ -1,4 +1,7 @@
-"""Lends the connection of a producer or consumer to the native data path.
+"""Lends a client's connection to the native data path (the Rust extension).
+
+While the connection is *lent*, the data path serves its requests instead of Python. The data path
+gets a *grant* with the client's permissions and topic settings. A loan begins and ends as follows:
 
     producer: Python starts a Produce request -> Python starts no further request
               -> all requests in progress are answered -> the data path takes the connection
@@ -38,13 +41,12 @@ if TYPE_CHECKING:
     from quorate_native import Returned, Session
 
 LEAST_REQUESTS, MOST_REQUESTS = 8, 512
-"""The lower and upper bound of the number of requests after which a client counts as busy. The
-number doubles after each short loan."""
+"""A client counts as busy after `LEAST_REQUESTS` requests. This threshold doubles after each short
+loan, up to `MOST_REQUESTS`."""
 SHORT_LOAN_MS = 1_000
 PAUSE_MS_PER_REQUEST = 5
-"""After a short loan, the connection of a client that is not busy is not lent again for a while.
-The pause is `PAUSE_MS_PER_REQUEST` times the number of requests after which the client counts as
-busy."""
+"""After a short loan, a connection is lent again only when its client is busy or a pause has
+passed. The pause is `PAUSE_MS_PER_REQUEST` times the current threshold for a busy client."""
 REQUEST_BYTES = 32 << 10
 """A Produce request counts as one additional request for every `REQUEST_BYTES` of its size. A Fetch
 request whose offsets have advanced also counts as several requests."""
@@ -72,20 +74,22 @@ class ClientLending(Protocol):
 
     @property
     def has_loans(self) -> bool:
-        """Whether any log is lent. If no log is lent, the data path would return a producer's
+        """Whether the data path currently appends to any log. If not, it would return a producer's
         connection immediately."""
         ...
 
     def subscribe(
         self, loan: ConnectionLoan, grant: grants.ReadGrant, offsets: Offsets, request: FetchRequest
     ) -> grants.Subscription | None:
-        """Return the subscription, or None if the data path cannot answer `request`."""
+        """Describe the consumer's partitions for the data path. Returns None if the data path
+        cannot answer `request`."""
         ...
 
     def lend_quotas(self, loan: ConnectionLoan) -> list[Allowance | None]:
         """Return one allowance for each element of `loan.quotas`.
 
-        The allowances are lent until `remove` is called.
+        An allowance is a share of a quota that the data path may use without asking Python. The
+        allowances are valid until `remove` is called.
         """
         ...
 
@@ -118,13 +122,14 @@ class ConnectionLoan:
         self._is_due = False
         self._lent_ms = self._paused_until_ms = NEVER_MS
         self._waited_ms = 0
-        """How long the data path held the unanswered request that it returned together with the
-        connection."""
+        """If the data path returned the connection with an unanswered request, the time for which
+        that request has already waited."""
         self._topics: BoundedMap[uuid.UUID, None] = BoundedMap(MAX_TOPICS)
         self._offsets: Offsets = BoundedMap(MAX_PARTITIONS)
         self._requests_before_return: int | None = None
-        """The number of requests that the data path answered before it returned the next request.
-        None if the next request does not come from the data path."""
+        """The number of requests that the data path answered during the last loan. It is set only
+        if the data path returned an unhandled request, and only until Python counts that
+        request."""
         self._declines_sessions = False
         self._transactional_id: str | None = None
         self._grant: grants.Grant | grants.ReadGrant | None = None
@@ -152,8 +157,9 @@ class ConnectionLoan:
     def _count_fetch(self, call: Call, request: FetchRequest, answered: int | None) -> bool:
         """Count a Fetch request, and return whether a new loan could answer it.
 
-        A request that the data path has returned gets a new loan only if the request adds a
-        partition or opens a session. No request gets more than one new loan.
+        If the data path has just returned this request unanswered, a new loan helps only if the
+        request adds a partition or opens a fetch session. If the new loan returns the request too,
+        Python answers it.
         """
         known = len(self._offsets)
         moved = self._record_offsets(request)
@@ -180,8 +186,8 @@ class ConnectionLoan:
     def _may_lend_quiet(self) -> bool:
         """Whether the connection may be lent although its client is not busy.
 
-        The quota allowances of a lent connection are renewed ten times a second, which is
-        worthwhile only for a busy client.
+        The connection of a client with quotas is lent only if the client is busy, because Python
+        has to renew the data path's share of each quota ten times a second.
         """
         if self._context.clock.monotonic_ms() < self._paused_until_ms:
             return False
@@ -225,7 +231,7 @@ class ConnectionLoan:
         a consumer, `fetch` is the first request in `received`.
         """
         lending = self._lending
-        assert lending is not None, "only a broker with a data path lends"
+        assert lending is not None, "a loan requires the native data path"
         self._lent_ms = self._context.clock.monotonic_ms()
         self._grant = grant = self._make_grant()
         self.quotas, path = self._find_quotas(), lending.sockets.path
@@ -286,7 +292,7 @@ class ConnectionLoan:
             self._end(0, None)
 
     def _end(self, taken: int, session: Session | None) -> None:
-        assert self._lending is not None, "only a broker with a data path lends"
+        assert self._lending is not None, "a loan requires the native data path"
         self._lending.remove(self, session)
         now_ms = self._context.clock.monotonic_ms()
         is_brief = now_ms - self._lent_ms < SHORT_LOAN_MS

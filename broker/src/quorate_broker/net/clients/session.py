@@ -106,8 +106,8 @@ class Session:
         """The SASL identity, or None until the client has authenticated with SASL."""
         self.client = Client(principal, host)
         self._last_deletion = self._context.authenticator.last_deletion(principal)
-        """The sequence number of this user name's last deletion, at the time of authentication. If
-        the number increases, the user has been deleted since, and the session is revoked."""
+        """The result of `last_deletion` for this user when the client authenticated. A higher
+        result means that the user has been deleted since, which revokes the session."""
         self.expects_token = False
         """Whether the next frame is a SASL token without a header."""
 

@@ -3,7 +3,7 @@
 Every connection attempt (a "dial") resolves the host name again, since a broker's address may have
 changed. After a failed attempt, the dialer backs off for up to a second. For several seconds after
 a pod has started, DNS may return an old address or no address. The dialer therefore alternates
-between the DNS result and the IP address from which that broker has connected to this one.
+between the DNS result and the IP address from which the other broker's inbound connections come.
 
 The `bulk` connection carries appends, and the `control` connection carries everything else. The
 loss of a control connection is reported to the node immediately. Read next: `acceptor`, the other
@@ -73,8 +73,8 @@ class PeerDialer:
     def replace_outdated(self, tasks: asyncio.TaskGroup) -> None:
         """Replace the outbound connections whose use of TLS does not match `rpc.ssl.mode`.
 
-        An old connection stays in use until the peer closes it, which the peer does when the new
-        connection is established.
+        An old connection stays in use until its replacement is established. The peer then closes
+        the old connection.
         """
         dials_tls = self.tls is not None and self.tls.dials_tls
         for remote in self._registry.remotes.values():

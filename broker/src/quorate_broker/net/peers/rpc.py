@@ -141,7 +141,7 @@ class FrameReader:
         while self._have - at >= 4:
             size = 4 + int.from_bytes(self._scratch[at : at + 4], "big")
             if not _HEADER.size <= size <= self.limit + 4:
-                raise FrameError(f"a frame claims {size} bytes")
+                raise FrameError(f"a frame claims an invalid length of {size} bytes")
             if size > self._have - at:
                 if size > _SCRATCH:
                     self._grow(at, size)
@@ -231,7 +231,7 @@ class RpcProtocol(asyncio.BufferedProtocol):
     def lend(self, sockets: LentSockets) -> int | None:
         """Hand the socket over to the native data path, after sending the queued frames.
 
-        Returns the socket's id, or None if the socket cannot be lent now.
+        Returns the socket's id, or None if the socket cannot be handed over now.
         """
         if self._transport is None or self._transport.is_closing():
             return None

@@ -1,8 +1,8 @@
 """Sends the markers that end a producer's transaction to the leaders of its partitions.
 
 The transaction coordinator sends one request to each broker that leads some of the partitions. The
-request is sent as the broker, not on behalf of the client. The receiving broker checks the producer
-and coordinator epochs, and writes the markers. Read next: `partition.transaction_table`, which
+request uses the broker's identity, not the client's. The receiving broker checks the producer and
+coordinator epochs, and writes the markers. Read next: `partition.transaction_table`, which
 implements the checks.
 """
 

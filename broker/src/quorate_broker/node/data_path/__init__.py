@@ -1,1 +1,4 @@
-"""Runs the native data path, and lends logs and connections to it. Read `data_path` first."""
+"""Runs the native data path, a Rust extension that handles Produce, replication and Fetch.
+
+This package hands logs and connections over to the extension. Read `data_path` first.
+"""

@@ -1,10 +1,13 @@
-"""Tracks the client connections that are lent to the native data path.
+"""Tracks the client connections that the native extension serves instead of Python.
 
-It also tracks the state of the partitions that the consumers on these connections read. A
-consumer's loan is revoked in the same event loop iteration in which that state changes. The state
-consists of the leader, the log start offset and the log's own loan. For a log that is not lent, it
-also includes the high watermark and the last stable offset. Next: `net.clients.connection_loan`,
-`api.grants`.
+Such a connection is *lent* to the extension until Python revokes the *loan* or the extension
+returns the connection. A log is lent while the extension appends to it.
+
+The extension serves a consumer from the state that its partitions had at the start of the loan. If
+that state changes, this module revokes the loan in the same event loop iteration. The state
+consists of the leader, the log start offset and the current loan of the log. If the log is not
+lent, the state also includes the high watermark and the last stable offset. Next:
+`net.clients.connection_loan`, `api.grants`.
 """
 
 from __future__ import annotations
@@ -97,7 +100,7 @@ class ClientLending:
             self._context.fetch_sessions.release_unused(consumer.subscription.session.id)
 
     def review(self) -> None:
-        """Review all lent connections, because the metadata or settings have changed."""
+        """Takes back each connection whose permissions, quotas or topic settings have changed."""
         for loan in self._lent:
             loan.review()
 
@@ -111,7 +114,8 @@ class ClientLending:
                     loan.revoke()
 
     def find_leader(self, topic_id: uuid.UUID, index: int, socket_id: int) -> LeaderHint | None:
-        """Returns a partition's leader, with the address for the client on this lent socket."""
+        """Returns a partition's leader, with the address that the client on `socket_id` must
+        use."""
         loan = self.sockets.find_owner(socket_id)
         topic = self._context.image.topics_by_id.get(topic_id)
         if topic is None or not isinstance(loan, ConnectionLoan):
@@ -157,7 +161,8 @@ class ClientLending:
         return subscription
 
     def _reserve_session(self, request: fetch.FetchRequest, version: int) -> grants.Session | None:
-        """Creates a session without partitions. The extension adds the request's partitions."""
+        """Creates a fetch session without partitions. The extension adds the request's
+        partitions."""
         slots = self._context.settings.max_incremental_fetch_session_cache_slots
         now_ms = self._context.clock.monotonic_ms()
         session_id = self._context.fetch_sessions.reserve(request, version, slots, now_ms)

@@ -1,14 +1,21 @@
-"""Runs a broker's native data path: lends logs to the native extension, and applies the extension's
-reports.
+"""Runs a broker's native data path, the Rust extension for Produce, replication and Fetch.
 
-    every 100 ms            one round: renew the lease and the allowances, send each broker one
-                            heartbeat, and take the reports of the logs that need Python
-    the extension's event   take urgent reports, received sockets and ended writes
-    metadata, settings      `review`: revoke grants and recall loans whose conditions have changed
+Python *lends* a log to the extension, which then appends to the log and sends *reports* about the
+new entries. A *recall* ends the loan. This module acts on three occasions:
+
+- Every 100 ms, it runs a *round*. The round renews the extension's lease, without which the
+  extension stops serving, and gives the extension new shares of the clients' quotas. It also sends
+  each broker one heartbeat, and applies the reports that are due.
+
+- When the extension signals an event, this module handles urgent reports, returned sockets and
+  finished writes.
+
+- When the metadata or the settings change, `review` takes back the affected logs and connections.
 
 Python's work per round does not grow with the number of lent logs. Logs are lent only while the
-disk has ample space, because on an almost full disk every write must be counted when it starts.
-Next: `partition.lending`, `client_lending`.
+disk has ample space. On an almost full disk, Python must count every write when it starts, but
+Python learns of the extension's writes only afterwards. Next: `partition.lending`,
+`client_lending`.
 """
 
 from __future__ import annotations
@@ -48,14 +55,15 @@ log = logging.getLogger(__name__)
 
 MAX_ROUND_MS = 100
 QUIET_REPORTS = 4
-"""The maximum number of logs with non-urgent changes that one round reports. Python requests the
-report of any other log when it needs that log's state."""
+"""The maximum number of non-urgent reports that one round collects. Python requests the report of
+any other log when it needs that log's state."""
 ROUNDS_PER_TIMEOUT = 4
 SPACE_MARGIN_BYTES = 256 << 20
-"""Logs are lent only if the free space exceeds the threshold for scarce space by this amount. A
-broker cannot write this much between two checks of the free space."""
+"""Logs are lent only while the free space is at least this margin plus twice the disk's reserve
+(`storage.min.free.bytes`). A broker cannot write this much between two checks of the free space."""
 HUNG_DISK_MS = 2_000
-"""The disk counts as hung while a write is still running this long after its loan was recalled."""
+"""The disk counts as hung if a write of the extension is still running this long after the
+recall."""
 MAX_AUTOMATIC_THREADS = 16
 RETRIED = frozenset({*FULL, errno.EMFILE, errno.ENFILE})
 """If a write of the extension fails with one of these errors, Python repeats the write."""
@@ -91,7 +99,7 @@ class DataPath:
         storage: Storage,
         environment: NativeEnvironment,
     ) -> None:
-        assert isinstance(parts.peers, Mesh), "real sockets"
+        assert isinstance(parts.peers, Mesh), "the native data path needs real sockets"
         self._parts, self._mesh = parts, parts.peers
         self._disk_space, self._ballast, self._timer, self._group_commit = storage
         self._journal = storage.group_commit.journal
@@ -116,7 +124,8 @@ class DataPath:
         self._contact_timeout_ms = loan_spec.choose_contact_timeout_ms(topic_raft(settings))
         self._round_s = min(MAX_ROUND_MS, self._contact_timeout_ms / ROUNDS_PER_TIMEOUT) / 1000
         self._partitions: dict[int, Partition] = {}
-        """The partition of each loan, until it is recalled and its last write has ended."""
+        """The partition of each loan. An entry stays until the loan is recalled and the extension's
+        last write has ended."""
         self._loan_ids: dict[Partition, int] = {}
         self._writing_since_ms: dict[int, int] = {}
         """The time since which each recalled loan has been waiting for its last write."""
@@ -127,7 +136,8 @@ class DataPath:
         self._timer.other_syncs.append(self._list_syncs)
 
     def close(self) -> None:
-        """Close the data path after all logs. Blocks while a write of the extension is running."""
+        """Close the data path. The logs must be closed first. Blocks while a write of the extension
+        is running."""
         if self._next_round is not None:
             self._next_round.cancel()
         self._timer.other_syncs.remove(self._list_syncs)
@@ -153,7 +163,7 @@ class DataPath:
     # -- lending
 
     def lend(self, partition: Partition) -> None:
-        """Lend the end of the partition's log, if that is possible now."""
+        """Lend the partition's log to the extension, if that is possible now."""
         replica, manager = partition.replica, self._parts.replica_manager
         spec = manager.spec_of(partition)
         if spec is None or manager.is_internal(partition):
@@ -204,7 +214,7 @@ class DataPath:
             del self._partitions[loan_id], self._loan_ids[partition]
 
     def review(self) -> None:
-        """Review all loans, because the metadata or settings have changed."""
+        """Take back the logs and connections that a change of the metadata or settings affects."""
         self._path.resize(self._parts.settings.disk_threads)
         self._start_group_commit()
         self.clients.review()
@@ -212,7 +222,7 @@ class DataPath:
             self.review_partition(partition)
 
     def partition_driven(self, partition: Partition) -> None:
-        """Update the loans after a partition has applied its effects, or was closed."""
+        """Update the loans after a partition has processed its inputs, or was closed."""
         self._drop_recalled(partition)
         self.clients.review_partition(partition)
 
@@ -326,8 +336,9 @@ class DataPath:
         self._sockets.deliver(received)
 
     def _apply(self, reports: list[Report]) -> None:
-        """Apply all reports before handling their effects, so that no recall or later report is
-        processed before an earlier report."""
+        """Apply the reports to their replicas. The resulting I/O and failures are handled only
+        after the last report, because a recall or a newer report must not overtake these
+        reports."""
         now_ms = self._parts.clock.monotonic_ms()
         failures = []
         for report in reports:
@@ -346,8 +357,8 @@ class DataPath:
     # -- writes
 
     def _end_write(self, ended: EndedWrite) -> None:
-        """End a recalled loan's last write. As in `BallastDisk`, a write that found the disk full
-        is retried. A failed sync is never retried."""
+        """Handle the end of a write that was still running at the recall. As in `BallastDisk`, a
+        write that found the disk full is retried. A failed sync is never retried."""
         partition = self._partitions.pop(ended.id)
         del self._loan_ids[partition]
         self._writing_since_ms.pop(ended.id, None)

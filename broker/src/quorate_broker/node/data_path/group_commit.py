@@ -1,4 +1,8 @@
-"""Starts the append journal when the cluster allows it, and keeps its files usable."""
+"""Starts the append journal when the cluster's feature level allows it, and recycles its files.
+
+The append journal is a write-ahead log that all partitions share, so that many small writes need
+only one sync (group commit).
+"""
 
 from __future__ import annotations
 
@@ -79,13 +83,14 @@ class GroupCommit:
             log.warning("The append journal is not used until the next start: the disk is full")
 
     def reuse_full_files(self) -> None:
-        """Recycle the journal's full files. Call this regularly while logs are lent."""
+        """Recycle the journal's full files. Call this regularly while the native extension appends
+        to any log."""
         if self._job is not None and self._job.done() and self.journal.has_full_file:
             self._submit(self.journal.reuse_full_files)
 
     async def stop(self) -> None:
-        """Stop the journal. Call this before the logs close, because each log would otherwise write
-        a release record for its segment."""
+        """Stop the journal. Call this before the logs close, because each log would otherwise have
+        to write a journal record that cancels its earlier records."""
         self._may_start = False
         if self._job is not None:
             await self._job

@@ -1,9 +1,10 @@
 """Runs the most common log job (one write and one sync) in threads of the native extension.
 
 A Python thread takes the global interpreter lock (GIL) three times for such a job, and each time
-the event loop has to release the lock. Native threads never take the lock. They bypass the disk
-layers, so this module reports their writes to those layers. More complex jobs, and writes that
-found the disk full, run in Python (`log.jobs`, the reference implementation). Next: `disks`.
+the event loop has to release the lock. Native threads never take the lock. They also bypass the
+wrappers that count written bytes and measure the duration of syncs (`log.disk_layers`), so this
+module reports each write to those wrappers. More complex jobs, and writes that found the disk full,
+run in Python (`log.jobs`, the reference implementation). Next: `disks`.
 """
 
 from __future__ import annotations

@@ -71,7 +71,7 @@ def find_surplus(
     """Return the deleted topics to purge so that the rest fits into `limit_bytes`. The most
     recently deleted topics are kept.
 
-    A topic that exceeds the limit on its own is purged without displacing any other topic.
+    A topic that exceeds the limit on its own is purged and does not count towards the limit.
     """
     surplus: list[uuid.UUID] = []
     for topic_id in reversed([*deleted]):

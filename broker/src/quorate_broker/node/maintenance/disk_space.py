@@ -14,13 +14,14 @@ metadata record. Offset commits are also still written, until half of the ballas
 half is kept for a restart. Meanwhile `space_reclaimer` deletes expendable data, such as expired
 records.
 
-Followers make one exception. If the leader is also low on space, they accept the entries that the
-leader has already appended (`raft.following`). Deleting a segment requires a committed entry that
-advances the log start offset, and that entry cannot commit before the earlier entries do.
+A follower with low space still appends in one case. If the leader is also low on space, the
+follower accepts the entries that the leader has already appended (`raft.following`). Otherwise no
+space could be freed: deleting a segment requires a committed entry that advances the log start
+offset, and that entry cannot commit before the earlier entries do.
 
-Brokers announce low disk space to each other by gossip. Kafka has no such protection; Redpanda
-rejects producers in the same way. Read next: `replicas.replica_recovery`, for replicas whose writes
-failed on a full disk.
+Brokers announce low disk space to each other in their periodic status messages (gossip). Kafka has
+no such protection; Redpanda rejects producers in the same way. Read next:
+`replicas.replica_recovery`, for replicas whose writes failed on a full disk.
 
 With `storage.full.policy=drop-oldest`, produce requests are delayed before the reserve is reached
 (`api.produce.produce_gate`). While less than twice the reserve is free, the requests wait for
@@ -101,7 +102,7 @@ class DiskSpaceMonitor:
         self.free_bytes = 0
         self.is_short = False
         self.is_whole = True
-        """Whether the ballast has its full size."""
+        """Whether the ballast file has its full size."""
         self.produce_gate = ProduceGate()
         self._held_since_ms: int | None = None
         """The time at which free space fell below twice the reserve, or None if more is free."""
@@ -206,8 +207,8 @@ class DiskSpaceMonitor:
         """Wait for the next measurement.
 
         The wait ends early when a write finds the disk full, or when a quarter of the space above
-        the reserve is used. While space is low, the full interval always applies. Otherwise every
-        failing write would trigger a measurement.
+        the reserve is used. While space is low, the wait never ends early, because every failing
+        write would then trigger a measurement.
         """
         if self.is_short:
             await asyncio.sleep(CHECK_INTERVAL_S)
@@ -264,8 +265,8 @@ class DiskSpaceMonitor:
     async def wait_for_space(self, internal: bool) -> None:
         """Wait until there is some free space in addition to the ballast.
 
-        With `internal`, the ballast counts as free space. Internal partitions may use it because
-        deleting a topic to free space requires a write to the metadata log.
+        With `internal`, the ballast counts as free space. Internal partitions may use the ballast
+        because deleting a topic to free space requires a write to the metadata log.
         """
 
         def is_back() -> bool:

@@ -1,4 +1,4 @@
-"""Deletes a partition's oldest records when a broker with a replica is low on disk space.
+"""Deletes a partition's oldest records when the broker of any replica is low on disk space.
 
 That broker sends a `drop-records` request to the partition leader. The leader advances the log
 start offset on all replicas, logs a warning and updates a metric. It also reports the deletion on

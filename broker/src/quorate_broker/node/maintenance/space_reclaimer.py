@@ -71,7 +71,8 @@ class SpaceReclaimer:
         self._expired_ms = NEVER_MS
         """The time at which this class last applied retention."""
         self._refused_ms: dict[str, int] = {}
-        """The time at which each group's leader last failed to drop the requested records."""
+        """For each partition's Raft group, the time at which its leader last failed to drop
+        records."""
         self._budget = LogRateLimit(1, 60_000)
         self.choose = oldest_segments.choose
         """The function that chooses the segments. A simulator wraps it to check the choices."""

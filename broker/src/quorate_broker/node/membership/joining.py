@@ -10,7 +10,8 @@ voter when it has caught up. There are two special cases:
 - A broker returns with an old disk that the cluster has already replaced. Every member rejects its
   connections, and the broker moves its files to retired/ (see `main`).
 - A broker starts from a copy of its disk, such as a restored snapshot. The broker normally joins as
-  if the disk were empty. It uses the copy only if some partitions would be unavailable without it.
+  if the disk were empty. The broker keeps the copied data only if some partitions would otherwise
+  be unavailable.
 
 Read next: `cluster.members`, which decides on admission.
 """

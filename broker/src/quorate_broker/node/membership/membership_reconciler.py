@@ -11,11 +11,11 @@ leader continues where the previous leader stopped. Partitions are reconciled on
 has applied all committed metadata. Stale metadata could cause unnecessary moves but no data loss,
 because no replica votes before it has caught up.
 
-The metadata leader (Kafka's controller) reconciles the metadata group. It also plans the automatic
-reassignments, a few partitions at a time. It moves replicas off brokers that are being
-decommissioned (drained), and removes those brokers once they are empty. It moves replicas to new
-brokers until the cluster is balanced. Read next: `replicas.replica_reconciler`, which opens the
-newly assigned replicas.
+The metadata leader (Kafka's controller) reconciles the Raft group of the metadata log. The metadata
+leader also plans the automatic reassignments, a few partitions at a time. It moves replicas off
+brokers that are being decommissioned (drained), and removes those brokers once they are empty. It
+moves replicas to new brokers until the cluster is balanced. Read next:
+`replicas.replica_reconciler`, which opens the newly assigned replicas.
 """
 
 from __future__ import annotations
@@ -166,7 +166,8 @@ class MembershipReconciler:
     def _set_members(
         self, partition: Partition, voters: Iterable[Member], learners: Iterable[Member] = ()
     ) -> bool:
-        """Apply the target to the group, and return whether it is already reached."""
+        """Apply the target to the group, and return whether the group has already reached the
+        target."""
         now_ms = self._parts.clock.monotonic_ms()
         replica = partition.replica
         replica.want_members(to_peers(voters), now_ms, to_peers(learners))

@@ -7,7 +7,7 @@ as creating a topic, and turns them into records.
 
 Other brokers forward their commands to the leader, and retry while there is no leader. If a
 response is lost, the leader may receive a command that it has already run. `cluster.commands`
-describes how it recognizes such a duplicate. Read next: `cluster.state_machine`.
+describes how the leader recognizes such a duplicate. Read next: `cluster.state_machine`.
 """
 
 from __future__ import annotations

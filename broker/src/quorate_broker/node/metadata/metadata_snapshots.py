@@ -2,8 +2,8 @@
 
 Each broker writes its own metadata image as a snapshot when the log has grown enough. The leader
 then moves the log start offset to the offset of its snapshot. A follower deletes its older records
-only after it has a snapshot of its own that covers them. At a restart, a broker reads the snapshot
-and the log after it. A broker that needs records before the log start offset receives the leader's
+only when its own snapshot covers those records. At a restart, a broker reads the snapshot and the
+log after it. A broker that needs records before the log start offset receives the leader's
 snapshot. Read next: `partition.hosted`.
 """
 

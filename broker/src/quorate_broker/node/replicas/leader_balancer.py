@@ -2,18 +2,18 @@
 
 Replica placement spreads the first replicas evenly over the brokers, so leaders are balanced as
 long as the preferred replicas lead. After a restart or a failover, another replica may be the
-leader. It transfers the leadership back once the preferred replica is in sync and that replica's
-broker:
+leader. That leader transfers the leadership back once the preferred replica is in sync. In
+addition, the leader checks that the preferred replica's broker:
 
 - has been alive for five seconds,
 - has a working disk with enough space,
 - is neither being decommissioned nor in maintenance mode, and
 - has a DNS name that resolves (`dns_readiness`).
 
-A broker starts only a few transfers at a time, so that a returning broker is not overloaded. It
-transfers a partition only after it has led that partition for five seconds. If a user chose the
-current leader (`leadership_transfer`), the balancer waits five minutes instead, the default of
-Kafka's leader.imbalance.check.interval.seconds. Read next:
+A broker starts only a few transfers at a time, so that a returning broker is not overloaded. A
+leader keeps each partition for at least five seconds. If a user chose the current leader
+(`leadership_transfer`), the balancer waits five minutes instead, the default of Kafka's
+leader.imbalance.check.interval.seconds. Read next:
 `partition.partition.Partition.transfer_leadership`.
 """
 

@@ -3,7 +3,7 @@
 When a partition leader is ready to serve clients, it broadcasts (gossips) a claim to the other
 brokers. The claim contains the Raft group, the term, the leader's id and the in-sync replicas. A
 broker's own replicas also update the table. An update with a lower term is ignored, and within one
-term the leader's claim takes precedence.
+term the leader's claim takes precedence over an update from a local replica.
 
 Responses to clients are built from this table, so the leader epoch that a broker reports never
 decreases. Read next: `metadata.controller`.

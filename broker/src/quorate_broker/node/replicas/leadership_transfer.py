@@ -1,12 +1,12 @@
 """Transfers the leadership of one partition on request, and of all partitions when this broker
 stops.
 
-A transfer is forwarded to the current leader, and is complete when another broker has become the
-leader. A target that has just started may not have answered the leader yet, so the leader waits up
-to `TIMEOUT_MS` for the target. The transfer is attempted only once, because the leader accepts no
-records during a transfer. The new leader is notified that a user requested the transfer, so that
-`leader_balancer` does not move the leadership back for five minutes. Read next: `raft.core` for how
-a transfer works.
+A request for a transfer is forwarded to the current leader. The transfer is complete when another
+broker has become the leader. A target that has just started may not have answered the leader yet,
+so the leader waits up to `TIMEOUT_MS` for the target. The transfer is attempted only once, because
+the leader accepts no records during a transfer. The new leader is notified that a user requested
+the transfer, so that `leader_balancer` does not move the leadership back for five minutes. Read
+next: `raft.core` for how a transfer works.
 """
 
 from __future__ import annotations
@@ -76,7 +76,8 @@ class Transfers:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, str(error)) from error
 
     async def serve(self, method: str, body: bytes) -> bytes:
-        """Serve a transfer request as the leader, or record that a user moved a leadership here."""
+        """Serve a transfer request as the leader, or record that a user has moved a leadership to
+        this broker."""
         if method == MANUAL_TRANSFER:
             moved = msgspec.msgpack.decode(body, type=ManualTransfer)
             self._leaders.by_hand[moved.group] = moved.term

@@ -1,7 +1,7 @@
 """Recovers Raft groups that have permanently lost their majority, after a user confirms the loss.
 
-First, every reachable broker reports the state of its replicas (the survey). After the user has
-confirmed the findings, the recovery takes these steps:
+The recovery begins with a *survey*, in which every reachable broker reports the state of its
+replicas. After the user has confirmed the findings, the recovery takes these steps:
 
 1. If the metadata group lost its majority, its most up-to-date replica becomes the only voter.
 2. The lost disks are retired, which means that they can never rejoin the cluster.

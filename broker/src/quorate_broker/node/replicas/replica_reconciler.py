@@ -7,11 +7,11 @@ deleted topic that can be restored are closed, and their files are kept. During 
 the old and the new brokers have a replica. The original replicas of a new partition can vote from
 the start. A replica that is added later starts empty, and must first copy the leader's log.
 
-A starting broker immediately opens the replicas that it has files for, even if the metadata group
-has no majority. All other replicas wait until the broker has caught up with the metadata leader
-(Kafka's controller). Stale metadata could still list a topic whose files and Raft votes this broker
-has already deleted. If the broker recreated such a replica, it could vote twice in one term and
-elect a second leader.
+A starting broker immediately opens the replicas that it has files for, even if the metadata log has
+no quorum. All other replicas wait until the broker has caught up with the metadata leader (Kafka's
+controller). Stale metadata could still list a topic whose files and Raft votes this broker has
+already deleted. If the broker recreated such a replica, it could vote twice in one term and elect a
+second leader.
 
 Deleting replicas also waits until the broker has caught up, because stale metadata lacks the newest
 topics. A replica of an existing topic is deleted only when its group's leader agrees

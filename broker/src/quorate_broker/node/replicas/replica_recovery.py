@@ -30,7 +30,7 @@ from quorate_broker.partition.replica import CorruptReplica
 
 MIN_REOPEN_INTERVAL_MS = 30_000
 """If a log fails on a full disk twice within this time, it waits for free space before it is
-reopened. The same value is the timeout of that wait."""
+reopened. The wait lasts at most this long."""
 MIN_REFILL_INTERVAL_MS = 10 * 60 * 1000
 """A replica that is corrupted again within this time stays offline, because the cause is likely to
 persist."""

@@ -1,9 +1,9 @@
 """Decides whether a replica that the metadata no longer assigns to this broker may be deleted.
 
 The metadata may differ from the Raft group's actual membership, so the broker asks the group's
-leader. The replica may be deleted if the leader confirms that it is no longer a member. The
-confirmation is ignored as stale if the replica has already seen a newer term or membership. If the
-replica is added back later, it must copy the log again before it votes. Read next:
+leader. The replica may be deleted if the leader confirms that the replica is no longer a member.
+The confirmation is ignored as stale if the replica has already seen a newer term or membership. If
+the replica is added back later, it must copy the log again before it votes. Read next:
 `replica_reconciler`.
 """
 
@@ -46,7 +46,7 @@ def serve(parts: BrokerComponents, body: bytes) -> bytes:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
     replica = partition.replica
     if asked.member in replica.state.members.all:
-        raise KafkaError(ErrorCode.REASSIGNMENT_IN_PROGRESS, "it is still a member")
+        raise KafkaError(ErrorCode.REASSIGNMENT_IN_PROGRESS, "the replica is still a member")
     return msgspec.msgpack.encode(RemovalGranted(replica.state.term, replica.log.membership[0]))
 
 

@@ -95,7 +95,8 @@ class Authentication:
         now_ms = self._clock.monotonic_ms
         if not self._verified.has(step, verifier, now_ms()):
             async with self._checking:
-                # Another connection may have sent the same password meanwhile.
+                # Another connection may have had the same password verified while this one waited
+                # for the lock.
                 if not self._verified.has(step, verifier, now_ms()):
                     if not await self._run_in_thread(lambda: verifier.matches(step.password)):
                         raise AuthenticationFailed(f"unknown user {step.name!r} or wrong password")

@@ -36,8 +36,8 @@ SETTINGS = ("authorizer.class.name", "authorizer.log.only", "super.users")
 class Authorization:
     """Authorizes the requests to a broker. Call `follow` once the broker has joined a cluster.
 
-    This class is an `Authorizer` itself and delegates to the configured authorizer, so that a
-    change applies to all ports and open connections.
+    This class is an `Authorizer` itself and delegates to the configured authorizer. A change of the
+    authorizer therefore applies to all ports and open connections.
     """
 
     def __init__(self, settings: config.Settings, clock: Clock) -> None:

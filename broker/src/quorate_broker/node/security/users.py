@@ -4,7 +4,8 @@ In a cluster without users, nobody can authenticate to create the first user. Th
 `bootstrap.users.location` names a file with one `name:password` per line. Any broker may have this
 file. The file is used only until the cluster has its first user, regardless of how that user was
 created. A restart therefore does not bring deleted users back. If one line is invalid, none of the
-file's users is created, so that the file can still be corrected. Read next: `cluster.credentials`.
+file's users is created, so that the cluster stays without users and a corrected file is still used.
+Read next: `cluster.credentials`.
 """
 
 from __future__ import annotations

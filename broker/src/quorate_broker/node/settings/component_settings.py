@@ -18,8 +18,8 @@ from quorate_broker.transactions.transaction_settings import TransactionSettings
 from quorate_broker.wire import batch
 
 SNAPSHOTS_PER_SEGMENT = 4
-"""The size of a metadata log segment, in snapshot intervals. A segment is deleted only when a
-snapshot covers all of it."""
+"""The size of a metadata log segment, as a multiple of the bytes between two snapshots. A segment
+is deleted only when a snapshot covers all of it."""
 METADATA_PREALLOCATE_BYTES = 1 << 20
 PROMOTE_LAG_MS = 1_000
 """The maximum lag at which a learner (a non-voting replica) is promoted to voter.

@@ -11,11 +11,11 @@ it
    cannot apply. This step comes last because the status may trigger a restart, which must find the
    new values in settings.json.
 
-Each cluster setting that needs no restart is either in `READ_AT_USE`, or has a callback that
-updates the component that stores its value. Most callbacks are in this module. The callbacks for
-sockets are in `listeners`, and the callbacks for logs are in `maintenance.log_maintenance`. A new
-cluster takes its initial settings from the configuration file of its metadata leader (Kafka's
-controller). Read next: `config.dynamic_config`.
+A setting that needs no restart takes effect in one of two ways. Either the code reads the setting
+at each use (`READ_AT_USE`), or a callback passes the new value to the component that stores it.
+Most callbacks are in this module. The callbacks for sockets are in `listeners`, and the callbacks
+for logs are in `maintenance.log_maintenance`. A new cluster takes its initial settings from the
+configuration file of its metadata leader (Kafka's controller). Read next: `config.dynamic_config`.
 """
 
 from __future__ import annotations

@@ -123,8 +123,8 @@ class LogCompaction(MaintenanceTask):
         deletes the old ones.
 
         While disk space is low, ordinary topics may use only a fraction of the free space for
-        compaction. Internal topics may use all of it: offset commits are still accepted, and would
-        fill the disk if they were not compacted.
+        compaction. Internal topics may use all free space, because the broker still accepts offset
+        commits, which would fill the disk if they were not compacted.
         """
         times = 1 if topic.internal else FREE_SPACE_FACTOR
         return (

@@ -59,7 +59,7 @@ class LogScrubbing(MaintenanceTask):
                     due[partition] = self._parts.clock.monotonic_ms() + interval_ms
 
     async def scrub(self, partition: Partition) -> None:
-        """Read and verify the sealed segments of one log."""
+        """Read and verify the inactive segments of one log."""
         found = partition.replica.log
         round_ = Scrub(found)
         while partition.replica.log is found and not partition.is_stopped:
