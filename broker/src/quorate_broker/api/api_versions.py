@@ -1,10 +1,11 @@
 """ApiVersions (18): the APIs and versions that this broker supports.
 
-Every client sends this request first, in the newest version that the client supports. An
-unsupported version is answered with UNSUPPORTED_VERSION in a v0 body that lists the supported range
-(`net.clients.connection` calls `failed`). The table of versions is in `wire.apis`, which also
-explains why the range of Produce begins at version 0. The features are in `cluster.features`;
-clients and tools infer the Kafka version from them. Source: KIP-35, KIP-511, KIP-584.
+Every client sends this request first, in the newest version that the client supports. If the broker
+does not support that version, it returns UNSUPPORTED_VERSION and the supported versions in a
+version 0 response (`net.clients.connection` calls `failed`). The table of versions is in
+`wire.apis`, which also explains why the range of Produce begins at version 0. The features are in
+`cluster.features`; clients and tools infer the Kafka version from them. Source: KIP-35, KIP-511,
+KIP-584.
 """
 
 from __future__ import annotations

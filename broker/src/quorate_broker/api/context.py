@@ -10,10 +10,10 @@ A handler is a function or a coroutine function:
     def handle(context: XContext, call: Call, request: XRequest) -> Result[XResponse]
 
 A handler that has nothing to wait for returns the response directly, which is fastest. A handler
-that must wait either returns a `Pending`, which needs only a callback, or is a coroutine, which
-needs an asyncio task. A coroutine may itself return a `Pending`; the connection's next Produce
-request then starts when the coroutine returns. If the response is `None`, nothing is sent (Produce
-with acks=0).
+that must wait has two options. It can return a `Pending` (a deferred response), which costs only a
+callback. Or it can be a coroutine, which costs an asyncio task. A coroutine may itself return a
+`Pending`; the connection's next Produce request then starts when the coroutine returns. If the
+response is `None`, nothing is sent (Produce with acks=0).
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ Result: TypeAlias = Immediate[R] | Coroutine[object, None, Immediate[R]]
 
 @dataclass(frozen=True, slots=True)
 class Leadership:
-    """The leader of a partition, according to gossip between brokers."""
+    """The leader of a partition, according to the status messages that brokers exchange."""
 
     leader_id: int = -1
     """The leader's node id, or -1 if it is unknown."""
@@ -219,8 +219,8 @@ class PartitionView(Protocol):
     def record_refusal(self) -> None:
         """Record that a batch was refused before `append`, and that its producer will retry it.
 
-        The partition then expects a gap in the sequence numbers of the batches that the producer
-        has already sent.
+        The producer may already have sent later batches. Their sequence numbers leave a gap where
+        the refused batch belongs, and this call lets the partition expect that gap.
         """
         ...
 
@@ -289,7 +289,7 @@ class PartitionView(Protocol):
 class BatchAppender(Protocol):
     """Validates and appends batches; implemented by `produce.batch_appender`."""
 
-    def append(  # noqa: PLR0913 - a batch, its partition, and how to acknowledge it
+    def append(  # noqa: PLR0913 - takes a batch, its partition, acks and a timeout
         self,
         context: PartitionContext,
         topic: Topic,

@@ -1,8 +1,9 @@
 """Adds partition leaders to error responses, to save clients a Metadata request (KIP-951).
 
-Produce and Fetch use this module for partitions that this broker does not lead. The leaders come
-from gossip between brokers, so they may be unknown or stale. A client compares the leader epoch in
-the response with the epoch that it has cached. Next: `cluster.brokers`.
+Produce and Fetch use this module for partitions that this broker does not lead. This broker learns
+about leaders from the status messages of other brokers, so a leader may be unknown or out of date.
+A client compares the leader epoch in the response with the epoch that it has cached. Next:
+`cluster.brokers`.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ class CurrentLeaders:
         self._found: dict[int, tuple[BrokerRegistration, Endpoint]] = {}
 
     def find(self, topic: Topic, index: int) -> Leadership | None:
-        """The leader of a partition; None if there is none that the client can reach."""
+        """Return the partition's leader, or None if it has no leader that the client can reach."""
         leadership = self._context.leader(topic.id, index)
         leader_id = leadership.leader_id
         broker = self._context.image.brokers.get(leader_id)
@@ -34,5 +35,5 @@ class CurrentLeaders:
         return leadership
 
     def endpoints(self) -> Iterator[tuple[BrokerRegistration, Endpoint]]:
-        """Each leader that was found, with its address."""
+        """Yield each leader that `find` has returned, with the leader's address."""
         yield from self._found.values()

@@ -123,7 +123,8 @@ class Route:
 
 def _route(key: ApiKey, handler: Handler[Request, Response]) -> tuple[ApiKey, Route]:
     """Return a table entry. If the API needs a feature level, the route checks the level."""
-    # The decoder guarantees the type of the request, which the type checker cannot know.
+    # The cast is safe because the decoder always produces the request type that belongs to `key`.
+    # The type checker cannot infer this.
     untyped = cast("Handler[object, Response]", handler)
 
     def handle(context: BrokerContext, call: Call, request: object) -> Result[Response]:

@@ -1,8 +1,9 @@
-"""The APIs that need a feature level, and are neither advertised nor served below that level.
+"""Defines the feature level (the version of the cluster metadata) that each API needs.
 
-The cluster reaches a feature level only when all of its brokers support that level. These APIs
-write data that an older broker would ignore, or send requests that an older broker does not
-support. Next: `api_versions` and `dispatch`, which use this module.
+Below that level, the broker neither advertises nor serves the API. The cluster reaches a feature
+level only when all of its brokers support that level. An API needs a level if it writes data that
+an older broker would ignore, or sends requests that an older broker does not support. Next:
+`api_versions` and `dispatch`, which use this module.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
-"""Builds the grants that let the native data path serve one connection without asking Python.
+"""Builds grants, which list the requests that the Rust extension may serve on one connection.
 
-A grant is the result of the checks that `api.produce.produce` and `api.fetch.fetch` make for each
-request: permissions, quotas and the topics' settings. A grant covers only checks that are simple
-comparisons. Python handles the requests that need any other check.
-Next: `net.clients.connection_loan`, which revokes a grant that has changed.
+In Python, `api.produce.produce` and `api.fetch.fetch` check permissions, quotas and topic settings
+for every request. A grant contains the results of these checks, so that the extension (the native
+data path) can serve requests without calling Python. A grant covers only checks that are simple
+comparisons. Python handles the requests that need any other check. Next:
+`net.clients.connection_loan`, which revokes a grant that has changed.
 """
 
 from __future__ import annotations
@@ -93,7 +94,7 @@ class ReadGrant(NamedTuple):
 
 
 class Source(NamedTuple):
-    """The state of a partition that this broker leads and the consumer reads."""
+    """The state of one partition that the consumer reads. This broker is the partition's leader."""
 
     topic: int
     """The topic's index in the grant."""
@@ -107,8 +108,9 @@ class Source(NamedTuple):
     """The aborted transactions that end at or after the offset `aborted_since`, or None if there
     are too many."""
     loan: int | None
-    """The id of the log's loan, or None. If the log is lent, the extension uses its own, newer high
-    watermark and last stable offset."""
+    """The id of the loan under which the extension currently writes this log, or None if Python
+    writes the log. During a loan, the extension uses its own high watermark and last stable offset,
+    which are newer than the values here."""
     cursor: Cursor | None
 
 
@@ -130,7 +132,10 @@ class Subscription(NamedTuple):
 def grant_writes(
     context: ProduceContext, call: Call, wanted: Iterable[uuid.UUID], transactional_id: str | None
 ) -> Grant:
-    """Build the grant for the topics that store the client's batches without modifying them."""
+    """Build the grant for the topics that the client may write to.
+
+    Topics that use LogAppendTime are left out, because the broker has to modify their batches.
+    """
     if transactional_id is not None and not _may_use(context, call, transactional_id):
         return Grant(call.client_id, [])
     topics = []
@@ -177,7 +182,7 @@ def _list_granted(
         topic = context.image.topics_by_id.get(topic_id)
         if topic is None or topic.internal:
             continue
-        # Use `grants` instead of `allows`. If a denial is logged but not enforced, Python must
-        # handle each request so that each denial is logged.
+        # Use `grants`, because `allows` also returns True for a denial that is logged but not
+        # enforced. Python must handle the requests of that client, so that each denial is logged.
         if context.authorizer.grants(call.client, operation, ResourceType.TOPIC, topic.name):
             yield topic

@@ -139,7 +139,7 @@ def _messages(message: memoryview, field: int) -> Iterator[memoryview]:
 
 def _message(value: Value) -> memoryview:
     if isinstance(value, int):
-        raise MalformedMetrics("not OpenTelemetry's metrics: a number stands for a message")
+        raise MalformedMetrics("not OpenTelemetry's metrics: expected a message, found a number")
     return value
 
 
@@ -162,7 +162,7 @@ def _fields(message: memoryview) -> Fields:
         elif kind in _SIZES:
             size = _SIZES[kind]
         else:
-            raise MalformedMetrics(f"not OpenTelemetry's metrics: a field of type {kind}")
+            raise MalformedMetrics(f"not OpenTelemetry's metrics: unknown field type {kind}")
         if size > len(message) - at:
             raise MalformedMetrics("not OpenTelemetry's metrics: cut short")
         yield tag >> 3, message[at : at + size]

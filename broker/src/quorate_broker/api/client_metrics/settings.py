@@ -26,7 +26,7 @@ class Setting(NamedTuple):
 
 
 SETTINGS: Mapping[str, Setting] = {
-    METRICS: Setting("", True, "Beginnings of the metrics' names, or * for all metrics"),
+    METRICS: Setting("", True, "Prefixes of metric names, or * for all metrics"),
     INTERVAL: Setting("300000", False, "How often clients push, in milliseconds"),
     MATCH: Setting("", True, "Which clients push: NAME=REGULAR EXPRESSION; all if it is empty"),
 }

@@ -73,5 +73,5 @@ def find(stored: Stored, client: Client) -> Subscription:
 
 
 def _signed(number: int) -> int:
-    """Converts an unsigned 32-bit number to an int32."""
+    """Reinterpret an unsigned 32-bit number as a signed 32-bit number."""
     return number - (1 << 32) if number >> 31 else number

@@ -17,7 +17,7 @@ from quorate_broker.cluster.records import Endpoint
 def reachable(
     context: BrokersContext, image: Image, listener: str
 ) -> Iterator[tuple[BrokerRegistration, Endpoint]]:
-    """The live brokers that have `listener`, in the order of their ids.
+    """Yield the live brokers that have an address for `listener`, in the order of their ids.
 
     If this broker cannot reach a majority of the brokers, the result also includes the brokers that
     appear to be down. In that case this broker is probably isolated or was just removed, so its
@@ -34,7 +34,7 @@ def reachable(
 def unreachable(
     context: BrokersContext, image: Image, listener: str
 ) -> Iterator[tuple[BrokerRegistration, Endpoint]]:
-    """The brokers that have `listener` but are down."""
+    """Yield the brokers that have an address for `listener` but are down."""
     listed = {broker.node_id for broker, _ in reachable(context, image, listener)}
     for node_id in sorted(image.brokers.keys() - listed):
         broker = image.brokers[node_id]
@@ -48,8 +48,9 @@ def listed(
 ) -> Iterator[tuple[BrokerRegistration, Endpoint]]:
     """The brokers that a Metadata response lists.
 
-    These are the reachable brokers and, for some clients, brokers that were reachable recently.
-    Only reachable brokers may be named as leaders or coordinators.
+    The response always lists the reachable brokers. For librdkafka clients, it also lists brokers
+    that went down recently (see `recent_brokers`). Only reachable brokers may be named as leaders
+    or coordinators.
     """
     yield from reachable(context, image, call.listener)
     if needs_recent_brokers(call.software):
@@ -60,7 +61,10 @@ def listed(
 
 
 def is_cut_off(context: BrokersContext, image: Image) -> bool:
-    """Whether this broker cannot reach a majority, and the cluster may be running without it."""
+    """Whether this broker cannot reach a majority of the brokers.
+
+    In that case, the rest of the cluster may be running without this broker.
+    """
     live = context.live_brokers & image.brokers.keys()
     return 2 * len(live) <= len(image.brokers) > 0
 

@@ -1,8 +1,8 @@
 """DescribeCluster (60): the cluster's id, its brokers and the controller.
 
 A request for the controllers' endpoints is rejected. Clients do not need these endpoints, because
-any broker forwards admin requests. Brokers that are down, which Kafka calls fenced, are listed on
-request (KIP-1073). Next: `metadata`, whose response includes the same data.
+any broker forwards admin requests. If the request asks for fenced brokers (KIP-1073), the response
+also lists the brokers that are down. Next: `metadata`, whose response includes the same data.
 """
 
 from __future__ import annotations

@@ -91,7 +91,8 @@ def _replicas(found: Sequence[ReplicaStatus]) -> list[messages.ReplicaState]:
 def _directory_id(incarnation: str) -> uuid.UUID:
     """Convert an incarnation (the id of a broker's data directory) to Kafka's directory id.
 
-    The incarnation of a disk that was declared lost is not a UUID, and becomes the zero UUID.
+    If a disk was declared lost, its incarnation is not a valid UUID. This function then returns the
+    zero UUID.
     """
     try:
         return uuid.UUID(incarnation)

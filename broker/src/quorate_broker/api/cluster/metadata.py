@@ -1,10 +1,10 @@
 """Metadata (3): brokers, topics, and the leaders of partitions.
 
 The response has the live brokers, with their addresses for the client's listener. The replicas of
-each partition come from the metadata image, and the partition's leader comes from gossip between
-brokers (`context.leader`). A missing topic is created if both the client and the broker allow
-automatic creation. Until the new topic's leaders are known, the response is LEADER_NOT_AVAILABLE,
-and clients retry.
+each partition come from the cluster metadata. The partition's leader comes from the status messages
+that brokers exchange (`context.leader`). A missing topic is created if both the client and the
+broker allow automatic creation. Until the new topic's leaders are known, the response is
+LEADER_NOT_AVAILABLE, and clients retry.
 
 A network partition may isolate the only broker that a client is connected to. The client would keep
 sending its requests to that broker, even after the other brokers have elected new leaders. To
@@ -248,8 +248,9 @@ class TopicAnswers:
             error_code=code,
             partition_index=partition.index,
             leader_id=leader,
-            # Never report -1, which means that the broker does not support leader epochs (KIP-320).
-            # Clients would discard their cached epoch, and might then accept a stale leader.
+            # Never report epoch -1, because clients take it to mean that the broker does not
+            # support leader epochs (KIP-320). Clients would discard their cached epoch, and might
+            # then accept a stale leader.
             leader_epoch=max(0, leadership.epoch),
             replica_nodes=replicas,
             isr_nodes=leadership.isr,

@@ -23,7 +23,10 @@ def needs_recent_brokers(software: str) -> bool:
 
 
 class RecentBrokers:
-    """Tracks when each broker was last up. For a broker not seen yet, `started_ms` is assumed."""
+    """Tracks when each broker was last up.
+
+    A broker that has never been seen is treated as if it was last up at `started_ms`.
+    """
 
     def __init__(self, started_ms: int) -> None:
         self._started_ms = started_ms

@@ -1,10 +1,10 @@
 """AlterConfigs (33) and IncrementalAlterConfigs (44). Source: KIP-133, KIP-339.
 
-These requests change the settings of topics, groups, all brokers (a BROKER resource without a name)
-or one broker, as well as log levels and client metrics subscriptions. This module validates the
-values for topics and subscriptions; the metadata leader (Kafka's controller) makes the checks that
-depend on the state of the cluster. Next: `cluster.topic_configs`, `cluster.group_configs` and
-`cluster.cluster_settings`.
+These requests change the settings of topics, groups and brokers, as well as log levels and client
+metrics subscriptions. A BROKER resource without a name stands for all brokers. This module
+validates the values for topics and subscriptions; the metadata leader (Kafka's controller) makes
+the checks that depend on the state of the cluster. Next: `cluster.topic_configs`,
+`cluster.group_configs` and `cluster.cluster_settings`.
 """
 
 from __future__ import annotations

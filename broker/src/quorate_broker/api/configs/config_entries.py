@@ -79,7 +79,7 @@ _RETENTION_MS, _RETENTION_HOURS = "log.retention.ms", "log.retention.hours"
 
 
 def list_for_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> Iterator[Entry]:
-    """Lists all settings of a topic whose overrides are `own`."""
+    """List all settings of a topic. `own` contains the topic-level overrides."""
     for name, row in config.TOPIC_SETTINGS.items():
         inherited = tuple(_broker_synonyms(dynamic_config, row))
         synonyms = ((name, own[name], Source.TOPIC), *inherited) if name in own else inherited
@@ -96,7 +96,7 @@ def list_for_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str])
 
 
 def list_for_group(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> Iterator[Entry]:
-    """Lists all settings of a group whose overrides are `own`."""
+    """List all settings of a group. `own` contains the group-level overrides."""
     for name, row in GROUP_SETTINGS.items():
         inherited = tuple(_broker_synonyms(dynamic_config, row.default))
         synonyms = ((name, own[name], Source.GROUP), *inherited) if name in own else inherited

@@ -115,7 +115,10 @@ def _describe_broker(context: ConfigContext, call: Call, name: str) -> list[conf
 
 
 def _check_broker(context: ConfigContext, call: Call, name: str) -> None:
-    """Raise KafkaError unless the client is authorized and `name` is this broker's id or empty."""
+    """Check that the client may describe the cluster's settings. Raises KafkaError.
+
+    In addition, `name` must be this broker's id or empty.
+    """
     _check_cluster(context, call)
     if name not in ("", str(context.me)):
         raise KafkaError(

@@ -1,4 +1,4 @@
-"""What the handlers of Fetch need from the broker."""
+"""The interface through which the Fetch handler accesses the broker."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
 """Fetch (1): return record batches, immediately or when enough data is available.
 
 The response has whole batches below the high watermark, as they are in the log; a fetch at an
-offset inside a batch returns that batch. `fetch_wait` uses only sizes to decide when to respond, so
-that records are read only once. Data that is not in memory is read in a thread first. In a fetch
-session, `fetch_sessions` first adds the session's partitions to the request, and afterwards removes
-the unchanged partitions from the response.
+offset inside a batch returns that batch. `fetch_wait` decides when to respond by counting the
+available bytes without reading them, so the records are read only once. Data that is not in memory
+is read in a thread first. In a fetch session, `fetch_sessions` first adds the session's partitions
+to the request, and afterwards removes the unchanged partitions from the response.
 
 A fetch offset beyond the log end offset may mean that this broker has lost its leadership without
 noticing. A client that receives OFFSET_OUT_OF_RANGE resets its position (`auto.offset.reset`), so
@@ -107,7 +107,10 @@ def _may_read(context: FetchContext, call: Call, wanted: fetch.FetchTopic) -> bo
 def _warm(
     context: FetchContext, request: fetch.FetchRequest, readable: Sequence[fetch.FetchTopic]
 ) -> tuple[asyncio.Future[None], ...]:
-    """Prefetch data from disk in a thread. Such a fetch does not wait for more records."""
+    """Start loading the requested batches that are not in memory, in a thread.
+
+    Returns one future for each partition that is being loaded.
+    """
     warming = []
     room = fetch_wait.max_bytes(context, request)
     rack = replica_selection.rack_of(context, request)
@@ -154,7 +157,8 @@ class _ResponseBuilder:
         self._call = call
         self._confirmed = confirmed
         self.beyond: list[PartitionView] = []
-        """The partitions with a fetch offset beyond the log end and unconfirmed leadership."""
+        """The partitions whose fetch offset is beyond the log end offset. The broker must confirm
+        that it still leads them before it returns OFFSET_OUT_OF_RANGE."""
         self._room = fetch_wait.max_bytes(context, request)
         self._rack = replica_selection.rack_of(context, request)
         self._is_stable = fetch_wait.is_stable(request)
@@ -260,8 +264,8 @@ class _ResponseBuilder:
             raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
         size = sum(map(len, batches))
         if size > self._room and not self._is_empty:
-            # The first batch of a response may exceed the limit. Later partitions are not read,
-            # since their first batch would not fit either.
+            # Only the first batch of a response may exceed the size limit, so leave these batches
+            # out. Treat the response as full, so that the remaining partitions are not read.
             self._room = 0
             return ()
         self._is_empty = self._is_empty and not batches
@@ -271,7 +275,7 @@ class _ResponseBuilder:
 
 
 def _error(index: int, code: ErrorCode) -> Answer:
-    # Records are empty rather than null: some clients do not accept null.
+    # Build an error entry. `records` is empty, because some clients do not accept null.
     return Answer(
         partition_index=index,
         error_code=code,

@@ -206,7 +206,10 @@ class FetchSessions:
         return session.id
 
     def release_unused(self, session_id: int) -> None:
-        """Remove a session that `reserve` has created, unless `restore` has advanced its epoch."""
+        """Remove a session that `reserve` created, if the native data path never used it.
+
+        A session was used if `restore` has advanced its epoch.
+        """
         session = self._sessions.get(session_id)
         if session is not None and session.epoch == FIRST_EPOCH:
             self._remove(session)

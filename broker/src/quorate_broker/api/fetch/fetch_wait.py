@@ -1,11 +1,14 @@
 """The long poll of Fetch (1): waits until there is enough data, without reading it.
 
 As in Kafka's DelayedFetch, each partition contributes the size of its committed data after the
-fetch offset, up to `partition_max_bytes`. The response may contain less data than was counted,
-because it consists of whole batches. If only whole batches were counted, however, the wait could
-never complete when `partition_max_bytes` is close to `min_bytes`. The wait also ends when all
-partitions have reached their limit, or when a partition has an error, which the read then reports.
-When a partition's high watermark advances, only that partition is counted again. Next: `fetch`.
+fetch offset, up to `partition_max_bytes`. This count can include part of a batch, whereas the
+response contains only whole batches. The response may therefore be smaller than `min_bytes`.
+Counting only whole batches would not work: if `partition_max_bytes` is close to `min_bytes`, the
+batches that fit might never add up to `min_bytes`.
+
+The wait also ends when all partitions have reached `partition_max_bytes`, or when a partition has
+an error. The `fetch` module reports that error when it reads the partition. When a partition's high
+watermark advances, only that partition is counted again. Next: `fetch`.
 """
 
 from __future__ import annotations
@@ -49,7 +52,7 @@ class Wait:
         self._shares: list[_Share] = []
         self._moved: dict[_Share, None] = {}
         self._open = sum(len(wanted.partitions) for wanted in request.topics)
-        """The number of partitions that have not reached their limit."""
+        """The number of partitions that have not reached `partition_max_bytes`."""
         self.is_over = self._max_wait_ms <= 0 or self._is_enough(context, call, request)
         self.done: asyncio.Future[None]
         self._timer: asyncio.TimerHandle

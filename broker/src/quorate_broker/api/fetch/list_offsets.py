@@ -1,12 +1,12 @@
 """ListOffsets (2): the earliest or latest offset of a partition, or the offset for a timestamp.
 
 Kafka defines special timestamps. The timestamp -1 requests the high watermark, or the last stable
-offset for a `read_committed` consumer. Such a consumer never gets a later offset for any timestamp.
-The timestamp -2 requests the log start offset, -3 requests the record with the greatest timestamp,
-and -4 requests the start of the local log (all data is local). The timestamp -5 requests the last
-offset in tiered storage, and -6 requests the first offset that is not uploaded yet. Both return -1
-(unknown), as in Kafka without tiered storage. A partition that occurs twice in a request is
-rejected, as in Kafka.
+offset for a `read_committed` consumer. (No lookup returns an offset beyond the last stable offset
+to a `read_committed` consumer.) The timestamp -2 requests the log start offset, -3 requests the
+record with the greatest timestamp, and -4 requests the start of the local log (all data is local).
+The timestamp -5 requests the last offset in tiered storage, and -6 requests the first offset that
+is not uploaded yet. Both return -1 (unknown), as in Kafka without tiered storage. A partition that
+occurs twice in a request is rejected, as in Kafka.
 
 A stale leader could return an end offset that misses records acknowledged by the new leader. Unlike
 in Kafka, the leader therefore first confirms its leadership with a majority (Raft dissertation
@@ -29,7 +29,7 @@ from quorate_broker.wire.messages import list_offsets
 
 
 class SpecialTimestamp(enum.IntEnum):
-    """Special timestamps."""
+    """The negative timestamps that request a particular offset instead of a search by time."""
 
     LATEST = -1
     EARLIEST = -2

@@ -1,10 +1,11 @@
 """OffsetForLeaderEpoch (23): an epoch's end offset, which consumers use to detect truncation.
 
-A consumer that has read up to (epoch, offset) requests the end of that epoch. An end offset below
-the consumer's offset means that the log was truncated, and the consumer resets its position, often
-to the start. A leader that does not know the epoch therefore first confirms its leadership with its
-Raft group. Without this check, a stale leader would make consumers reset their position after they
-have read from the new leader.
+A consumer requests the end offset of the leader epoch from which it last read. An end offset below
+the consumer's position means that the log was truncated. The consumer then resets its position,
+often to the start of the log. If the requested epoch is newer than this leader's own epoch, the
+leader therefore confirms its leadership with a majority of the replicas before it responds. Without
+this check, a stale leader would make consumers reset their position after they have read from the
+new leader.
 
 Source: KIP-320. Next: `context.PartitionView.end_offset_of_epoch`.
 """

@@ -2,9 +2,9 @@
 
 This applies if `replica.selector.class` is RackAwareReplicaSelector. When a consumer sends its rack
 (`client.rack`), the leader responds with the id of a follower in that rack, and the consumer then
-fetches from that follower. A follower returns the records that it knows to be committed. It rejects
-any request that it cannot answer with certainty, and the consumer then fetches from the leader
-again. Next: `fetch`.
+fetches from that follower. A follower returns the records that it knows to be committed. If the
+fetch offset is outside the follower's log, the follower rejects the request, and the consumer
+fetches from the leader again. Next: `fetch`.
 """
 
 from __future__ import annotations

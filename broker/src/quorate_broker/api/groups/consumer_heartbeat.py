@@ -91,7 +91,10 @@ def _check_join(request: messages.ConsumerGroupHeartbeatRequest) -> None:
 
 
 def _check_sizes(request: messages.ConsumerGroupHeartbeatRequest) -> None:
-    """Check string lengths, because log records have a lower length limit than requests."""
+    """Check that the strings fit into the group's records in `__consumer_offsets`.
+
+    A request can contain longer strings than these records can store.
+    """
     texts = (
         request.member_id,
         request.instance_id,

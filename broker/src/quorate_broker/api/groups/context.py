@@ -12,7 +12,7 @@ class GroupContext(Context, Protocol):
     """Extends the context with the group coordinators."""
 
     async def coordinate(self, group_id: str, command: GroupCommand[R]) -> R:
-        """Run a command on the group coordinator of that group's partition.
+        """Run a command on this broker's coordinator for the group.
 
         Raises KafkaError NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS.
         """

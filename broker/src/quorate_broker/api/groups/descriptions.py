@@ -1,7 +1,8 @@
 """The common part of DescribeGroups, ConsumerGroupDescribe and ShareGroupDescribe.
 
-Each of these responses has one entry per requested group, with its own error code and, on request,
-the operations that the client may perform on the group. Next: `describe_groups`.
+Each of these responses has one entry per requested group, and each entry has its own error code. If
+the client asks for authorized operations, the entry also lists the operations that the client may
+perform on the group. Next: `describe_groups`.
 """
 
 from __future__ import annotations

@@ -113,7 +113,7 @@ def _coordinator(
     endpoint = broker.endpoint(call.listener) if broker is not None else None
     if endpoint is None:
         raise KafkaError(
-            ErrorCode.COORDINATOR_NOT_AVAILABLE, "the coordinator has no leader at the moment"
+            ErrorCode.COORDINATOR_NOT_AVAILABLE, "the coordinator's partition has no leader"
         )
     return leader_id, endpoint
 

@@ -174,7 +174,7 @@ def _present_offset(context: GroupContext, kept: commands.CommittedOffset) -> Of
 
 
 def _is_of_present_topic(context: GroupContext, offset: commands.CommittedOffset) -> bool:
-    """Whether the offset was committed for the current topic of that name, not a deleted one."""
+    """Whether the offset belongs to the current topic, not to a deleted topic of the same name."""
     topic = context.image.topics.get(offset.topic)
     return topic is None or offset.topic_id in (topic.id, topic_names.NO_ID)
 

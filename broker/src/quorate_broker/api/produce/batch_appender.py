@@ -73,7 +73,7 @@ class ValidatingAppender:
             uuid.UUID, tuple[config.Settings, Mapping[str, str], AppendRules]
         ] = BoundedMap(MAX_CACHED_RULES)
 
-    def append(  # noqa: PLR0913 - a batch, where it goes, and how it is to be answered
+    def append(  # noqa: PLR0913 - takes a batch, its partition, acks and a timeout
         self,
         context: PartitionContext,
         topic: Topic,

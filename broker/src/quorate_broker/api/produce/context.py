@@ -1,4 +1,4 @@
-"""What the handlers of Produce need from the broker."""
+"""The interface through which the Produce handler accesses the broker."""
 
 from __future__ import annotations
 
@@ -21,5 +21,5 @@ class ProduceContext(PartitionContext, QuotaContext, Protocol):
 
     @property
     def produce_gate(self) -> ProduceGate:
-        """The gate that is closed while producers wait for disk space."""
+        """The gate that holds back Produce requests while the broker frees disk space."""
         ...

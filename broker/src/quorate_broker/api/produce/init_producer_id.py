@@ -42,7 +42,8 @@ async def handle(
     try:
         producer_id = await context.new_producer_id()
     except KafkaError as error:
-        # Clients retry on this code, but not on all retriable errors of the metadata leader.
+        # Return COORDINATOR_NOT_AVAILABLE, which clients retry. Clients do not retry all of the
+        # transient errors that the metadata leader can return.
         code = ErrorCode.COORDINATOR_NOT_AVAILABLE if error.code.retriable else error.code
         return failed(call, request, code)
     return init_producer_id.InitProducerIdResponse(

@@ -124,12 +124,12 @@ def _append(
         raise KafkaError(
             ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         )
-    # The records are a view into the connection's buffer. The request lives until its response is
-    # sent, and must not keep that buffer alive.
+    # The records are a view into the connection's buffer. Remove them from the request, which would
+    # otherwise keep that buffer in memory until the response is sent.
     records, one.records = one.records, None
     if records is None:
         raise KafkaError(ErrorCode.INVALID_RECORD, "no record batch")
-    assert isinstance(records, memoryview), "records are read as a slice of the frame"
+    assert isinstance(records, memoryview), "records must be a memoryview"
     if request.transactional_id is None and _is_transactional(records):
         raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     if call.version < _ZSTD_SINCE_VERSION and _is_zstd(records):

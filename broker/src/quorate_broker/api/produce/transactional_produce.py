@@ -29,8 +29,9 @@ from quorate_broker.wire.messages import produce
 _ADDS_SINCE_VERSION = 12
 _ABORTABLE_SINCE_VERSION = 11
 ATTEMPTS, PAUSE_S = 5, 0.02
-"""The number of attempts, and the pause between them, while the markers of the previous transaction
-are being written. These are Kafka's defaults."""
+"""How many times the broker tries to add partitions to a transaction, and the pause between
+attempts. The coordinator rejects these attempts while it is writing the markers of the previous
+transaction. The values are Kafka's defaults."""
 
 Place = tuple[uuid.UUID, int]
 Refused = Mapping[Place, KafkaError]
@@ -74,7 +75,7 @@ def _batches(
         for one in data.partition_data:
             if one.records is None or len(one.records) < batch.HEADER_SIZE:
                 continue
-            assert isinstance(one.records, memoryview), "records are read as a slice of the frame"
+            assert isinstance(one.records, memoryview), "records must be a memoryview"
             try:
                 header = batch.parse_header(one.records)
             except KafkaError:
@@ -103,7 +104,8 @@ def _find_unverified(
 
     A partition that this broker does not lead is refused immediately. Otherwise the broker might
     become the partition's leader while it waits for the coordinator, and then append a batch that
-    was never verified. `append` refuses the other partitions that cannot be written to.
+    was never verified. Partitions of unknown, internal or unauthorized topics are skipped here,
+    because `append` refuses them later.
     """
     found: Unverified = {}
     refused: dict[Place, KafkaError] = {}
@@ -146,13 +148,13 @@ def _copy_records(request: produce.ProduceRequest) -> int:
     for data in request.topic_data:
         for one in data.partition_data:
             if one.records is not None:
-                assert isinstance(one.records, memoryview), "a slice of the frame"
+                assert isinstance(one.records, memoryview), "records must be a memoryview"
                 one.records = memoryview(bytes(one.records))
                 size += len(one.records)
     return size
 
 
-async def _verify(  # noqa: PLR0913 - a request, and what is known of it
+async def _verify(  # noqa: PLR0913 - takes the request and the results of its checks
     context: ProduceContext,
     call: Call,
     request: produce.ProduceRequest,
@@ -161,7 +163,7 @@ async def _verify(  # noqa: PLR0913 - a request, and what is known of it
     unverified: Unverified,
     size: int,
 ) -> Appended:
-    assert request.transactional_id is not None, "checked before"
+    assert request.transactional_id is not None, "`_check_id` rejects a missing transactional id"
     partitions = frozenset((name, index) for (_, index), (name, _, _) in unverified.items())
     try:
         with context.batch_appender.reserve(size):
@@ -200,7 +202,7 @@ async def _ask(
         else:
             return None
         await asyncio.sleep(PAUSE_S)
-    raise AssertionError("the last attempt returns")
+    raise AssertionError("unreachable: the last attempt always returns")
 
 
 def _translate(error: KafkaError, version: int) -> KafkaError:

@@ -143,8 +143,8 @@ async def alter(
             verb = "set" if isinstance(change, records.CredentialSet) else "deleted"
             mechanism = ScramMechanism(change.mechanism).sasl_name
             audit.log_change(client, f"{verb} the {mechanism} credential of {change.user!r}")
-    # The command may have been retried. If a credential that existed before is reported as missing,
-    # the first attempt has deleted it, so report success.
+    # The command may have been retried. If a credential existed before the command but is now
+    # reported as missing, the first attempt has already deleted it. Report success in that case.
     return tuple(
         commands.CredentialResult()
         if result.code == ErrorCode.RESOURCE_NOT_FOUND and did_exist

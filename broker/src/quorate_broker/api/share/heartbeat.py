@@ -32,7 +32,7 @@ async def handle(
         rack_id=request.rack_id,
         topics=None if names is None else frozenset(names),
         client_id=call.client_id or "",
-        client_host=f"/{call.client.host}",  # as Java prints an address
+        client_host=f"/{call.client.host}",  # Kafka reports hosts with a leading slash
     )
     try:
         _check(context, call, request)

@@ -1,7 +1,7 @@
 """DescribeShareGroupOffsets (90), AlterShareGroupOffsets (91) and DeleteShareGroupOffsets (92).
 
-These APIs work on a share group's start offset in each partition. The group has finished all
-records before that offset. The offset can be changed only while the group has no members. Next:
+These APIs work on a share group's start offset in each partition. The group has finished processing
+all records before that offset. The offset can be changed only while the group has no members. Next:
 `groups.share.states`.
 """
 

@@ -59,8 +59,8 @@ class Session:
         self.connection = connection
         self.has_ended = False
         self.checked: set[Partition] = set()
-        """The partitions whose state was checked with the coordinator since the session began or
-        last paused."""
+        """The partitions whose state the broker has checked with the coordinator. This set is
+        cleared if the member sends no request for `PAUSE_MS`."""
         self.group_id = group_id
         self.member_id = member_id
         self.used_ms = used_ms

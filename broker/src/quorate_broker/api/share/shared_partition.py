@@ -103,8 +103,8 @@ class SharedPartition:
         """The leader epoch in which the state was loaded."""
         self._version = 0
         self.needs_check = False
-        """Whether the next delivery must first compare the state with the coordinator's copy, which
-        an administrator may have changed."""
+        """Whether the state must be compared with the coordinator's copy before the next delivery.
+        An administrator may have changed that copy."""
         self._deliveries = Deliveries(0)
         self._waiters: dict[Callable[[], None], None] = {}
 
@@ -173,8 +173,8 @@ class SharedPartition:
     ) -> Delivery:
         """Acquire records for a member, and archive the offsets that cannot be delivered.
 
-        These are the offsets that compaction has removed and, with read_committed, the offsets of
-        aborted transactions.
+        An offset cannot be delivered if compaction has removed its record. With read_committed, the
+        records of aborted transactions cannot be delivered either.
         """
         now_ms = self._context.clock.monotonic_ms()
         spans = [Span(one.first, one.last) for one in batches]

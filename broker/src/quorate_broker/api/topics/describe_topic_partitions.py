@@ -1,9 +1,9 @@
 """DescribeTopicPartitions (75): topics and their partitions in pages (KIP-966).
 
 Topics are sorted by name. A response has at most 2,000 partitions, plus a cursor from which the
-next request continues. The leaders are the same as in a Metadata response (`cluster.metadata`),
-which clients use if they do not support this API. Quorate has no eligible leader replicas (ELR),
-because only a replica that has every acknowledged record can lead.
+next request continues. Clients that do not support this API send a Metadata request instead
+(`cluster.metadata`), and both responses report the same leaders. Quorate has no eligible leader
+replicas (ELR), because only a replica that has every acknowledged record can lead.
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ async def handle(
     for (name, index), error in zip(places, errors, strict=True):
         code = 0 if error is None else error.code
         if request.topic_partitions is None and code == ErrorCode.ELECTION_NOT_NEEDED:
-            # Like Kafka, omit partitions that need no election if the request names no partitions.
+            # If the request is for all partitions, omit those that need no election, as Kafka does.
             continue
         answers.setdefault(name, []).append(
             messages.PartitionResult(

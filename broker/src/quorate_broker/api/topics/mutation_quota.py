@@ -37,7 +37,7 @@ class MutationQuota:
         self._taken[topic] = partitions
 
     def refund(self, topic: object) -> None:
-        """Refund the partitions of a topic that could not be changed."""
+        """Give back the quota that `take` counted for a topic whose change has failed."""
         self._rates.record(*self._client, -self._taken[topic], self._clock.monotonic_ms())
 
     def throttle_ms(self) -> int:

@@ -1,11 +1,11 @@
 """DescribeProducers (61): a partition's producers, and the start of their open transactions.
 
-`kafka-transactions` uses this API to find hanging transactions: open transactions whose producer
-has not written for longer than the maximum transaction timeout. The time of the last write is read
-from the log, for at most `MAX_TIMES` producers. Producers with an open transaction come first,
-followed by the most recently active producers. A follower can also respond, using its own log, but
-clients ask the leader unless the user specifies a broker. Source: KIP-664.
-Next: `partition.derived_state`.
+`kafka-transactions` uses this API to find hanging transactions, which are open transactions whose
+producer has not written for longer than the maximum transaction timeout. The time of the last write
+is read from the log, for at most `MAX_TIMES` producers. If there are more producers, those with an
+open transaction have priority, followed by the most recently active producers. A follower can also
+respond, using its own log, but clients ask the leader unless the user specifies a broker. Source:
+KIP-664. Next: `partition.derived_state`.
 """
 
 from __future__ import annotations

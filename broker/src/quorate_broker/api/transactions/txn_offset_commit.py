@@ -3,8 +3,9 @@
 Like OffsetCommit, this request goes to the group coordinator. The coordinator first makes sure that
 its partition of `__consumer_offsets` is part of the transaction, so that the partition gets the
 transaction's marker. Up to version 4 the client has added the partition (AddOffsetsToTxn); from
-version 5 on this handler adds it (KIP-890). If a request of an older version arrives late, its
-connection is closed: see `producer_connections`. Next: `end_txn`.
+version 5 on this handler adds it (KIP-890). Up to version 4, a request that was delayed in the
+network could overwrite newer offsets. The broker closes the connection on which a delayed request
+arrives (see `producer_connections`). Next: `end_txn`.
 """
 
 from __future__ import annotations
@@ -82,7 +83,7 @@ async def _verify(
 
 
 def _refuse_late(context: TransactionContext, call: Call, producer: ProducerIdAndEpoch) -> None:
-    """Raise CloseConnection for a late request, so that its client uses a new connection.
+    """Raise CloseConnection if the producer has already committed offsets on a newer connection.
 
     This is the last check, because the next transaction may have begun during the other checks.
     """
