@@ -168,7 +168,7 @@ class OffsetCommit(GroupCommand[tuple[ErrorCode, ...]]):
 
 @dataclass(frozen=True, slots=True)
 class OffsetFetch(GroupCommand[tuple[CommittedOffset, ...]]):
-    """Read the committed offsets of `partitions` in order, or all offsets if it is None."""
+    """Read the committed offsets of `partitions`, in that order. None selects all partitions."""
 
     group_id: str
     partitions: tuple[tuple[str, int], ...] | None

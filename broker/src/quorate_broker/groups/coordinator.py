@@ -155,7 +155,7 @@ class Coordinator:
         try:
             self._dispatch(result, ticket, command)
         except KafkaError as error:
-            assert not result.records, "refusals come first"
+            assert not result.records, "a rejected command must not write records"
             result.answer(ticket, error)
         group_id = getattr(command, "group_id", None)
         if group_id is not None and not result.records:
@@ -375,7 +375,7 @@ class Coordinator:
                 lowest = self.offsets.find_lowest(command.topics)
                 return commands.ReadOffsets(self.partition_index, lowest)
             case _:
-                raise AssertionError(f"not a command of groups: {command!r}")
+                raise AssertionError(f"unknown group coordinator command: {command!r}")
 
     def _list_groups(self, result: OutcomeBuilder) -> tuple[commands.ListedGroup, ...]:
         return tuple(

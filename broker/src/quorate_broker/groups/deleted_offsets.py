@@ -4,8 +4,8 @@
             ^                                         |
             +---------- topic restored, possibly under another name
 
-Moving the offsets to another key lets the same groups consume a new topic with the same name. The
-moved offsets never expire, because no group can renew them with a commit.
+Moving the offsets to another key lets the same groups consume a new topic with the same name. A
+group cannot renew these offsets by committing them again, so they are exempt from expiry.
 
 In the key, ID is the topic id, and VERSION is the metadata version at which the offsets were moved.
 A coordinator whose metadata is older than VERSION may not know of the deletion yet, so it leaves
@@ -40,7 +40,7 @@ def is_of_deleted_topic(key: OffsetKey) -> bool:
 class DeletedTopicOffsets:
     """The committed offsets of deleted topics on one coordinator.
 
-    `offsets` has the offsets of existing topics.
+    The argument `offsets` contains the committed offsets of the topics that still exist.
     """
 
     def __init__(self, cluster: ClusterTopics, offsets: Offsets) -> None:

@@ -43,7 +43,8 @@ class ListPositions(GroupCommand["list[tuple[str, list[Position]]]"]):
     """List the committed offsets of all groups, as pairs of a group id and its positions."""
 
     limit: int
-    """The number of positions after which no more groups are listed. A group is never cut short."""
+    """The number of committed offsets after which no further group is listed. The last group is
+    still listed with all of its offsets."""
 
 
 class Position(NamedTuple):

@@ -2,8 +2,8 @@
 
 A client that leaves without giving a reason may have exceeded `max.poll.interval.ms`. The
 coordinator knows that limit, because clients send it as their rebalance timeout. The coordinator
-infers a poll timeout if the member had unread records but was idle for that long. A member is idle
-while it neither joins nor advances its committed offsets.
+infers a poll timeout if the member had unread records but was idle for that long. The idle time is
+the time since the member last joined the group or advanced a committed offset.
 
 The history of a group is stored in a header of the group's metadata record. Kafka's tools and older
 brokers ignore this header. A new coordinator loads the history from the log. Only the events of an
@@ -68,9 +68,9 @@ class Idle(NamedTuple):
     partition: int = -1
     offset: int = -1
     is_certain: bool = False
-    """Whether the member was certainly expected to read the records. Without a committed offset, a
-    member reads older records only if it has `auto.offset.reset=earliest`, and the broker does not
-    know that setting."""
+    """Whether it is certain that the member should have read these records. Without a committed
+    offset, a member reads older records only if it has `auto.offset.reset=earliest`, and the broker
+    does not know that setting."""
 
 
 class GroupHistories:
@@ -228,7 +228,7 @@ class GroupHistories:
 
 
 def _poll_limit_ms(event: MemberLeft) -> int:
-    """Return the idle time from which a member's departure counts as a poll timeout."""
+    """Return the minimum idle time for which a departure is classified as a poll timeout."""
     limit_ms = event.member.rebalance_timeout_ms
     if limit_ms == event.session_timeout_ms:
         limit_ms = max(limit_ms, UNKNOWN_POLL_LIMIT_MS)

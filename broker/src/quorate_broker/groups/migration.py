@@ -78,7 +78,8 @@ def _to_member(
     metadata = member.metadata(group.protocol) or member.protocols[0].metadata
     subscription = embedded_protocol.read_subscription(metadata, cluster)
     own = assigned[member.member_id]
-    # A cooperative member may be revoking partitions, which it owns until it joins again.
+    # With cooperative rebalancing, the member may be in the middle of revoking partitions. It still
+    # owns these partitions until it joins again.
     revoking = subscription.owned.difference(*assigned.values())
     return Member(
         member_id=member.member_id,
@@ -118,7 +119,7 @@ def downgrade(group: ConsumerGroup, cluster: ClusterTopics, wall_ms: int) -> Cla
     """Converts the group to the classic protocol; its members have to join again."""
     members = []
     for member in group.members.values():
-        assert member.classic is not None, "`can_downgrade` comes first"
+        assert member.classic is not None, "a downgrade requires that all members are classic"
         protocols = member.classic.protocols
         members.append(
             ClassicMember(

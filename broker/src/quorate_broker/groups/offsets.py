@@ -1,8 +1,8 @@
 """Committed offsets: validation of commits, storage and expiry.
 
-`Offsets` changes only during the replay of records, such as those that `commit` writes. Offsets are
-independent of membership: a consumer that assigns its own partitions commits to a group without
-joining it. Next: `coordinator`.
+`commit` only writes records. The `Offsets` in memory change when these records are replayed.
+Offsets are independent of membership: a consumer that assigns its own partitions commits to a group
+without joining it. Next: `coordinator`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorate_broker.groups.records import OffsetKey, OffsetValue
 from quorate_broker.wire.schema import ZERO_UUID
 
 Partition = tuple[str, int]
-"""(topic, partition)"""
+"""A partition, as (topic name, partition index)."""
 
 
 class Offsets:
@@ -160,7 +160,8 @@ def find_expired(
     """The partitions whose offset has expired.
 
     An offset that was committed with its own expiry time uses that time. For other offsets, the
-    retention period begins at `group.emptied_wall_ms` if that is set, and otherwise at the commit.
+    retention period begins when the group became empty (`group.emptied_wall_ms`). If the group does
+    not report that time, the period begins at the commit.
 
     A group with members always keeps the offsets of the topics that it subscribes to. If those
     topics are unknown, for example during a rebalance, the group keeps all of its offsets.

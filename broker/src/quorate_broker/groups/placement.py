@@ -22,8 +22,9 @@ def java_hash(text: str) -> int:
 def partition_for(group_id: str, count: int) -> int:
     """Return the index of the partition that serves `group_id`, out of `count` partitions.
 
-    Kafka's `Utils.abs` returns 0 for -2**31, which has no positive counterpart.
+    Like Kafka's `Utils.abs`, this function maps the hash -2**31 to 0, because its absolute value
+    does not fit into a signed 32-bit integer.
     """
-    assert count > 0, "the topic has partitions"
+    assert count > 0, "the partition count must be positive"
     value = java_hash(group_id)
     return (0 if value == -(1 << 31) else abs(value)) % count

@@ -24,7 +24,7 @@ class Group(Protocol):
     def group_id(self) -> str: ...
     @property
     def protocol_type(self) -> str | None:
-        """`consumer` for consumers, None if the group never had members."""
+        """The members' protocol type, such as `consumer`. None if the group never had members."""
         ...
 
     @property

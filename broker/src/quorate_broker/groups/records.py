@@ -78,8 +78,8 @@ class OffsetValue:
     topic_id: uuid.UUID = ZERO_UUID
     """The topic id. It is zero if unknown, for example in a value that has its own expiry time."""
     moved_wall_ms: int = -1
-    """If the group committed the same offset more than once, the time of the first commit; else
-    -1."""
+    """The time at which the group first committed this offset, or -1 if this is the first
+    commit."""
 
     @property
     def reached_wall_ms(self) -> int:

@@ -17,7 +17,8 @@ class Kind(enum.IntEnum):
     """The kinds of deadlines."""
 
     SESSION = 0
-    """The session timeout of a member, or the timeout for the first join of a pending member."""
+    """The session timeout of a member of a classic group. For a client that has only received its
+    member id so far, this is the timeout for joining with that id."""
     JOIN = 1
     """The rebalance timeout for members to join."""
     SYNC = 2

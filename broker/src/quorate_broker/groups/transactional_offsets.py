@@ -1,8 +1,8 @@
 """Offsets that were committed in transactions which are still open (KIP-98, KIP-447).
 
 These offsets are in the log, but consumers cannot fetch them until the transaction is committed. A
-later commit or deletion for the same group and partition supersedes them, as it does in the log.
-The state changes only when records are replayed. Next: `offsets`.
+later commit or deletion for the same group and partition supersedes them, because the later record
+in the log always wins. The state changes only when records are replayed. Next: `offsets`.
 """
 
 from __future__ import annotations

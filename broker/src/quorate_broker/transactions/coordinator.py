@@ -1,9 +1,9 @@
 """The transaction coordinator: a state machine for one partition of `__transaction_state`.
 
 The state of each transactional id changes only in `replay`. The coordinator does not write
-transaction markers itself. Another task fetches them with `NextMarkers`, writes them however long
-that takes, and reports `MarkersWritten`. Every reply waits until the preceding records are
-committed, so no marker is written before the decision to commit or abort is durable.
+transaction markers itself. Another task fetches the markers with `NextMarkers`, keeps trying until
+they are written, and then reports `MarkersWritten`. Every reply waits until the preceding records
+are committed, so no marker is written before the decision to commit or abort is durable.
 
     EndTxn -> Prepare record -> committed -> reply, and markers to write -> Complete record
 
@@ -127,7 +127,7 @@ class Coordinator:
         try:
             reply = self._decide(result, command)
         except KafkaError as error:
-            assert not result.records, "refusals come first"
+            assert not result.records, "a rejected command must not write records"
             reply = error
         result.replies.append((ticket, reply))
         return self._build(result)
@@ -175,7 +175,7 @@ class Coordinator:
                 return found
             case commands.ListTransactions():
                 return self._list(result, command)
-        raise AssertionError(f"not a command of transactions: {command!r}")
+        raise AssertionError(f"unknown transaction coordinator command: {command!r}")
 
     def _initialize(self, result: _Result, command: commands.InitProducerId) -> object:
         transactional_id, timeout_ms = command.transactional_id, command.timeout_ms

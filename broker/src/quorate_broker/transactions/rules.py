@@ -3,12 +3,12 @@
 The functions raise KafkaError where Kafka's coordinator returns an error. Clients retry
 CONCURRENT_TRANSACTIONS; PRODUCER_FENCED and INVALID_PRODUCER_ID_MAPPING are fatal for a producer.
 
-Producers are fenced by epoch. Each InitProducerId increases the epoch, and for clients of
-transaction version 2 (KIP-890), so does the end of each transaction. A producer that is exactly one
-epoch behind may have missed a reply, so it can still obtain the current epoch. A producer that is
-further behind cannot. A transaction timeout increases the epoch by one, which lets the producer
-continue. When a transaction is aborted because a new producer has started, the epoch increases by
-two, which fences the old producer.
+Producers are fenced by epoch. Each InitProducerId request increases the epoch. For clients of
+transaction version 2 (KIP-890), the end of each transaction also increases the epoch. A producer
+that is exactly one epoch behind may have missed a reply, so it can still obtain the current epoch.
+A producer that is further behind is fenced. A transaction timeout increases the epoch by one, which
+lets the producer continue. When a transaction is aborted because a new producer has started, the
+epoch increases by two, which fences the old producer.
 
 Source: Kafka's TransactionCoordinator and TransactionMetadata (KIP-98, KIP-360, KIP-890).
 Next: `coordinator`.
@@ -188,13 +188,14 @@ def _is_repeated(known: Transaction, producer: ProducerIdAndEpoch, version: int)
     if version < RAISES_EPOCH:
         return producer == known.producer
     if known.version < RAISES_EPOCH:
-        # Ending that transaction did not increase the epoch, so an older epoch cannot indicate a
-        # retry.
+        # The last transaction used a version below 2, so its end did not increase the epoch. A
+        # request with an older epoch is therefore not a retry.
         return False
     if producer.producer_id == known.producer.producer_id:
         is_next = producer.epoch + 1 == known.producer.epoch
-        # When EndTxn reaches the maximum epoch, it assigns a new producer id. Without a new id, the
-        # coordinator itself has aborted the transaction, and this request is not a retry.
+        # If an EndTxn request had raised the epoch to the maximum, the producer would have received
+        # a new id. The maximum epoch without a new id therefore means that the coordinator aborted
+        # the transaction itself, so this request is not a retry.
         return is_next and known.successor.epoch != MAX_EPOCH
     return known.producer.epoch == 0 and producer == ProducerIdAndEpoch(
         known.previous_producer_id, MAX_EPOCH - 1
@@ -230,8 +231,11 @@ def _prepare(
 
 
 def time_out(known: Transaction, wall_ms: int) -> Transaction:
-    """Abort a timed-out transaction as if its producer had requested it. The producer gets the next
-    epoch when it aborts or sends InitProducerId again."""
+    """Abort a timed-out transaction as if its producer had requested the abort.
+
+    The producer gets the next epoch when it sends its own abort request or another
+    InitProducerId.
+    """
     if known.is_exhausted:
         return fence(known, wall_ms)
     producer_id, epoch = known.producer

@@ -14,7 +14,7 @@ NO_PRODUCER = -1
 NO_EPOCH = -1
 
 Partition = tuple[str, int]
-"""(topic, partition)"""
+"""A partition, as (topic name, partition index)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,8 @@ class Transaction:
     previous_producer_id: int = NO_PRODUCER
     """The previous producer id. A producer gets a new id when its epoch reaches the maximum."""
     next_producer_id: int = NO_PRODUCER
-    """The producer's new id once the markers are written, if its epoch has reached the maximum."""
+    """The id that the producer gets once the markers are written. This field is set only if the
+    producer's epoch has reached the maximum."""
     started_wall_ms: int = -1
     changed_wall_ms: int = -1
     version: int = 0

@@ -4,8 +4,9 @@ The methods of `Group` only keep its fields consistent with each other; `rebalan
 replies and timeouts. States change according to `states.TRANSITIONS`.
 
 A group is written to the log only while it is Stable or Empty (see `Group.value`). Waiting
-requests, pending member ids and an unfinished rebalance are therefore lost when another broker
-becomes coordinator. A ticket is the number that identifies a request until its reply is sent.
+requests, member ids that clients have not used yet, and an unfinished rebalance are therefore lost
+when another broker becomes coordinator. A ticket is the number that identifies a request until its
+reply is sent.
 """
 
 from __future__ import annotations
@@ -97,8 +98,8 @@ class Group:
         self.static: dict[str, str] = {}
         """Instance id -> member id."""
         self.pending: set[str] = set()
-        """The ids that new clients received with MEMBER_ID_REQUIRED, until those clients join
-        again."""
+        """The member ids that new clients received with MEMBER_ID_REQUIRED but have not used
+        yet."""
         self.joining: set[str] = set()
         """The members whose JoinGroup request is waiting for the next generation."""
         self.unsynced: set[str] = set()
@@ -106,7 +107,7 @@ class Group:
         self.has_new_members = False
         """Whether a member has joined since the initial rebalance delay began or was extended."""
         self.remaining_delay_ms = 0
-        """The time by which the initial rebalance delay may still be extended."""
+        """The maximum number of milliseconds that may still be added to the initial delay."""
         self._support: Counter[str] = Counter()
         """Protocol -> number of members that support it."""
 
@@ -138,7 +139,7 @@ class Group:
     def stable(
         cls, group_id: str, wall_ms: int, generation: int, members: Iterable[Member]
     ) -> Group:
-        """Create a Stable group from the members of a downgraded consumer-protocol group."""
+        """Create a Stable group when a consumer-protocol group is downgraded to classic."""
         group = cls(group_id, wall_ms)
         group.generation = generation
         for member in members:
@@ -186,8 +187,8 @@ class Group:
 
     def remove(self, member: Member) -> None:
         """Remove a member whose requests have been answered."""
-        assert member.join_ticket is None, "answer it before the removal"
-        assert member.sync_ticket is None, "answer it before the removal"
+        assert member.join_ticket is None, "the member still has an unanswered JoinGroup request"
+        assert member.sync_ticket is None, "the member still has an unanswered SyncGroup request"
         del self.members[member.member_id]
         self._support.subtract(member.names)
         self.joining.discard(member.member_id)
@@ -254,7 +255,11 @@ class Group:
             self.static[member.instance_id] = member.member_id
 
     def subscribed_topics(self) -> frozenset[str] | None:
-        """The topics that members of a Stable consumer group subscribe to; None if unknown."""
+        """Return the topics that the members subscribe to, or None if the topics are unknown.
+
+        The topics are known only while the group is Stable, and only if its members are
+        consumers.
+        """
         if self.state is not State.STABLE or self.protocol_type != subscription.PROTOCOL_TYPE:
             return None
         found: set[str] = set()
@@ -341,7 +346,7 @@ class Group:
 
     @property
     def all_joined(self) -> bool:
-        """Whether all members and pending ids have joined."""
+        """Whether all members have joined, and no client still has to join with its new id."""
         return len(self.joining) == len(self.members) and not self.pending
 
     @property

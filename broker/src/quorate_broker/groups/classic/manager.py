@@ -75,7 +75,7 @@ class ClassicGroups:
                 group = self._get_group_of_member(result, command.group_id)
                 self.rebalancer.leave(result, group, ticket, command)
             case _:
-                raise AssertionError(f"not a command of groups: {command!r}")
+                raise AssertionError(f"unknown group coordinator command: {command!r}")
 
     def _join(self, result: OutcomeBuilder, ticket: int, command: commands.JoinGroup) -> None:
         if command.member_id:
@@ -153,7 +153,11 @@ class ClassicGroups:
         return group
 
     def remove_if_unused(self, group_id: str) -> None:
-        """Drop the group if it has no members, pending ids, offsets or record."""
+        """Drop the group from memory if it is unused.
+
+        An unused group has no members and no client that is about to join. It also has no committed
+        offsets and no record in the log.
+        """
         group = self.groups.get(group_id)
         if (
             group is not None

@@ -8,13 +8,14 @@
    coordinator writes to the log in one record. Members get their assignments once that record is
    committed.
 
-The rules are those of Kafka's coordinator (KIP-62 rebalance timeouts, KIP-134 initial delay,
-KIP-345 static members, KIP-394 member ids required for joining, KIP-559 protocol checks, KIP-814
-skipped assignments) with two differences. When a member repeats a request that is still waiting,
-the earlier request is answered, too. When a pending member (a client that has received a member id
-but has not joined with it) leaves, a Stable group does not rebalance.
+The rules are those of Kafka's coordinator: rebalance timeouts (KIP-62), the initial delay
+(KIP-134), static members (KIP-345), required member ids (KIP-394), protocol checks (KIP-559) and
+skipped assignments (KIP-814). There are two differences. When a member repeats a request that is
+still waiting, the earlier request gets REBALANCE_IN_PROGRESS. When a pending member (a client that
+has received a member id but has not joined with it) leaves, a Stable group does not rebalance.
 
-Errors are raised as `KafkaError` before anything has changed. Next: `coordinator`.
+A ticket is the number that identifies a request until its reply is sent. Errors are raised as
+`KafkaError` before anything has changed. Next: `coordinator`.
 """
 
 from __future__ import annotations
@@ -107,7 +108,7 @@ class Rebalancer:
         """Join without a member id: a new member, or a static member that was restarted."""
         name = command.client_id if command.instance_id is None else command.instance_id
         member_id = self._new_member_id(name[:_ID_PREFIX_LENGTH])
-        assert member_id not in group.members, "member ids are unique"
+        assert member_id not in group.members, "the new member id is already in use"
         if command.instance_id is not None:
             old_id = group.static.get(command.instance_id)
             if old_id is None:
@@ -148,12 +149,15 @@ class Rebalancer:
         changed = member.protocols != command.protocols
         self._report_poll(result, group, member)
         if group.state is State.COMPLETING_REBALANCE and not changed:
-            # The reply to the member's JoinGroup was lost.
+            # The member has repeated its JoinGroup because the reply was lost. Send the reply
+            # again.
             result.answer(ticket, self._membership(group, member))
         elif group.state is State.STABLE and not changed and group.leader != member.member_id:
             result.answer(ticket, self._membership(group, member))
         else:
-            # A leader joins again when it has to reassign, for example for new partitions.
+            # A rebalance is under way, or the subscription has changed, or the group leader has
+            # rejoined. The leader rejoins to request a new assignment, for example for new
+            # partitions.
             group.update(member, command)
             result.refuse(group.park_join(member, ticket), ErrorCode.REBALANCE_IN_PROGRESS)
             self._rebalance_or_complete(
@@ -270,9 +274,9 @@ class Rebalancer:
             if member.join_ticket is None and member.instance_id is None:
                 self._evict(result, group, member, Reason.REBALANCE_TIMEOUT)
         if group.members and not group.elect_joined_leader():
-            # Only absent static members are left, so none can lead. Wait until one of them joins or
-            # all of them time out. The wait must not be 0, or this deadline would fire again
-            # immediately.
+            # The only members left are static members that have not rejoined, so the group has no
+            # leader. Wait until one of them joins or all of them time out. The wait must not be 0,
+            # or this deadline would fire again immediately.
             wait_ms = max(group.rebalance_timeout_ms, _LEADERLESS_WAIT_MS)
             self._set(result, Kind.JOIN, group, wait_ms)
             return
@@ -463,7 +467,7 @@ class Rebalancer:
         self._write(result, group)
         for member in group.members.values():
             self._restart_session(result, group, member)
-        detail = "all members have the classic protocol"
+        detail = "all members use the classic protocol"
         self._prepare(result, group, Reason.PROTOCOL_CHANGED, detail)
 
     # --- helpers

@@ -15,9 +15,9 @@
     Dead
 
 A generation begins with CompletingRebalance and ends with the next PreparingRebalance. Only Stable
-and Empty are written to the log; the two rebalance states are lost when another broker becomes
-coordinator, and members then join again because their generation is unknown. Next: `group`, which
-makes these transitions.
+and Empty are written to the log, so an unfinished rebalance is lost when another broker becomes
+coordinator. Members then join again, because the new coordinator does not know their generation.
+Next: `group`, which makes these transitions.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ import struct
 PROTOCOL_TYPE = "consumer"
 
 _HEAD = struct.Struct(">hi")
-"""Version, number of topics."""
+"""The start of a subscription: its version and the number of topics."""
 _LENGTH = struct.Struct(">h")
 
 

@@ -105,7 +105,7 @@ def _fill_quotas(owned: dict[str, set[Partition]], unassigned: list[Partition]) 
     for member_id, partitions in owned.items():
         for _ in range(quotas[member_id] - len(partitions)):
             partitions.add(next(left))
-    assert next(left, None) is None, "every partition has an owner"
+    assert next(left, None) is None, "a partition was left unassigned"
 
 
 def _place_on_least_loaded(

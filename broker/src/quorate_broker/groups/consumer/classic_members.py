@@ -84,7 +84,8 @@ class ClassicMembers:
         cluster = self._membership.cluster
         subscription = embedded_protocol.read_subscription(protocol.metadata, cluster)
         if command.member_id and subscription.owned and member_id not in group.members:
-            # The member was removed and must revoke its partitions, which others may own by now.
+            # The coordinator has removed this member, and other members may own its partitions by
+            # now. UNKNOWN_MEMBER_ID makes the client give up these partitions.
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
         before, replaced = _find_or_create(group, command, member_id)
         member = replace(
@@ -211,7 +212,11 @@ def _find(group: ConsumerGroup, command: SyncGroup | Heartbeat) -> tuple[Member,
 
 
 def _has_to_join(group: ConsumerGroup, member: Member) -> bool:
-    """Whether the member has to rejoin, either to revoke partitions or to receive released ones."""
+    """Whether the member has to rejoin.
+
+    It has to rejoin to revoke partitions, or to receive partitions that other members have
+    released.
+    """
     if member.state is MemberState.UNREVOKED_PARTITIONS:
         return True
     if member.state is not MemberState.UNRELEASED_PARTITIONS:

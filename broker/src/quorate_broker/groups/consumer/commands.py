@@ -33,7 +33,8 @@ class ConsumerHeartbeat(GroupCommand["ConsumerHeartbeatReply"]):
     client_id: str = ""
     client_host: str = ""
     may_see: Callable[[str], bool] = _allow_all
-    """Whether the client may describe a topic. Regular expressions match only such topics."""
+    """A function that returns whether the client may describe a topic. A regular expression matches
+    only topics that the client may describe."""
 
     @property
     def is_complete(self) -> bool:
@@ -54,7 +55,7 @@ class ConsumerHeartbeatReply:
 
 @dataclass(frozen=True, slots=True)
 class DescribeConsumerGroup(GroupCommand["ConsumerGroupDescription"]):
-    """Describe a consumer group. Fails with GROUP_ID_NOT_FOUND if no such group has this id."""
+    """Describe a consumer group. Fails with GROUP_ID_NOT_FOUND if no consumer group has this id."""
 
     group_id: str
 

@@ -1,8 +1,8 @@
 """Reads and writes the subscriptions and assignments that the classic protocol embeds as bytes.
 
-In a classic group these bytes are meant for the members only. In a consumer-protocol group the
-coordinator assigns the partitions, so it reads the subscriptions and writes the assignments.
-Next: `classic_members` and `migration`, which use this module.
+In a classic group, the coordinator only passes these bytes between the members. In a
+consumer-protocol group the coordinator assigns the partitions, so it reads the subscriptions and
+writes the assignments. Next: `classic_members` and `migration`, which use this module.
 """
 
 from __future__ import annotations

@@ -113,11 +113,14 @@ class ConsumerGroups:
                 group = self._get(command.group_id)
                 self._classic_members.handle(result, group, ticket, command)
             case _:
-                raise AssertionError(f"not a command of groups: {command!r}")
+                raise AssertionError(f"unknown group coordinator command: {command!r}")
 
     def check_commit(self, result: OutcomeBuilder, command: OffsetCommit) -> None:
-        """Validate an offset commit. A member may use an older epoch for partitions that it has
-        owned since that epoch (KIP-1251)."""
+        """Validate an offset commit.
+
+        A commit with an outdated member epoch is accepted if the member has owned all partitions of
+        the commit since that epoch (KIP-1251).
+        """
         group = self._get(command.group_id)
         if command.generation < 0 and group.is_empty:
             return
@@ -285,8 +288,8 @@ def _find_or_create_member(
     former = group.members[group.static[command.instance_id]]
     if former.member_id == command.member_id:
         return former, None
-    # The instance id is free only if its previous member has left temporarily. A classic member
-    # cannot announce such a leave, so it can always be replaced.
+    # The instance id is free only if its previous member has announced a temporary leave (epoch
+    # -2). The classic protocol has no temporary leave, so a classic member can always be replaced.
     if former.epoch != STATIC_LEAVE_EPOCH and former.classic is None:
         raise KafkaError(
             ErrorCode.UNRELEASED_INSTANCE_ID,

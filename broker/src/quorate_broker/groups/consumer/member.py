@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from quorate_broker.groups.commands import Protocol
 
 Partition = tuple[uuid.UUID, int]
-"""(topic id, index)"""
+"""A partition, as (topic id, partition index)."""
 
 JOIN_EPOCH = 0
 """The epoch with which a member joins, or joins again after it was fenced."""

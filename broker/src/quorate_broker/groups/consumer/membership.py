@@ -168,8 +168,9 @@ class Membership:
         self.report_departure(result, group, member, reason, client_reason)
         result.events.append(Rebalance(group.group_id, reason))
         self.cancel_timers(group, member.member_id)
-        # Several members may leave in one request, and they stay in `group.members` until their
-        # tombstones are replayed. Only the members that remain still have a session timer.
+        # Find the remaining members by their session timers. `group.members` may still contain
+        # other members that left in the same request, because their tombstones are not replayed
+        # yet.
         staying = [one for one in group.members.values() if self.has_session(group, one.member_id)]
         result.records += record_values.member_tombstones(group.group_id, member.member_id)
         if member.regex in group.regexes and all(one.regex != member.regex for one in staying):

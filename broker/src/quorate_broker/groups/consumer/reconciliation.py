@@ -49,7 +49,8 @@ def reconcile(
         case MemberState.UNREVOKED_PARTITIONS:
             if _still_owns(member.revoking, owned):
                 return _revoke_more(member, target)
-            # The new epoch may be lower than the target's, if the target has changed meanwhile.
+            # Advance by one epoch. If the target assignment has changed during the revocation, the
+            # member is then still behind the target's epoch.
             epoch = min(member.epoch + 1, target.epoch)
         case MemberState.UNRELEASED_PARTITIONS:
             epoch = member.epoch

@@ -181,7 +181,7 @@ class _Parser:
 
     def choice(self, depth: int) -> Node:
         if depth > MAX_DEPTH:
-            raise SyntaxProblem(f"more than {MAX_DEPTH} groups inside of each other")
+            raise SyntaxProblem(f"more than {MAX_DEPTH} nested groups")
         options = [self._sequence(depth)]
         while self._take("|"):
             options.append(self._sequence(depth))
@@ -265,7 +265,7 @@ class _Parser:
             and self._text[self.at + 2 : self.at + 3] not in ("=", "!")
             and self._take("?<")
         ):
-            name = self._until(">", "a group's name has no end")
+            name = self._until(">", "missing > after a group name")
             if not name or not set(name) <= WORD or name in self._names:
                 raise SyntaxProblem(f"invalid or repeated name of a group: {name!r}")
             self._names.add(name)

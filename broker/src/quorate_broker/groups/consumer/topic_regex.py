@@ -1,10 +1,10 @@
 """Regular expressions for topic names, matched in linear time.
 
-The syntax is that of RE2J, which Kafka uses: Perl's syntax without back references and look-around,
-which can take exponential time. The whole name must match, so neither greediness nor groups affect
-the result. Topic names use only 65 different characters, so a character class is stored as a small
-set even if it covers much of Unicode. docs/design/groups.md explains why the broker uses neither
-`re` nor RE2.
+The syntax is that of RE2J, which Kafka uses. It is Perl's syntax without back references and
+look-around, because these two features can take exponential time. The whole name must match, so
+neither greediness nor groups affect the result. Topic names use only 65 different characters, so a
+character class is stored as a small set even if it covers much of Unicode. docs/design/groups.md
+explains why the broker uses neither `re` nor RE2.
 
 `regex_syntax` parses the expression, and Thompson's construction turns the result into a
 nondeterministic automaton, whose nodes are called steps here. Matching builds the equivalent

@@ -62,8 +62,8 @@ class ShareGroupDescription:
 class OpenShareState(msgspec.Struct, GroupCommand["ShareState"], frozen=True, tag=True):
     """Load a group's share state. A partition's leader sends this before it serves the group.
 
-    The reply is a new `ShareState`, or the state that the previous leader stored. The previous
-    leader is then fenced.
+    The reply is the state that the previous leader stored, or a new `ShareState` if there is none.
+    From then on, the coordinator rejects writes from the previous leader.
     """
 
     group_id: str
@@ -74,7 +74,8 @@ class OpenShareState(msgspec.Struct, GroupCommand["ShareState"], frozen=True, ta
     start: int
     """The start offset to use if the group has no state for this partition."""
     is_check: bool = False
-    """Whether the leader only wants to verify its cached state. Such a check writes no record."""
+    """Whether the leader only wants to verify its cached state. In that case the coordinator writes
+    no record."""
 
 
 class SaveShareState(msgspec.Struct, GroupCommand["ShareState"], frozen=True, tag=True):
@@ -106,7 +107,7 @@ StateCommand = OpenShareState | SaveShareState
 
 @dataclass(frozen=True, slots=True)
 class FetchShareOffsets(GroupCommand[tuple[CommittedOffset, ...]]):
-    """Read a share group's start offsets in `partitions`, or in all partitions if that is None."""
+    """Read a share group's start offsets in `partitions`. None selects all partitions."""
 
     group_id: str
     partitions: tuple[tuple[str, int], ...] | None

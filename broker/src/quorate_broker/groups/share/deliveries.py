@@ -6,7 +6,7 @@
     ACQUIRED  --reject, or the delivery count limit is reached--> ARCHIVED
 
 Offsets before `start` are acknowledged or archived, and offsets from `end` on were never delivered.
-Every offset in between has a state; adjacent offsets with the same state form a `OffsetRange`.
+Every offset in between has a state; adjacent offsets with the same state form an `OffsetRange`.
 
 Records that were first delivered together form an in-flight batch and are redelivered together, as
 in Kafka. Once a batch has used half of its delivery attempts, it is delivered in smaller and
@@ -133,7 +133,7 @@ class Deliveries:
         for part in text.split():
             found = _PART.fullmatch(part)
             if found is None:
-                raise ValueError(f"not a state of deliveries: {part[:100]!r}")
+                raise ValueError(f"invalid delivery state: {part[:100]!r}")
             state, size, count = State(found[1]), int(found[2]), int(found[3])
             self._stretches.append(OffsetRange(at, at + size - 1, state, count))
             at += size
@@ -262,7 +262,7 @@ class Deliveries:
         if not held or not is_held:
             raise KafkaError(
                 ErrorCode.INVALID_RECORD_STATE,
-                f"member {member} does not have all records from {first} to {last}",
+                f"member {member} has not acquired all records from {first} to {last}",
             )
 
     def release(self, member: str, rules: Rules) -> bool:
@@ -299,10 +299,11 @@ class Deliveries:
         self.start = offset
         self._merge_and_advance()
 
-    # --- stretches
+    # --- offset ranges
 
     def _within(self, first: int, last: int) -> list[OffsetRange]:
-        """Return the stretches that overlap the given offset range, clipped to that range."""
+        """Return the ranges that overlap the offsets `first` to `last`, clipped to these
+        offsets."""
         begin = max(0, bisect_right(self._stretches, first, key=_FIRST) - 1)
         found = []
         for at in range(begin, len(self._stretches)):
@@ -314,7 +315,7 @@ class Deliveries:
         return found
 
     def _put(self, new: OffsetRange) -> None:
-        """Overwrite the offsets of `new`, which must lie within one existing stretch."""
+        """Set the state of the offsets in `new`, which must lie within one existing range."""
         at = bisect_right(self._stretches, new.first, key=_FIRST) - 1
         old = self._stretches[at]
         parts = [new]
@@ -325,7 +326,7 @@ class Deliveries:
         self._stretches[at : at + 1] = parts
 
     def _merge_and_advance(self) -> None:
-        """Merge equal adjacent stretches, and advance `start` past finished records."""
+        """Merge adjacent ranges with the same state, and advance `start` past finished records."""
         joined: list[OffsetRange] = []
         for one in self._stretches:
             if not joined and one.state in _DONE:
@@ -339,7 +340,7 @@ class Deliveries:
 
 
 def _split_threshold(rules: Rules) -> int:
-    """Returns the delivery count from which a batch is delivered in parts."""
+    """Return the number of deliveries after which a batch is redelivered in smaller parts."""
     return max(2, (rules.max_deliveries + 1) // 2)
 
 

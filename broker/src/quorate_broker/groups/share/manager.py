@@ -2,8 +2,8 @@
 
 Members and the group epoch are in the log. Assignments are not stored. They are computed from the
 members and their topics, so another coordinator computes the same assignments. A partition may be
-assigned to several members, so no member has to revoke it first. The rules and error codes are
-Kafka's. Next: `assignment`.
+assigned to several members, so a member can receive a partition without waiting for another member
+to revoke it. The rules and error codes are Kafka's. Next: `assignment`.
 """
 
 from __future__ import annotations
@@ -133,7 +133,7 @@ class ShareGroups:
         elif before is None and len(group.members) >= self._settings.share.max_size:
             raise KafkaError(
                 ErrorCode.GROUP_MAX_SIZE_REACHED,
-                f"the share group has reached its maximum of {self._settings.share.max_size}",
+                f"the share group has the maximum of {self._settings.share.max_size} members",
             )
         member = _update(before or ShareMember(), command)
         self.groups.setdefault(group.group_id, group)

@@ -2,8 +2,9 @@
 
 The committed offset is the group's start offset. The offset's metadata has a version, followed by
 the rest of the state (see `deliveries`). Like any committed offset, the state is deleted with its
-topic or group, and tools that do not support share groups still see the group's progress. Only the
-partition leader with the highest leader epoch may write the state. Next: `groups.offsets`.
+topic or group. Because the state is a committed offset, even tools that do not support share groups
+can show the group's progress. Only the partition leader with the highest leader epoch may write the
+state. Next: `groups.offsets`.
 """
 
 from __future__ import annotations
