@@ -33,7 +33,7 @@ def check_count(known: int, more: int) -> None:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
             f"A cluster may have {MAX_ACLS} ACLs; it has {known}, and the request adds {more}. "
-            "Use prefixed patterns to need fewer ACLs.",
+            "Use prefixed patterns to reduce the number of ACLs.",
         )
 
 
@@ -50,7 +50,7 @@ def select(known: AclIndex, command: commands.DeleteAcls) -> tuple[tuple[Acl, ..
     if len(command.filters) > MAX_FILTERS:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
-            f"One request may have {MAX_FILTERS} filters, not {len(command.filters)}.",
+            f"One request may have at most {MAX_FILTERS} filters, not {len(command.filters)}.",
         )
     return tuple(tuple(known.select(wanted)) for wanted in command.filters)
 
@@ -58,7 +58,11 @@ def select(known: AclIndex, command: commands.DeleteAcls) -> tuple[tuple[Acl, ..
 def add_earlier(
     result: commands.AclsResult, earlier: tuple[tuple[Acl, ...], ...]
 ) -> commands.AclsResult:
-    """Complete the reply of a retried deletion with the ACLs that matched originally."""
+    """Complete the reply of a retried deletion.
+
+    `earlier` has the ACLs that the filters matched before the first attempt. That attempt may have
+    deleted these ACLs, so that the retry no longer finds them.
+    """
     merged = zip(result.deleted, earlier, strict=True)
     return commands.AclsResult(tuple(tuple(sorted({*now, *before})) for now, before in merged))
 

@@ -98,9 +98,10 @@ class Admitted(msgspec.Struct, frozen=True, tag="admitted"):
 
     cluster_id: str
     stranded: int = 0
-    """The number of partitions that prevent the admission, or 0 if the broker was admitted. This
-    concerns a broker that runs on a copy of a member's disk: these partitions could not elect a
-    leader if that disk were replaced."""
+    """The number of partitions that prevent the admission, or 0 if the broker was admitted.
+    Partitions can prevent the admission only if the broker runs on a copy of a member's disk.
+    Admitting the copy would retire the original disk, and without that disk these partitions could
+    not elect a leader."""
 
 
 Reply = (

@@ -45,8 +45,8 @@ class Credentials:
         self.version = 0
         """A counter that increases with every change."""
         self.decoy_key = decoy_key
-        """The key from which `verifiers.decoy` derives fake credentials for unknown users. It is
-        empty until the cluster gets its first user."""
+        """The key from which `verifiers.decoy` derives fake credentials for unknown users. The key
+        is empty until the cluster gets its first user."""
         self.deleted = BoundedMap(MAX_DELETED, (deleted or {}).items())
         """The deleted users, oldest first, each with the sequence number of its deletion."""
         for record in stored:

@@ -16,10 +16,10 @@ seeds, and then makes one of these transitions:
 
 The genesis lists the node id and incarnation (the random id of the disk) of every voter. A broker
 syncs its incarnation to disk before it reports the incarnation to other seeds. A seed that loses
-its disk gets a new incarnation, which the genesis does not list. If two of three disks are lost,
-the remaining broker waits, and the other two do not form a new cluster. No broker votes before
-every seed has synced the genesis. An empty disk with a configured cluster id (`cluster.id`) never
-forms a cluster; it only joins the cluster with that id.
+its disk gets a new incarnation, which the genesis does not list. As a result, if two of three
+brokers lose their disks, the third broker waits, and the two empty brokers do not form a new
+cluster. No broker votes before every seed has synced the genesis. An empty disk with a configured
+cluster id (`cluster.id`) never forms a cluster; it only joins the cluster with that id.
 
 A new broker, or a broker that has lost its disk, is not in the genesis and asks the cluster to
 admit it. The metadata Raft group decides on the admission, which therefore needs a quorum
@@ -27,9 +27,10 @@ admit it. The metadata Raft group decides on the admission, which therefore need
 metadata log as a learner (a non-voting replica).
 
 The state `copied` means that a member's data directory is a copy, for example one restored from a
-backup. Such a member joins in the same way as a new broker, because the copy lacks the votes and
-records that the member acknowledged after the copy was made. The member continues with its copy
-only if no better data can exist: the cluster has one or two brokers, or most disks are copies.
+backup. The copy lacks the votes and records that the member acknowledged after the copy was made.
+The member therefore joins in the same way as a new broker. The member continues with its copy only
+if the original disks are not a majority. This is the case in a cluster of one or two brokers, or if
+at least half of the disks are copies.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ class SeedState(msgspec.Struct, frozen=True):
     """The state that one seed reports. `seeds` are the node ids of its seed list.
 
     `resumed` means that, since its last start, the seed has continued from a copied data directory
-    (`TakeOver`). Such a seed still counts as a copy.
+    (`TakeOver`). The other seeds still count this seed's disk as a copy.
     """
 
     node_id: int
@@ -105,7 +106,7 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class RequestJoin:
-    """Ask one of these members to have this broker admitted to their cluster."""
+    """Ask one of these members to admit this broker to the cluster."""
 
     genesis: Genesis
     members: tuple[int, ...]

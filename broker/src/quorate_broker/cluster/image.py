@@ -141,8 +141,8 @@ class Image:
         self.filling: frozenset[int] = frozenset()
         """Node ids of the brokers to which replicas are being moved to even out the load."""
         self.departed: frozenset[int] = frozenset()
-        """Node ids of decommissioned brokers: no broker may join with such an id until the id is
-        recommissioned."""
+        """Node ids of decommissioned brokers. No broker may join with one of these ids until the id
+        is recommissioned."""
         self.maintenance: frozenset[int] = frozenset()
         """Node ids of brokers in maintenance mode, which lead partitions only if no other broker
         can."""

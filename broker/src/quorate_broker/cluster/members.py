@@ -7,11 +7,11 @@
                                                                  the old disk is retired
     departed --recommissioned--> unknown
 
-    member --GiveUpDisks--> member without a disk --AdmitBroker of another disk--> member
+    member --RetireLostDisks--> member without a disk --AdmitBroker of another disk--> member
 
-An incarnation is the random id of a broker's disk. An incarnation that has left the cluster or was
-replaced is retired permanently, because it may have acknowledged votes and records that the new
-disk does not have.
+An incarnation is the random id of a broker's disk. When a disk leaves the cluster or is replaced,
+its incarnation is retired and can never join again. The reason is that the old disk may have
+acknowledged votes and records that the new disk does not have.
 
 No broker may join with the id of a decommissioned broker until that id is recommissioned. Otherwise
 a decommissioned broker that restarts just before it is shut down would rejoin and get replicas, and

@@ -64,7 +64,7 @@ def _resolve(rules: Rules, before: Settings, change: ConfigChange) -> dict[str, 
     if not change.name or len(change.name.encode()) > MAX_NAME:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
-            f"{rules.noun.capitalize()} name must not be empty, nor too long.",
+            f"{rules.noun.capitalize()} name must not be empty or longer than {MAX_NAME} bytes.",
         )
     own = {} if change.replace else dict(before)
     for name in change.drop:

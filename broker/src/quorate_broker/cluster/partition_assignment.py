@@ -1,12 +1,13 @@
 """The current replicas of one partition, and the target replicas of its reassignment.
 
-    settled (target None) --Moved--> moving --Moved--> moving ... --Settled--> settled
+    settled (target None) --TargetChanged (once or more)--> moving --Settled--> settled
 
 The metadata stores only the target, not the intermediate steps. The partition's Raft group carries
 out the change: it first adds the new replicas as non-voting learners, and then changes the set of
 voters. The group's leader reports when the change is complete. Until then, every broker that may be
-a member of the group keeps its replica. This includes the brokers of a target that was cancelled
-halfway (`former`), because that target may already have taken effect. Read next: `image`.
+a member of the group keeps its replica. If a reassignment was cancelled or replaced halfway, the
+brokers of its target (`former`) also keep their replicas, because the Raft group may already have
+added them. Read next: `image`.
 """
 
 from __future__ import annotations

@@ -40,8 +40,9 @@ def place(
 ) -> tuple[tuple[Member, ...], ...]:
     """Choose the replicas of `partitions` new partitions, from round-robin position `start`.
 
-    The followers are also shifted after each round over the brokers. If a broker fails, its load is
-    therefore spread over all other brokers, instead of falling on the next broker alone.
+    After each round over the brokers, the followers are shifted by one position, so a leader does
+    not always have the same followers. If a broker fails, its load is therefore spread over all
+    other brokers, instead of falling on the next broker alone.
     """
     assert 1 <= replication_factor <= len(members)
     ordered = _order_by_rack(members, racks)

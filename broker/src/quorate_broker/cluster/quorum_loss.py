@@ -9,10 +9,10 @@ partition's group:
     incomplete   the newest acknowledged records may be on lost disks only
     lost         no replica is left
 
-In `complete` and `incomplete` groups, the group is recovered from the replica with the highest
-(last term, last index); `raft.quorum_recovery` explains why. Recovery is refused while an
-unreachable broker might be only temporarily down. A user has to declare that broker's disk lost.
-Read next: `node.replicas.quorum_recovery`, which collects the reports and carries out the result.
+A `complete` or `incomplete` group is recovered from the replica with the highest (last term, last
+index); `raft.quorum_recovery` explains why. An unreachable broker might be only temporarily down,
+so recovery is refused until that broker answers or a user declares its disk lost. Read next:
+`node.replicas.quorum_recovery`, which collects the reports and carries out the result.
 """
 
 from __future__ import annotations
@@ -146,7 +146,7 @@ class Findings:
 
     @property
     def is_needed(self) -> bool:
-        """Whether any Raft group can be recovered, but would not recover automatically."""
+        """Whether any Raft group has lost its quorum but still has a replica to recover from."""
         recoverable = (Recoverability.COMPLETE, Recoverability.INCOMPLETE)
         return self.metadata.recoverability in recoverable or bool(self.of(*recoverable))
 

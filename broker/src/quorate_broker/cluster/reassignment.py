@@ -1,4 +1,4 @@
-"""Decides on partition reassignments, both those that users request and those that drain a broker.
+"""Handles the partition reassignments that users request, and plans those that drain a broker.
 
 A reassignment is stored in the metadata as a target assignment (`partition_assignment`). A newer
 target may replace it at any time, and cancelling a reassignment sets the target to the original
@@ -98,7 +98,7 @@ class UnmovablePartition:
 
 
 def partitions_to_drain(image: Image) -> Iterator[tuple[Topic, PartitionInfo]]:
-    """Every partition on a draining broker that is not moving off it yet."""
+    """Yield every partition whose target assignment still includes a draining broker."""
     for topic in image.topics.values():
         for info in topic.partitions:
             if any(one.node_id in image.draining for one in info.wanted):
@@ -113,7 +113,8 @@ def plan_drain(
     Returns those reassignments, and the partitions for which no other broker is eligible. At most
     `limit` partitions move concurrently.
 
-    `able` returns whether a broker can currently take replicas. Such brokers are preferred.
+    `able` returns whether a broker can currently take replicas. Brokers that cannot are chosen only
+    if there is no alternative.
     """
     room = limit - count_active_moves(image, able)
     load = Counter(

@@ -90,8 +90,8 @@ def plan_moves(
     """Returns the next moves, and the brokers that need no more replicas.
 
     At most `limit` partitions move concurrently. `able` returns whether a broker can currently take
-    replicas. A broker to which no replica can be moved is also reported as needing no more. The
-    function scans all partitions once for each broker that is being filled.
+    replicas. If no replica can be moved to a broker, the function also reports that broker as
+    finished. The function scans all partitions once for each broker that is being filled.
     """
     members = [one.node_id for one in eligible_brokers(image)]
     takers = [i for i in sorted(image.filling) if i in members and able(i)]
@@ -153,8 +153,8 @@ def _choose_candidate(
 ) -> MoveCandidate | None:
     """Chooses the next replica to move to the broker `taker`, or None if there is no candidate.
 
-    The replica is taken from the most loaded broker, and from the topic in which `taker` has the
-    smallest share of the partitions.
+    The replica is taken from the most loaded broker. Among that broker's replicas, the function
+    prefers the topic of which `taker` holds the smallest share.
     """
     leads = load.first[taker] < load.first.total() // brokers
     for by_topic in _order_candidates(offers, taker, load, leads):
@@ -181,9 +181,10 @@ def _order_candidates(
 
 
 def _share_of_topic(candidates: deque[MoveCandidate], taker: int, load: Load) -> float:
-    """Return the fraction of the candidates' topic that the broker `taker` already holds.
+    """Return the fraction of a topic's partitions that have a replica on the broker `taker`.
 
-    Without candidates the result is infinite, so that the topic sorts last.
+    All `candidates` belong to that topic. If there are none, the result is infinite, so that the
+    topic sorts last.
     """
     if not candidates:
         return float("inf")

@@ -70,7 +70,10 @@ FEATURES = {
 
 
 def known(held_at: int) -> int:
-    """Return the highest supported feature level, capped at `held_at` unless that is 0."""
+    """Return the highest feature level that this broker supports.
+
+    A `held_at` other than 0 is an upper limit on the result.
+    """
     return min(held_at or FEATURE_LEVEL, FEATURE_LEVEL)
 
 
@@ -216,10 +219,10 @@ class BrokerRemoved(msgspec.Struct, frozen=True, tag="broker-removed"):
 class BrokerDraining(msgspec.Struct, frozen=True, tag="broker-draining"):
     """A broker is being decommissioned (`draining`), or was recommissioned.
 
-    `maintenance` turns maintenance mode on or off; None leaves it unchanged. Older brokers ignore
-    an unknown field but reject an unknown record type, so using a field for maintenance mode keeps
-    downgrades possible. A record that changes `maintenance` repeats the current value of
-    `draining`.
+    `maintenance` turns maintenance mode on or off; None leaves it unchanged. Maintenance mode is a
+    field instead of a separate record type, so that downgrades stay possible: older brokers ignore
+    an unknown field but reject an unknown record type. A record that changes `maintenance` repeats
+    the current value of `draining`.
     """
 
     node_id: int
@@ -266,7 +269,8 @@ class TopicConfigChanged(msgspec.Struct, frozen=True, tag="topic-config-changed"
 class SettingsChanged(msgspec.Struct, frozen=True, tag="settings-changed"):
     """All settings of the cluster (node 0) or of one broker, as strings under Kafka's names.
 
-    The first such record has the settings from the configuration files, and supersedes the files.
+    The first record of this type contains the settings from the configuration files. From then on,
+    the settings in the metadata take precedence over these files.
     """
 
     node_id: int
@@ -321,9 +325,9 @@ class CredentialDeleted(msgspec.Struct, frozen=True, tag="credential-deleted"):
     """The user can no longer authenticate with this mechanism.
 
     `user_deleted` means that the whole user was deleted, so brokers close the user's connections.
-    Such a record is written even if the user had no credential for `mechanism`. `user_deleted` is a
-    field instead of a separate record type, because older broker versions ignore unknown fields and
-    no higher feature level is therefore needed.
+    In that case the record is written even if the user had no credential for `mechanism`.
+    `user_deleted` is a field instead of a separate record type, because older broker versions
+    ignore unknown fields and no higher feature level is therefore needed.
     """
 
     user: str

@@ -72,7 +72,7 @@ class ClusterStateMachine:
     """Handles metadata commands. Implements `raft.state_machine.StateMachine`.
 
     `new_topic_id` generates topic ids, and is the only source of randomness. `is_up` returns
-    whether a broker is up; such brokers are preferred for new replicas.
+    whether a broker is up. New replicas are placed on brokers that are up, if possible.
     """
 
     def __init__(

@@ -1,8 +1,8 @@
 """Detects topic names that would collide in metrics, because they differ only in '.' and '_'.
 
-Kafka rejects the second of two such names. The metadata leader (Kafka's controller) makes this
-check, because two concurrent requests may arrive at different brokers and only the leader sees
-both. Read next: `topics`.
+Like Kafka, Quorate rejects a new topic whose name collides with that of an existing topic. The
+metadata leader (Kafka's controller) makes this check, because two concurrent requests may arrive at
+different brokers and only the leader sees both. Read next: `topics`.
 """
 
 from __future__ import annotations

@@ -55,8 +55,11 @@ def moving_partitions(image: Image) -> Iterator[tuple[Topic, PartitionInfo]]:
 
 
 def count_active_moves(image: Image, able: Callable[[int], bool]) -> int:
-    """The number of reassignments that make progress. A move to a broker that is down or draining
-    is not counted, so that it does not delay other moves."""
+    """Count the reassignments that can make progress.
+
+    A move to a broker that is down or draining is left out. It would otherwise count against the
+    limit on concurrent moves, and delay other moves.
+    """
     return sum(
         all(one.node_id not in image.draining and able(one.node_id) for one in info.incoming)
         for _, info in moving_partitions(image)
@@ -70,7 +73,7 @@ def resolve_brokers(image: Image, node_ids: Iterable[int]) -> tuple[Member, ...]
     if not ids or len(set(ids)) != len(ids) or not by_id.keys() >= set(ids):
         raise KafkaError(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-            f"Replicas {list(ids)} are not distinct brokers out of {sorted(by_id)}.",
+            f"Replicas {list(ids)} must be distinct ids from the eligible brokers {sorted(by_id)}.",
         )
     return tuple(by_id[i] for i in ids)
 

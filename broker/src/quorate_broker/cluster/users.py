@@ -4,9 +4,9 @@
     ACLs          the ACLs of the principal User:NAME
     quotas        the quotas of the entity with this user and no client id
 
-Each part that a change includes replaces the previous value, and an omitted part stays unchanged.
-Each user either changes completely or gets an error and stays unchanged. Unchanged values write no
-records, so a command may be retried.
+A change replaces each of these three parts that it includes, and leaves the other parts unchanged.
+If any part is invalid, the result for that user is an error, and nothing changes for that user.
+Unchanged values write no records, so a command may be retried.
 
 A user whose three parts are all set to empty is deleted, and its connections are closed. The
 deletion record is written even if nothing is stored for the user, because a user who authenticates
@@ -126,8 +126,8 @@ class _Batch:
     def change_acls(self, users: tuple[UserChange, ...]) -> None:
         """Changes the ACLs.
 
-        This step must follow all other steps that can fail. A user with an error keeps the current
-        ACLs, which affects how many ACLs count towards the cluster's limit.
+        This step must follow all other steps that can fail. If a user's change has failed, the user
+        keeps the current ACLs, and these ACLs still count towards the cluster's limit.
         """
         asked = [one for one in users if one.acls is not None and one.name not in self.errors]
         present: dict[str, set[Acl]] = {principal_of(one.name): set() for one in asked}
