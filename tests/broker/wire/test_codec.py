@@ -171,7 +171,7 @@ def test_an_unknown_tagged_field_among_known_ones_is_skipped() -> None:
 def test_a_known_tagged_field_of_another_size_is_malformed() -> None:
     data = encoded(api_versions.ApiVersionsResponse(finalized_features_epoch=5), 3)
     longer = data[:-9] + b"\x09" + data[-8:] + b"\0"
-    with pytest.raises(codec.WireError, match="another size"):
+    with pytest.raises(codec.WireError, match="wrong size"):
         codec.decode(api_versions.ApiVersionsResponse, 3, memoryview(longer))
 
 

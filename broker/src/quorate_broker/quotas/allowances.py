@@ -1,10 +1,10 @@
-"""Lends a part of a quota to the native data path, which counts its own usage.
+"""Gives a part of a quota, called an allowance, to the Rust extension (the native data path).
 
 Several clients may share a quota. The allowance is the amount that these clients can still use
-without being throttled. The allowance is renewed ten times a second, and whenever Python serves a
-request of one of these clients. A request that exceeds the allowance is passed to Python, which
-throttles the client.
-Next: `quota_manager`, `node.data_path.client_lending`.
+without being throttled. The extension counts each request that it serves against the allowance. The
+allowance is renewed ten times a second, and whenever Python serves a request of one of these
+clients. A request that exceeds the allowance is passed to Python, which throttles the client. Next:
+`quota_manager`, `node.data_path.client_lending`.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class Allowance(Protocol):
 
 @dataclass(slots=True)
 class LentQuota:
-    """An allowance, and the lent connections that use it."""
+    """An allowance, and the number of connections that the extension serves with it."""
 
     applied: ClientQuota
     allowance: Allowance

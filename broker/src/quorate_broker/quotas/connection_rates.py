@@ -3,9 +3,9 @@
 Connections from one IP address are admitted at intervals of 1 / `connection_creation_rate` seconds.
 An address that was idle can open several connections in a burst. A connection that arrives too
 early is delayed: the broker reads nothing from it until its turn, and then serves it. (Kafka closes
-such a connection instead, and the client retries.) If the delay would be longer than clients
-accept, the connection is rejected and does not count towards the quota.
-Read next: `net.clients.throttling`.
+the connection instead, and the client retries.) If the delay would be longer than `MAX_WAIT_MS`,
+the connection is rejected and does not count towards the quota. Read next:
+`net.clients.throttling`.
 """
 
 from __future__ import annotations

@@ -2,9 +2,9 @@
 
 Each created or deleted partition counts towards the quota `controller_mutation_rate`. A client that
 was idle can make several changes in a burst. One request may exceed the quota, and later requests
-are then throttled until the client is within its quota again. A topic with a thousand partitions
-can therefore be created however small the quota is. Read next: `api.topics.mutation_quota`, which
-refuses topics.
+are then throttled until the client is within its quota again. Even a client with a very small quota
+can therefore create a topic with a thousand partitions. Read next: `api.topics.mutation_quota`,
+which refuses topics.
 """
 
 from __future__ import annotations

@@ -1,16 +1,16 @@
 """Measures the clients' quota usage, and computes their throttle times.
 
 Each broker has one manager. As in Kafka, quotas apply per broker: a client can use its whole quota
-on every broker. Clients that share a quota share a `Usage`. The number of usages is limited, since
-clients choose their own ids. When the limit is reached, the least recently used entry is evicted. A
-new entry starts with an unused quota.
+on every broker. Clients that share a quota share a `Usage`. Clients can make up any number of
+client ids, so the number of `Usage` entries is limited. When the limit is reached, the least
+recently used entry is evicted. A new entry starts with an unused quota.
 
 Every request is recorded. If the client then exceeds its quota, the broker stops reading from the
 client's connection for the time that `throttle` returns (KIP-219).
 
-The native extension serves some connections without calling Python. Such a connection borrows an
-allowance, which is the amount that it can still use without being throttled. Next:
-`net.clients.throttling`, which pauses the connection.
+The Rust extension (the native data path) serves some connections without calling Python. For these
+connections, the manager gives the extension an allowance, which is the amount that the clients can
+still use without being throttled. Next: `net.clients.throttling`, which pauses the connection.
 """
 
 from __future__ import annotations
@@ -130,8 +130,10 @@ class QuotaManager:
         return None if quota is None else ClientQuota(key, quota, burst)
 
     def lend(self, applied: ClientQuota, create: Callable[[], Allowance], now_ms: int) -> Allowance:
-        """Lend an allowance to a connection until `take_back`. Connections that share a quota get
-        the same allowance."""
+        """Return the allowance for a connection, which may use it until `take_back` is called.
+
+        Connections that share a quota get the same allowance.
+        """
         lent = self._lent.get(applied.shared_by) or LentQuota(applied, create())
         self._lent[applied.shared_by] = lent
         lent.applied, lent.connections = applied, lent.connections + 1
@@ -139,8 +141,10 @@ class QuotaManager:
         return lent.allowance
 
     def take_back(self, applied: ClientQuota, now_ms: int) -> None:
-        """End a connection's use of its allowance, when the connection returns to Python or
-        closes."""
+        """Record that a connection no longer uses its allowance.
+
+        This happens when the connection closes, or when Python serves the connection again.
+        """
         lent = self._lent[applied.shared_by]
         self._count(applied.key, lent.applied.quota, 0, now_ms)
         lent.connections -= 1

@@ -1,10 +1,10 @@
 """The rate limiter for the quotas on new connections and on partition mutations.
 
-The limiter uses the generic cell rate algorithm (GCRA). For each client, it stores the time until
-which the client has used up its quota. Each connection or partition advances that time by 1 / rate
-seconds. An idle client can use up to `burst_ms` of unused quota in one burst. Quotas on bytes and
-request time use Kafka's sliding windows instead (`rates`). Read next: `connection_rates` and
-`mutation_rates`.
+The limiter uses the generic cell rate algorithm (GCRA). For each client, it stores the earliest
+time at which the client is within its quota again. Each connection or partition advances that time
+by 1 / rate seconds. An idle client can use up to `burst_ms` of unused quota in one burst. Quotas on
+bytes and request time use Kafka's sliding windows instead (`rates`). Read next: `connection_rates`
+and `mutation_rates`.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """ACLs, and the filters that select them.
 
-An ACL allows or denies an operation on the resources that match a pattern, for a principal that
-connects from a host. An ACL is identified by its values, so there are no duplicates. As in Kafka,
-names, principals and hosts are compared as strings. A host is an IP address or `*`, never a host
-name.
+An ACL allows or denies one operation for a principal that connects from a given host. The ACL
+applies to all resources that match its pattern. An ACL is identified by its values, so there are no
+duplicates. As in Kafka, names, principals and hosts are compared as strings. A host is an IP
+address or `*`, never a host name.
 
     pattern    name     covers
     LITERAL    orders   the resource of that name
@@ -23,7 +23,7 @@ import msgspec
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 
 WILDCARD = "*"
-"""As a resource name, matches all resources. As a host, matches all hosts."""
+"""The wildcard, which matches every resource name or every host."""
 WILDCARD_PRINCIPAL = "User:*"
 """The wildcard principal, which matches all principals."""
 

@@ -6,9 +6,10 @@
     there are ACLs for the resource        denied
     there are no ACLs for the resource     `allow.everyone.if.no.acl.found`
 
-Some operations imply others, but only in ALLOW ACLs: a client that is denied READ may still be
-allowed to DESCRIBE. With `authorizer.log.only`, a denial is logged and the operation is carried out
-anyway. Read next: `acl_index`, and `audit`, which logs denials.
+Allowing an operation can imply another operation: for example, READ implies DESCRIBE. Denying an
+operation implies nothing, so a client that is denied READ may still be allowed to DESCRIBE. With
+`authorizer.log.only`, a denial is logged and the operation is carried out anyway. Read next:
+`acl_index`, and `audit`, which logs denials.
 """
 
 from __future__ import annotations
@@ -111,8 +112,9 @@ class AclAuthorizer:
         return bool(found.allowed & ALLOWED_BY[operation])
 
     def grants_any(self, client: Client, operation: Operation, resource: ResourceType) -> bool:
-        # No ACL has an empty resource name, so a check for the name "" succeeds only for super
-        # users, for wildcard ACLs and with `allow.everyone.if.no.acl.found`.
+        # First check the permissions that apply to every resource: super users, wildcard ACLs and
+        # `allow.everyone.if.no.acl.found`. A check for the name "" covers exactly these cases,
+        # because no ACL has an empty resource name.
         if self.grants(client, operation, resource, ""):
             return True
         acls = self._acls()

@@ -86,7 +86,7 @@ def _read_key(entry: Any) -> PublicKey | None:
         return None
     if key.algorithm_name not in ALGORITHMS:
         return None
-    # Many issuers omit the algorithm. An RSA key then fits several algorithms, and any other key
-    # fits only one.
+    # Many issuers omit the algorithm (`alg`). An RSA key without `alg` may be used with any RSA
+    # algorithm. For other keys, the type of the key determines the algorithm.
     is_open = "alg" not in entry and entry.get("kty") == "RSA"
     return PublicKey(key.key_id, _RSA_ALGORITHMS if is_open else (key.algorithm_name,), key.key)

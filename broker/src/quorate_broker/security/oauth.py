@@ -5,8 +5,9 @@
 A token's claims are compared with `TokenRules` first, so that the issuer's keys are not fetched for
 a token that would be rejected anyway. Then the signature is verified. Only public-key signatures
 are accepted: a token that is unsigned, or signed with a shared secret, is rejected whatever its
-header says. PyJWT is imported on first use, so that brokers without OAUTHBEARER do not load its
-cryptography. Next: `sasl`; `jwks`, for the keys; `node.security.tokens`, which fetches the keys.
+header says. PyJWT is imported on first use, so that brokers without OAUTHBEARER do not load the
+`cryptography` library. Next: `sasl`; `jwks`, for the keys; `node.security.tokens`, which fetches
+the keys.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ def bearer(text: str) -> CheckToken:
     if scheme.lower() != "bearer" or not token.strip():
         raise AuthenticationFailed("no bearer token")
     if len(token) > MAX_TOKEN:
-        raise AuthenticationFailed(f"a token of {len(token)} characters")
+        raise AuthenticationFailed(f"a token of {len(token)} characters is too long")
     return CheckToken(token.strip())
 
 

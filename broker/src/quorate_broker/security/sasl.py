@@ -1,7 +1,8 @@
 """The types that the server sides of all SASL mechanisms share.
 
-An `Exchange` gets the client's messages one by one and answers each message with a `Step`. It does
-no I/O: a password or token, which is slow to verify, is returned to the caller as a separate step.
+An `Exchange` gets the client's messages one by one and answers each message with a `Step`. The
+exchange does no I/O. Passwords and tokens are slow to verify, so the exchange returns them in a
+`Step` for the caller to verify.
 
     SCRAM        client-first -> Challenge, client-final -> Success
     PLAIN        password -> CheckPassword

@@ -1,8 +1,8 @@
 """SASLprep (RFC 4013): normalizes names and passwords that can be written in several ways.
 
 Clients differ in whether they apply SASLprep. Java, librdkafka and the Python clients send names
-and passwords as they were typed, while some Go clients apply SASLprep first. So the broker stores
-only values that SASLprep does not change (`is_stable`), and looks users up by the normalized
+and passwords as they were typed, while some Go clients apply SASLprep first. The broker therefore
+stores only values that SASLprep does not change (`is_stable`), and looks users up by the normalized
 ("prepared") name. This works for every client. Next: `verifiers`.
 """
 
@@ -25,7 +25,7 @@ _PROHIBITED = (
 
 
 def prepare(text: str) -> str:
-    """`text` in its prepared form. Raises ValueError if it has a prohibited character.
+    """Normalize `text` with SASLprep. Raises ValueError if it has a prohibited character.
 
     Code points that are unassigned in Unicode 3.2 are allowed, as RFC 3454, section 7, permits for
     queries.
@@ -55,7 +55,7 @@ def is_stable(text: str) -> bool:
 
 
 def _check_direction(text: str) -> None:
-    """RFC 3454, section 6: right-to-left text must not be mixed with left-to-right text."""
+    """Check that right-to-left text is not mixed with left-to-right text (RFC 3454, section 6)."""
     if text.isascii() or not any(map(stringprep.in_table_d1, text)):
         return
     ends = stringprep.in_table_d1(text[0]) and stringprep.in_table_d1(text[-1])

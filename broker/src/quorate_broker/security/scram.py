@@ -97,9 +97,9 @@ class ScramServer:
         if found is None:
             raise AuthenticationFailed(f"invalid client-final message of {self._name!r}")
         if _decode_base64(found["binding"]) != self._binding:
-            raise AuthenticationFailed(f"{self._name!r} sent another channel binding at the end")
+            raise AuthenticationFailed(f"{self._name!r} changed its channel binding")
         if not hmac.compare_digest(found["nonce"], self._nonce):
-            raise AuthenticationFailed(f"{self._name!r} sent another nonce")
+            raise AuthenticationFailed(f"{self._name!r} sent the wrong nonce")
         authentication = f"{self._messages},{found['unproved']}".encode()
         hash_name = self._mechanism.hash_name
         signature = hmac.digest(verifier.stored_key, authentication, hash_name)
@@ -129,7 +129,7 @@ def _prepare_name(encoded: str) -> str:
     normalized by SASLprep."""
     name = encoded.replace("=2C", ",").replace("=3D", "=")
     if len(name) > verifiers.MAX_NAME:
-        raise AuthenticationFailed(f"a name of {len(name)} characters")
+        raise AuthenticationFailed(f"a name of {len(name)} characters is too long")
     try:
         return saslprep.prepare(name)
     except ValueError as error:

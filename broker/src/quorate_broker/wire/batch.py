@@ -1,9 +1,9 @@
 """Reads and modifies record batches (format v2) in place.
 
 The broker always handles whole batches: a producer sends a batch, it becomes one Raft entry, a
-segment stores it, and a fetch returns it. The broker reads the 61-byte header and writes two of its
-fields, the base offset and the leader epoch, which the CRC does not cover. The records after the
-header stay unchanged.
+segment stores it, and a fetch returns it. The broker reads the 61-byte header and overwrites two of
+its fields: the base offset and the leader epoch. The CRC does not cover these two fields. The
+records after the header stay unchanged.
 
 An *internal entry* belongs to Raft: it records a new term, a membership change or a new log start
 offset. An internal entry is a control batch with no records and a last offset delta of -1. It has a
@@ -183,10 +183,10 @@ def parse_header(buf: Buffer, at: int = 0) -> BatchHeader:
         raise BatchError(ErrorCode.CORRUPT_MESSAGE, "a batch header is cut short") from None
     if header.magic != MAGIC:
         raise BatchError(
-            ErrorCode.INVALID_RECORD, f"record format {header.magic}; only version 2 is kept"
+            ErrorCode.INVALID_RECORD, f"record format {header.magic}; only version 2 is supported"
         )
     if not MIN_LENGTH <= header.length <= LIMITS.batch_bytes:
-        raise BatchError(ErrorCode.CORRUPT_MESSAGE, f"a batch of {header.length} bytes")
+        raise BatchError(ErrorCode.CORRUPT_MESSAGE, f"invalid batch length: {header.length} bytes")
     if header.base_offset < 0 or header.count < 0:
         raise BatchError(ErrorCode.CORRUPT_MESSAGE, "a batch with a negative offset or count")
     if header.last_offset_delta < 0 and not header.is_internal:
@@ -267,9 +267,9 @@ def validate_produced(buf: Buffer) -> BatchHeader:
 
 def _explain_not_producible(header: BatchHeader) -> str | None:
     if header.is_control:
-        return "clients do not write control batches"
+        return "clients must not write control batches"
     if header.base_offset != 0:
-        return "the base offset of a produced batch is 0"
+        return "the base offset of a produced batch must be 0"
     if header.count < 1 or header.count != header.last_offset_delta + 1:
         return "the number of records does not match the offsets of the batch"
     if header.codec > Codec.ZSTD:
@@ -350,7 +350,7 @@ def build(  # noqa: PLR0913 - the fields of a header, by name
     Offset deltas are numbered from 0, and timestamp deltas are taken from the records. `attributes`
     determines the codec.
     """
-    assert records, "a batch of ours has a record"
+    assert records, "a batch needs at least one record"
     plain = record_codec.encode(records)
     codec = Codec(attributes & CODEC_MASK)
     payload = compression.compress(codec, bytes(plain)) if codec else plain
@@ -418,8 +418,8 @@ def build_internal(  # noqa: PLR0913 - the fields of an entry, by name
     timestamp_ms: int,
 ) -> bytearray:
     """Build an internal entry at Raft index `index`. The next record still gets `base_offset`."""
-    assert index >= 0, "an entry has an index"
-    assert internals >= 1, "an internal entry counts itself"
+    assert index >= 0, "the Raft index must not be negative"
+    assert internals >= 1, "`internals` must include this entry"
     assert base_offset == index - (internals - 1), "index = offset + internal entries before it"
     payload = _INTERNAL.pack(_INTERNAL_VERSION, kind, index, internals) + content
     return assemble(
@@ -454,7 +454,7 @@ def parse_internal(buf: Buffer, at: int = 0) -> InternalEntry:
     version, kind, index, internals = _INTERNAL.unpack_from(buf, at + HEADER_SIZE)
     if version != _INTERNAL_VERSION or kind not in _KINDS:
         raise BatchError(
-            ErrorCode.CORRUPT_MESSAGE, f"an internal entry of kind {kind}, layout {version}"
+            ErrorCode.CORRUPT_MESSAGE, f"unknown internal entry: kind {kind}, layout {version}"
         )
     return InternalEntry(InternalKind(kind), index, internals, bytes(buf[content_at:end]))
 

@@ -4,8 +4,8 @@ Offsets never change: a batch keeps its first and last offset and each record ke
 the log has holes, as Kafka's compacted logs do. A batch without records remains as an *empty batch*
 (count 0, not a control batch), because the entries of the Raft log must be contiguous. An empty
 batch keeps its producer id, epoch and sequence numbers if it is the producer's latest batch.
-Otherwise the empty batch has no producer, and adjacent empty batches are merged into a gap. Next:
-`log.compaction.cleaner_filter`, which decides what to keep.
+Otherwise the empty batch has no producer, and adjacent empty batches are merged into one empty
+batch, called a *gap*. Next: `log.compaction.cleaner_filter`, which decides what to keep.
 
 Source: KIP-534 for the delete horizon; Kafka's MemoryRecords.filterTo.
 """
@@ -35,7 +35,7 @@ def rewritten(
     The codec, the producer and the sequence numbers are unchanged. A delete horizon replaces the
     base timestamp, but the timestamps of the records are unchanged.
     """
-    assert kept, "a batch without records is `without_records`"
+    assert kept, "use `without_records` to build an empty batch"
     attributes, base_timestamp = header.attributes, header.base_timestamp
     if delete_horizon_ms is not None:
         shift = base_timestamp - delete_horizon_ms
@@ -43,8 +43,8 @@ def rewritten(
         attributes, base_timestamp = attributes | batch.DELETE_HORIZON, delete_horizon_ms
     newest = base_timestamp + max(record.timestamp_delta for record in kept)
     if attributes & batch.LOG_APPEND_TIME or not -MAX_INT64 <= newest <= MAX_INT64:
-        # Keep the header's max timestamp. It is either the append time, or the records' own
-        # timestamps are out of range.
+        # Keep the header's max timestamp if it is the append time, or if the records' greatest
+        # timestamp does not fit into 64 bits.
         newest = header.max_timestamp
     plain = record_codec.encode_in_place(kept)
     codec = Codec(header.codec)
@@ -67,7 +67,7 @@ def without_records(header: BatchHeader) -> bytearray:
 
     The batch has no timestamp, so that a search by timestamp never returns it.
     """
-    assert not header.is_control, "a marker is no batch of records"
+    assert not header.is_control, "a control batch cannot be emptied"
     return batch.assemble(
         msgspec.structs.replace(
             header,
@@ -83,7 +83,7 @@ def without_records(header: BatchHeader) -> bytearray:
 
 def gap(base_offset: int, last_offset: int, leader_epoch: int) -> bytearray:
     """Build one empty batch that replaces all batches in an offset range of one leader epoch."""
-    assert 0 <= last_offset - base_offset <= MAX_OFFSET_DELTA, "fits into a header"
+    assert 0 <= last_offset - base_offset <= MAX_OFFSET_DELTA, "the offset delta is out of range"
     return batch.assemble(
         BatchHeader(
             base_offset=base_offset,

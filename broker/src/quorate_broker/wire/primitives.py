@@ -72,7 +72,7 @@ def tag_head(buf: memoryview, at: int, end: int) -> tuple[int, int, int]:
 
 def refuse(what: str, count: int, at: int, end: int) -> WireError:
     """Build the error for an impossible length or count."""
-    return WireError(f"{what}: {count} where {end - at} bytes remain")
+    return WireError(f"invalid length of {what}: {count} where {end - at} bytes remain")
 
 
 class ArrayCodecs(dict[int, Callable[..., Any]]):

@@ -38,8 +38,10 @@ def compile_reader(cls: type, version: int, flexible: bool) -> Reader:
 
 
 def min_size(cls: type, version: int, flexible: bool) -> int:
-    """Return the minimum encoded size of a struct. It limits how many such structs can fit into the
-    remaining bytes."""
+    """Return the minimum encoded size of a struct.
+
+    The reader uses this size to reject an array that cannot fit into the remaining bytes.
+    """
     size = 1 if flexible else 0
     for part in schema.fields_of(cls):
         if version in part.versions and part.tag is None:
@@ -180,7 +182,7 @@ class _Source:
             if part.type == "uuid" and not part.is_array:
                 value = f"UUID(bytes={value})"
             self._line(f"{name} = {value}")
-            self._line(f"if at != {stop}: raise WireError('a tagged field of another size')")
+            self._line(f"if at != {stop}: raise WireError('wrong size of a tagged field')")
             self._depth -= 1
         self._line(f"at = {stop}")
         self._depth -= 1

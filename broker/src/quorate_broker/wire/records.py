@@ -98,7 +98,7 @@ def _decode_one(payload: bytes, at: int, end: int) -> Record:
     else:
         at += 1
     if at != end:
-        raise RecordError("a record whose length is not that of its fields")
+        raise RecordError("the record's length does not match its fields")
     return Record(key, value, headers, timestamp_delta, offset_delta)
 
 

@@ -18,9 +18,9 @@ its tag, and is tagged in all of its versions. A tagged struct is None when it i
 Names are those of Kafka's own definitions in snake_case; `tests/conformance` compares the schemas
 with those definitions. An array can be written from any sequence, and is read as a tuple.
 
-Messages are msgspec structs, which are cheap to create: a Fetch request consists of hundreds of
-these objects, and a broker defines 155 of these classes at startup. Treat messages as values. Next:
-`codec`.
+Messages are msgspec structs, whose instances and classes are both cheap to create. This matters
+because a Fetch request consists of hundreds of instances, and a broker defines 155 classes at
+startup. Treat messages as values. Next: `codec`.
 """
 
 from __future__ import annotations

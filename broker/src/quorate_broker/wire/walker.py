@@ -133,8 +133,8 @@ def _skip_natively(seen: Walk, until: int) -> None:
 
 
 def _skip_usual(seen: Walk, until: int) -> None:  # noqa: C901 - a call would double the cost
-    """Skip records up to index `until`, or up to the first unusual record. A usual record is within
-    this chunk, below 8 KiB, in offset order, and not older than the base timestamp."""
+    """Skip records up to index `until`, but stop at the first unusual record. A record is unusual
+    if it spans chunks, has 8 KiB or more, is out of order, or predates the base timestamp."""
     buf, at, first = seen.buf, seen.at, 2 * seen.index  # numbers stay zigzag-encoded (doubled)
     offset, time, greatest, keyless = first, -1, 0, False  # `time`: the previous record's delta
     try:
@@ -245,7 +245,7 @@ def _read_record(seen: Walk) -> tuple[int, bool]:
         seen.left = INT_BYTES
         size = _read_varint(seen, INT_BYTES)
         if size < 0:
-            raise RecordError(f"a length of {size}")
+            raise RecordError(f"invalid record length: {size}")
         seen.left = size
         _skip(seen, 1)  # attributes, unused in v2
         time_delta = _read_varint(seen, LONG_BYTES)
@@ -268,7 +268,7 @@ def _read_record(seen: Walk) -> tuple[int, bool]:
 def _skip_headers(seen: Walk) -> None:
     count = _read_varint(seen, INT_BYTES)
     if not 0 <= count <= seen.left:  # each header takes two bytes or more
-        raise RecordError(f"{count} headers")
+        raise RecordError(f"invalid header count: {count}")
     for _ in range(count):
         if not _skip_field(seen):
             raise RecordError("a header without a name")

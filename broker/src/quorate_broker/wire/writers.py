@@ -195,7 +195,7 @@ class _Source:
         self._line(f"{self._out} += {short} if {size} < 127 else {long}")
 
     def _records(self, value: str, nullable: bool) -> None:
-        assert self._out == "w", "record batches never stand in a tagged field"
+        assert self._out == "w", "record batches are not supported in a tagged field"
         data, size = self._new("r"), self._new("n")
         self._line(f"{data} = {value}")
         if nullable:
