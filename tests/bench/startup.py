@@ -39,7 +39,7 @@ def make(disk: OsDisk, path: str, checkpointed: int, tail: int) -> None:
         if job is not None:
             job.run()
             log.job_done(job)
-    log._close_files()
+    log._flusher.close_files()
 
 
 def open_one(disk: OsDisk, path: str) -> Log:

@@ -14,15 +14,13 @@ from msgspec import structs
 
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log import statefile
-from quorate_broker.log.cache_budget import CacheBudget
 from quorate_broker.log.disk import Buffer, Disk, close_quietly
 from quorate_broker.log.entry_cache import Entry
 from quorate_broker.log.jobs import IndexWrite, Job, Reserve, Reset, SegmentWrite, Truncation
 from quorate_broker.log.recovery import recovery
-from quorate_broker.log.segments.layout import Segment
+from quorate_broker.log.segments.layout import Prefix, Segment
 from quorate_broker.log.segments.openfiles import OpenFiles
 from quorate_broker.log.settings import LogSettings
-from quorate_broker.log.view import LogView
 
 
 @dataclass(slots=True)
@@ -36,24 +34,22 @@ class PendingTruncation:
     lowered: tuple[IndexWrite, bytes] | None = None
 
 
-class FlushedLog(LogView):
-    """A log whose files are updated by jobs, one job at a time."""
+class Flusher:
+    """Tracks how a log's files differ from its state in memory, and plans the jobs that update the
+    files. Each `Log` owns one flusher, and the two share the segment layout."""
 
     def __init__(
-        self, disk: Disk, path: str, settings: LogSettings, recovered: recovery.Recovered
+        self, disk: Disk, path: str, recovered: recovery.Recovered, files: OpenFiles
     ) -> None:
-        files = OpenFiles(disk, path, recovered.layout)
-        super().__init__(path, recovered.layout, files, recovered.report.corrupt)
-        self.settings = settings
-        self.cache_budget: CacheBudget | None = None
         self._disk = disk
+        self._path = path
+        self._layout = recovered.layout
+        self._files = files
         self._unsealed: list[Segment] = self._layout.segments[-1:]
-        self._synced_index = self._layout.next_index - 1
-        self._job: Job | None = None
+        self.synced_index = self._layout.next_index - 1
+        self.job: Job | None = None  # the running job, or the job that failed
         self._cut: PendingTruncation | None = None  # the truncation that the next job must apply
-        self._cut_in_flight: PendingTruncation | None = (
-            None  # a truncation made during the running job
-        )
+        self._cut_in_flight: PendingTruncation | None = None  # made during the running job
         self._reset: Reset | None = None  # the reset that the next job must apply
         self._dropped_by_reset: list[
             Segment
@@ -68,46 +64,13 @@ class FlushedLog(LogView):
         known = recovered.checkpoint
         # The last index that the checkpoint on disk covers.
         self._on_disk_index = known.next_index - 1 if known else -1
-        self._extra_index = known.extra_index if known else -1
-        self._extra = known.extra if known else b""
-        self._state = recovered.state
-        self._has_new_state = False
-        # Whether a pending entry is an internal Raft entry or part of a transaction.
-        self.has_urgent_entry = False
+        self.extra_index = known.extra_index if known else -1
+        self.extra = known.extra if known else b""
+        self._new_state: tuple[int, bytes] | None = None  # a snapshot that is not written yet
         self._wants_checkpoint = False
-        self._bytes_since_checkpoint = recovered.report.copied_bytes
+        self.bytes_since_checkpoint = recovered.report.copied_bytes
         self._ends_recovery = False
         """Whether the log leaves the `recovering` state when the next checkpoint is written."""
-        self.is_lent = False
-        """Whether the native extension is handling the appends. It may then have written entries
-        that this object does not know yet; see `lending`."""
-        self._lent_write_runs = False  # whether the native extension is finishing a last write
-        self._lent_error: OSError | None = None
-
-    @property
-    def failed(self) -> OSError | None:
-        """The error that stopped this log's writes, or None. It is never cleared."""
-        return self._lent_error or (self._job.error if self._job is not None else None)
-
-    @property
-    def synced_index(self) -> int:
-        """The index of the last entry that survives a power cut."""
-        return self._synced_index
-
-    @property
-    def pending_bytes(self) -> int:
-        """The number of appended bytes that are waiting for the next job."""
-        return self._cache.pending_bytes
-
-    @property
-    def pending_entries(self) -> int:
-        """The number of appended entries that no job has received yet."""
-        return self._cache.pending_entries
-
-    @property
-    def has_urgent_work(self) -> bool:
-        """Whether the next job has any work other than writing non-transactional records."""
-        return self.has_urgent_entry or self._has_other_work
 
     @property
     def swapping(self) -> bool:
@@ -119,45 +82,40 @@ class FlushedLog(LogView):
     @property
     def removing(self) -> bool:
         """Whether the files of segments before the log start offset still await deletion."""
-        return bool(self._removals or (self._job is not None and self._job.removals))
+        return bool(self._removals or (self.job is not None and self.job.removals))
+
+    @property
+    def only_appends(self) -> bool:
+        """Whether no truncation, reset or roll is pending, and a running job only appends to the
+        active segment."""
+        if self._cut or self._reset or self._unsealed != [self._layout.active]:
+            return False
+        if self.job is None:
+            return True
+        is_outdated = self._cut_in_flight or self._is_job_obsolete
+        return not is_outdated and self.job.only_appends_to(self._layout.active)
 
     # ------------------------------------------------------------------------------- taking a job
 
-    def take_job(self) -> Job | None:
-        """Returns the next job.
-
-        Returns None while a job is running, when there is nothing to do, and permanently after an
-        error.
-        """
-        if self._job is not None or self.corrupt is not None:
-            return None
-        if self._lent_write_runs or self._lent_error is not None:
-            return None
-        pending = self._cache.take_pending()
-        self.has_urgent_entry = False
-        if not (pending or self._has_other_work):
-            return None
-        job = Job(self._disk, self._path, self.last_index)
-        self._add_state(job)
+    def start_job(self, pending: list[Entry], settings: LogSettings) -> Job:
+        """Returns a job that writes the `pending` entries and all scheduled changes."""
+        job = Job(self._disk, self._path, self._layout.next_index - 1)
+        if self._new_state is not None:
+            job.state, self._new_state = statefile.encode(*self._new_state), None
         self._add_reset(job)
         self._add_cut(job)
-        self._add_writes(job, pending)
+        self._add_writes(job, pending, settings)
         if self._wants_checkpoint:
             self._add_checkpoint(job)
         job.strays, self._strays = self._strays, []
         self._strays_in_flight = job.strays
-        self._job = job
+        self.job = job
         return job
 
     @property
-    def _has_other_work(self) -> bool:
+    def has_other_work(self) -> bool:
         """Whether a job is needed even if there are no entries to write."""
-        return bool(self._cut or self._wants_checkpoint or self._has_new_state or self._strays)
-
-    def _add_state(self, job: Job) -> None:
-        if self._has_new_state and self._state is not None:
-            job.state = statefile.encode(*self._state)
-            self._has_new_state = False
+        return bool(self._cut or self._wants_checkpoint or self._new_state or self._strays)
 
     def _add_reset(self, job: Job) -> None:
         if self._reset is None:
@@ -181,20 +139,20 @@ class FlushedLog(LogView):
         if cut.lowered is not None:
             self._on_disk_index = cut.index
 
-    def _add_writes(self, job: Job, pending: list[Entry]) -> None:
+    def _add_writes(self, job: Job, pending: list[Entry], settings: LogSettings) -> None:
         for segment in self._unsealed:
             seal = segment is not self._layout.active
             buffers: list[Buffer] = [entry.data for entry in pending if entry.segment is segment]
             if not buffers and not seal:
                 continue
-            limit = self.settings.segment_bytes
+            limit = settings.segment_bytes
             write = SegmentWrite(
                 segment=segment,
                 handle=segment.handle,
                 allocated=segment.allocated,
                 at=segment.handed,
                 end=segment.size,
-                reserve=Reserve(self.settings.preallocate_bytes, limit),
+                reserve=Reserve(settings.preallocate_bytes, limit),
                 buffers=buffers,
                 seal=seal,
             )
@@ -221,12 +179,12 @@ class FlushedLog(LogView):
         job.fills = self._ends_recovery
         self._add_swaps(job, known)
         job.removals, self._removals = self._removals, []
-        self._on_disk_index = self.last_index
+        self._on_disk_index = job.last_index
         self._wants_checkpoint = False
-        self._bytes_since_checkpoint = 0
+        self.bytes_since_checkpoint = 0
 
     def _build_checkpoint(self) -> checkpoints.Checkpoint:
-        known = checkpoints.from_layout(self._layout, self._extra_index, self._extra)
+        known = checkpoints.from_layout(self._layout, self.extra_index, self.extra)
         return structs.replace(known, recovering=False, pair=b"") if self._ends_recovery else known
 
     def _add_swaps(self, job: Job, known: checkpoints.Checkpoint) -> None:
@@ -245,16 +203,16 @@ class FlushedLog(LogView):
 
     # --------------------------------------------------------------------------- completing a job
 
-    def job_done(self, job: Job) -> None:
-        """Marks the job's writes as durable. Call it on the event loop after `run` has returned."""
-        assert job is self._job, "this is not the running job"
+    def finish_job(self, job: Job) -> bool:
+        """Applies the job's results. Returns False if a reset has made the job obsolete."""
+        assert job is self.job, "this is not the running job"
         assert job.done, "the job must have finished successfully"
-        self._job = None
+        self.job = None
         cut, self._cut_in_flight = self._cut_in_flight, None
         self._take_handles(job)
         if self._is_job_obsolete:
             self._is_job_obsolete = False
-            return
+            return False
         if job.fills:
             self._layout.recovering = self._ends_recovery = False
             self._layout.pair = b""
@@ -270,21 +228,9 @@ class FlushedLog(LogView):
         self._swaps_in_flight, self._strays_in_flight = [], []
         synced = job.last_index if cut is None else min(job.last_index, cut.index)
         # The native extension may have synced more entries while the job wrote a checkpoint.
-        assert synced >= self._synced_index or not job.writes, "the synced index must not decrease"
-        self._synced_index = max(synced, self._synced_index)
-        entries = sum(len(write.buffers) for write in job.writes)
-        self._limit_cache(entries, sum(write.end - write.at for write in job.writes))
-        self._trim_front()
-
-    def _limit_cache(self, entries: int, size: int) -> None:
-        """Applies the cache limits after these entries and bytes were written."""
-        self._cache.evict(self.settings.cache_bytes, self._synced_index)
-        if self.cache_budget is not None and entries:
-            self.cache_budget.add(self, self._synced_index, entries, size)
-
-    def drop_cached(self, index: int) -> None:
-        """Evicts entries for `cache_budget`. The log may have been truncated below `index`."""
-        self._cache.drop_written(min(index, self._synced_index))
+        assert synced >= self.synced_index or not job.writes, "the synced index must not decrease"
+        self.synced_index = max(synced, self.synced_index)
+        return True
 
     def _take_handles(self, job: Job) -> None:
         """Passes each file that the job opened to its segment, even after a reset."""
@@ -305,10 +251,49 @@ class FlushedLog(LogView):
 
     # ---------------------------------------------------------------------------- scheduling work
 
+    def roll(self) -> None:
+        """Starts a new active segment. The next job seals the previous one."""
+        self._unsealed.append(self._layout.roll())
+
+    def schedule_checkpoint(self) -> None:
+        self._wants_checkpoint = True
+
+    def schedule_final_checkpoint(self) -> None:
+        """Schedules a checkpoint, unless the checkpoint on disk covers the whole log."""
+        if self._on_disk_index != self._layout.next_index - 1 or self._cut:
+            self._wants_checkpoint = True
+
+    def schedule_end_of_recovery(self) -> None:
+        if self._layout.recovering and not self._ends_recovery:
+            self._ends_recovery = self._wants_checkpoint = True
+
+    def schedule_snapshot(self, index: int, content: bytes) -> None:
+        self._new_state = (index, content)
+
+    def schedule_swap(self, segment: Segment, swap: checkpoints.Swap) -> None:
+        self._swaps.append((segment, swap))
+
+    def schedule_deletion(self, *names: str) -> None:
+        """Schedules the deletion of files that an abandoned compaction has written."""
+        self._strays += names
+
+    def schedule_truncation(self, cut: PendingTruncation) -> None:
+        """Records a truncation of the layout, after which `cut.segment` is the active segment."""
+        segment = cut.segment
+        self._unsealed = [known for known in self._unsealed if known not in cut.dropped]
+        if segment not in self._unsealed:
+            segment.sealed = False
+            self._files.keep(segment)
+            self._unsealed = [segment]
+        if self.extra_index > cut.index:
+            self.extra_index, self.extra = self._layout.first_index - 1, b""
+        self.synced_index = min(self.synced_index, cut.index)
+        self._schedule_cut(cut)
+
     def _schedule_cut(self, cut: PendingTruncation) -> None:
         """Schedule a file truncation, unless the removed entries only ever existed in memory."""
         segment = cut.segment
-        if self._job is not None and (
+        if self.job is not None and (
             self._cut_in_flight is None or cut.index < self._cut_in_flight.index
         ):
             self._cut_in_flight = cut
@@ -336,10 +321,10 @@ class FlushedLog(LogView):
         swaps = [swap for new, swap in self._swaps if new in self._layout.segments]
         return index, checkpoints.encode(structs.replace(known, swaps=swaps))
 
-    def _trim_front(self) -> None:
+    def trim_front(self) -> None:
         """Drops the sealed segments before the log start offset. A job deletes their files after it
         has written a checkpoint."""
-        gone = self._layout.drop_before_start(self._extra_index)
+        gone = self._layout.drop_before_start(self.extra_index)
         if not gone:
             return
         for segment in gone:
@@ -347,28 +332,33 @@ class FlushedLog(LogView):
         self._removals += [segment.base_offset for segment in gone]
         self._wants_checkpoint = True
 
-    def _reset_state(self) -> None:
-        """Discards all pending work, and marks the running job as obsolete."""
+    def reset(self, prefix: Prefix, extra: bytes) -> None:
+        """Empties the layout, discards all pending work, and marks the running job as obsolete."""
         self._dropped_by_reset += self._layout.segments
         if self._cut is not None:
             self._dropped_by_reset += self._cut.dropped
-        self._is_job_obsolete = self._job is not None
+        self._is_job_obsolete = self.job is not None
         self._cut = self._cut_in_flight = None
         self._swaps, self._swaps_in_flight = [], []
         self._strays, self._strays_in_flight = [], []
         self._unsealed, self._removals = [], []
         self._ends_recovery = False
-        self._cache.clear()
         self._files.clear()
+        self._layout.restart_after(prefix)
+        self.synced_index = self._on_disk_index = -1
+        self.extra_index, self.extra = prefix.index, extra
+        known = checkpoints.from_layout(self._layout, prefix.index, extra)
+        self._reset = Reset(checkpoints.encode(structs.replace(known, sweeping=True)))
+        self._wants_checkpoint = True
 
-    def _close_files(self) -> None:
+    def close_files(self) -> None:
         """Closes the files, including those that a failed job opened or left open."""
         gone = self._dropped_by_reset + (self._cut.dropped if self._cut is not None else [])
         left: list[int] = []
-        if self._job is not None:
-            self._take_handles(self._job)
-            gone += [write.segment for write in self._job.writes]
-            left = self._job.handles_left()
+        if self.job is not None:
+            self._take_handles(self.job)
+            gone += [write.segment for write in self.job.writes]
+            left = self.job.handles_left()
         for segment in gone:
             if segment not in self._layout.segments and segment.handle is not None:
                 left.append(segment.handle)

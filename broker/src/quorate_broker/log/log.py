@@ -20,35 +20,51 @@ Where to read next: `view` (reading), `flushing` (creating jobs), `layout` (the 
 
 from __future__ import annotations
 
-from msgspec import structs
+from typing import TYPE_CHECKING
 
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log.batched_sync import Steps, run_steps
+from quorate_broker.log.cache_budget import CacheBudget
 from quorate_broker.log.disk import Buffer, Disk, close_quietly
 from quorate_broker.log.entry_cache import Entry
-from quorate_broker.log.flushing import PendingTruncation
+from quorate_broker.log.flushing import Flusher, PendingTruncation
 from quorate_broker.log.jobs import Job as Job
-from quorate_broker.log.jobs import Reset
-from quorate_broker.log.lending import LendingLog
+from quorate_broker.log.lending import Cursor, LogEnd
 from quorate_broker.log.recovery import recovery
 from quorate_broker.log.recovery.recovery import RecoveryReport as RecoveryReport
 from quorate_broker.log.segments.cleaner_files import CleanedSegment, CleanerResult
+from quorate_broker.log.segments.index import NO_TIME, BatchLocation, DamagedIndexError, IndexTail
 from quorate_broker.log.segments.layout import Prefix, Segment, note
 from quorate_broker.log.segments.reader import follow
 from quorate_broker.log.settings import LogSettings as LogSettings
+from quorate_broker.log.view import LogView
 from quorate_broker.log.view import Slice as Slice
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader, InternalKind
 
+if TYPE_CHECKING:
+    from quorate_native import Summary
 
-class Log(LendingLog):
+
+class Log(LogView):
     """A replica's log. Not thread-safe: only `Job.run` may run outside the event loop."""
 
     def __init__(
         self, disk: Disk, path: str, settings: LogSettings, recovered: recovery.Recovered
     ) -> None:
-        super().__init__(disk, path, settings, recovered)
+        super().__init__(disk, path, recovered)
         self.recovery: RecoveryReport = recovered.report
+        self.settings = settings
+        self.cache_budget: CacheBudget | None = None
+        self._disk = disk
+        self._flusher = Flusher(disk, path, recovered, self._files)
+        # Whether a pending entry is an internal Raft entry or part of a transaction.
+        self.has_urgent_entry = False
+        self.is_lent = False
+        """Whether the native extension is handling the appends. It may then have written entries
+        that this object does not know yet; see `lending`."""
+        self._lent_write_runs = False  # whether the native extension is finishing a last write
+        self._lent_error: OSError | None = None
 
     @classmethod
     def open(
@@ -115,9 +131,8 @@ class Log(LendingLog):
     def _append(self, buf: Buffer, header: BatchHeader) -> None:
         assert self.corrupt is None, "a corrupt log is read-only"
         assert not self.is_lent, "cannot append while the native extension writes the log"
-        layout = self._layout
-        if layout.must_roll(header, self.settings.segment_bytes, self.settings.segment_ms):
-            self._unsealed.append(layout.roll())
+        if self._layout.must_roll(header, self.settings.segment_bytes, self.settings.segment_ms):
+            self._flusher.roll()
         self.append_in_place(buf, header)
 
     def append_in_place(self, buf: Buffer, header: BatchHeader) -> None:
@@ -138,7 +153,7 @@ class Log(LendingLog):
                 data=memoryview(buf),
             )
         )
-        self._bytes_since_checkpoint += header.size
+        self._flusher.bytes_since_checkpoint += header.size
         if header.attributes & (batch.CONTROL | batch.TRANSACTIONAL):
             self.has_urgent_entry = True
 
@@ -157,15 +172,7 @@ class Log(LendingLog):
         dropped = layout.cut(index, position)
         assert layout.active is segment, "the truncated segment must now be the active segment"
         self._cache.truncate_after(index)
-        self._unsealed = [known for known in self._unsealed if known not in dropped]
-        if segment not in self._unsealed:
-            segment.sealed = False
-            self._files.keep(segment)
-            self._unsealed = [segment]
-        if self._extra_index > index:
-            self._extra_index, self._extra = self.first_index - 1, b""
-        self._synced_index = min(self._synced_index, index)
-        self._schedule_cut(PendingTruncation(index, segment, position, dropped))
+        self._flusher.schedule_truncation(PendingTruncation(index, segment, position, dropped))
 
     def _position_of(self, segment: Segment, index: int) -> int:
         """Returns the file position of the entry that begins at `index`."""
@@ -198,34 +205,33 @@ class Log(LendingLog):
         MB or 5 s, which bounds the time of a recovery.
         """
         assert self.first_index - 1 <= index <= self.last_index, "the position is outside the log"
-        self._extra_index = index
-        self._extra = extra
-        self._wants_checkpoint = True
+        self._flusher.extra_index = index
+        self._flusher.extra = extra
+        self._flusher.schedule_checkpoint()
         if index == self.last_index and self.start_offset == self.next_offset:
             self.roll()  # all records are deleted, so roll to let the active segment be deleted too
-        self._trim_front()
+        self._flusher.trim_front()
 
     def finish_recovery(self) -> None:
         """Record that the log again has every entry that this replica ever acknowledged.
 
         `recovering` stays true until the next job has written this change to disk.
         """
-        if self._layout.recovering and not self._ends_recovery:
-            self._ends_recovery = self._wants_checkpoint = True
+        self._flusher.schedule_end_of_recovery()
 
     @property
     def checkpoint_index(self) -> int:
         """The index that `checkpoint_extra` describes; first_index - 1 when there is none."""
-        return max(self._extra_index, self.first_index - 1)
+        return max(self._flusher.extra_index, self.first_index - 1)
 
     @property
     def checkpoint_extra(self) -> bytes:
-        return self._extra
+        return self._flusher.extra
 
     @property
     def bytes_since_checkpoint(self) -> int:
         """The bytes appended since the last checkpoint, which a recovery would have to copy."""
-        return self._bytes_since_checkpoint
+        return self._flusher.bytes_since_checkpoint
 
     def advance_start(self, offset: int) -> None:
         """Advance the log start offset, after the Raft entry that requests this has committed.
@@ -240,8 +246,8 @@ class Log(LendingLog):
         assert self.start_offset <= offset <= self.next_offset, "the position is outside the log"
         assert not self.is_lent, "cannot move the start while the native extension writes the log"
         self._layout.advance_start(offset)
-        self._wants_checkpoint = True
-        self._trim_front()
+        self._flusher.schedule_checkpoint()
+        self._flusher.trim_front()
 
     def roll(self) -> None:
         """Start a new segment unless the active segment has no records. The next job seals the old
@@ -249,8 +255,8 @@ class Log(LendingLog):
         assert not self.is_lent, "cannot roll while the native extension writes the log"
         layout = self._layout
         if layout.segments and layout.may_roll:
-            self._unsealed.append(layout.roll())
-            self._wants_checkpoint = True
+            self._flusher.roll()
+            self._flusher.schedule_checkpoint()
 
     def put_state(self, index: int, content: bytes) -> None:
         """Store the state machine's snapshot at the committed `index`.
@@ -259,7 +265,7 @@ class Log(LendingLog):
         snapshot replaces. The next job then writes the snapshot before it deletes anything.
         """
         self._state = (index, content)
-        self._has_new_state = True
+        self._flusher.schedule_snapshot(index, content)
 
     def reset(self, prefix: Prefix, extra: bytes = b"") -> None:
         """Drop all entries and begin after `prefix`. `extra` is the replica's state at that point.
@@ -269,13 +275,8 @@ class Log(LendingLog):
         """
         assert self.corrupt is None, "a corrupt log is read-only"
         assert not self.is_lent, "cannot install a snapshot during a loan to the native extension"
-        self._reset_state()
-        self._layout.restart_after(prefix)
-        self._synced_index = self._on_disk_index = -1
-        self._extra_index, self._extra = prefix.index, extra
-        known = checkpoints.from_layout(self._layout, prefix.index, extra)
-        self._reset = Reset(checkpoints.encode(structs.replace(known, sweeping=True)))
-        self._wants_checkpoint = True
+        self._cache.clear()
+        self._flusher.reset(prefix, extra)
 
     def swap(self, cleaned: CleanerResult) -> bool:
         """Replace old segments with their compacted versions. A job renames the files later.
@@ -287,7 +288,7 @@ class Log(LendingLog):
         handles = self._open_cleaned(cleaned)
         if handles is None:
             for new in cleaned.segments:
-                self._strays += [new.segment_file, new.index_file]
+                self._flusher.schedule_deletion(new.segment_file, new.index_file)
             return False
         for new, handle in zip(cleaned.segments, handles, strict=True):
             segment = _make_compacted_segment(new, handle)
@@ -295,10 +296,10 @@ class Log(LendingLog):
             for old in new.replaces:
                 self._files.remove(old)
             also = [old.base_offset for old in new.replaces[1:]]
-            self._swaps.append((segment, checkpoints.Swap(new.base_offset, also)))
+            self._flusher.schedule_swap(segment, checkpoints.Swap(new.base_offset, also))
         self._layout.clean_to = max(self._layout.clean_to, cleaned.clean_to)
         self._cache.drop_below(cleaned.clean_to, self.synced_index)
-        self._wants_checkpoint = True
+        self._flusher.schedule_checkpoint()
         return True
 
     def _open_cleaned(self, cleaned: CleanerResult) -> list[int] | None:
@@ -315,6 +316,197 @@ class Log(LendingLog):
             return None
         return handles
 
+    # ------------------------------------------------------------------------------------ disk jobs
+
+    @property
+    def failed(self) -> OSError | None:
+        """The error that stopped this log's writes, or None. It is never cleared."""
+        job = self._flusher.job
+        return self._lent_error or (job.error if job is not None else None)
+
+    @property
+    def synced_index(self) -> int:
+        """The index of the last entry that survives a power cut."""
+        return self._flusher.synced_index
+
+    @property
+    def pending_bytes(self) -> int:
+        """The number of appended bytes that are waiting for the next job."""
+        return self._cache.pending_bytes
+
+    @property
+    def pending_entries(self) -> int:
+        """The number of appended entries that no job has received yet."""
+        return self._cache.pending_entries
+
+    @property
+    def has_urgent_work(self) -> bool:
+        """Whether the next job has any work other than writing non-transactional records."""
+        return self.has_urgent_entry or self._flusher.has_other_work
+
+    @property
+    def swapping(self) -> bool:
+        """Whether the next compaction must wait for the files of the last one."""
+        return self._flusher.swapping
+
+    @property
+    def removing(self) -> bool:
+        """Whether deleted segments still occupy disk space."""
+        return self._flusher.removing
+
+    def take_job(self) -> Job | None:
+        """Returns the next job.
+
+        Returns None while a job is running, when there is nothing to do, and permanently after an
+        error.
+        """
+        if self._flusher.job is not None or self.corrupt is not None:
+            return None
+        if self._lent_write_runs or self._lent_error is not None:
+            return None
+        pending = self._cache.take_pending()
+        self.has_urgent_entry = False
+        if not (pending or self._flusher.has_other_work):
+            return None
+        return self._flusher.start_job(pending, self.settings)
+
+    def job_done(self, job: Job) -> None:
+        """Marks the job's writes as durable. Call it on the event loop after `run` has returned."""
+        if not self._flusher.finish_job(job):
+            return
+        entries = sum(len(write.buffers) for write in job.writes)
+        self._limit_cache(entries, sum(write.end - write.at for write in job.writes))
+        self._flusher.trim_front()
+
+    def _limit_cache(self, entries: int, size: int) -> None:
+        """Applies the cache limits after these entries and bytes were written."""
+        self._cache.evict(self.settings.cache_bytes, self._flusher.synced_index)
+        if self.cache_budget is not None and entries:
+            self.cache_budget.add(self, self._flusher.synced_index, entries, size)
+
+    def drop_cached(self, index: int) -> None:
+        """Evicts entries for `cache_budget`. The log may have been truncated below `index`."""
+        self._cache.drop_written(min(index, self._flusher.synced_index))
+
+    # -------------------------------------------------------------------------------------- lending
+
+    def offer_loan(self) -> LogEnd | None:
+        """Returns the log's end for a new loan, or None if the log cannot be lent now.
+
+        A log with unfinished work cannot be lent. The exception is a running job that only appends
+        to the open active segment.
+        """
+        layout = self._layout
+        if self.pending_entries or self._lent_write_runs:
+            return None
+        # During a loan, the log must neither roll nor move its start offset. That excludes an empty
+        # log, which the next checkpoint would roll, and a log with a pending change of its start
+        # offset.
+        if self.failed or self.corrupt or self.starts or self.start_offset == self.next_offset:
+            return None
+        if not self._flusher.only_appends:
+            return None
+        active, index = layout.active, layout.active.index
+        if active.handle is None or index is None:
+            return None
+        return LogEnd(
+            start_offset=self.start_offset,
+            next_offset=self.next_offset,
+            last_index=self.last_index,
+            synced_index=self._flusher.synced_index,
+            handle=active.handle,
+            size=active.size,
+            allocated=active.allocated,
+            first_timestamp=active.first_timestamp,
+            index_interval=index.interval,
+            index_position=index.next_position,
+            header_crc=index.header_crc,
+            max_timestamp=index.max_timestamp,
+        )
+
+    def find_cursor(self, offset: int) -> Cursor | None:
+        """Returns a cursor at or just before `offset`, if its segment is open and indexed."""
+        if not self._layout.segments or self.corrupt is not None:
+            return None
+        segment = self._layout.segment_of_offset(offset)
+        if segment.handle is None or segment.index is None or not len(segment.index):
+            return None
+        try:
+            place = segment.index.last_before(offset + 1).place
+        except DamagedIndexError:  # the next read rebuilds the index
+            return None
+        if offset >= self.next_offset:
+            place = BatchLocation(self.next_offset, self.last_index, segment.size)
+        elif (entry := self._cache.entry_of_offset(offset)) and entry.segment is segment:
+            place = BatchLocation(entry.base_offset, entry.first_index, entry.position)
+        is_lent = self.is_lent and segment is self._layout.active
+        end = None if is_lent else min(segment.size, segment.written)
+        term = self.term_at(place.index) or 0
+        return Cursor(segment.handle, place.position, place.offset, term, end)
+
+    @property
+    def allocated_bytes(self) -> int:
+        """The size of the active segment's file."""
+        return self._layout.active.allocated
+
+    @property
+    def active_path(self) -> str:
+        """The path of the active segment's file."""
+        return f"{self._path}/{self._layout.active.name}"
+
+    @property
+    def active_handle(self) -> int:
+        """The handle of the active segment's file, or -1 if it is not open."""
+        handle = self._layout.active.handle if self._layout.segments else None
+        return -1 if handle is None else handle
+
+    def record_allocated(self, size: int) -> None:
+        """Records that the extension has extended the active segment's file to `size` bytes."""
+        self._layout.active.allocated = max(size, self.allocated_bytes)
+
+    def append_summary(self, summary: Summary) -> None:
+        """Extends the log by batches that the extension has already written and synced. The summary
+        contains no records, so these batches are not cached."""
+        layout, segment = self._layout, self._layout.active
+        assert segment.index is not None, "the active segment's index is in memory"
+        assert self._flusher.synced_index == self.last_index, "all earlier entries must be synced"
+        tail = IndexTail(summary.header_crc, summary.max_timestamp)
+        segment.index.extend(summary.index_entries, summary.index_position, tail)
+        if segment.first_timestamp == NO_TIME:
+            segment.first_timestamp = summary.first_timestamp
+        layout.next_offset += summary.records
+        layout.next_index += summary.records
+        segment.size = segment.handed = segment.written = segment.size + summary.size
+        self._cache.clear()
+        self._flusher.synced_index = self.last_index
+        self._flusher.bytes_since_checkpoint += summary.size
+
+    def record_synced(self) -> None:
+        """Records that the extension has synced all pending entries."""
+        segment = self._layout.active
+        entries, size = len(self._cache.take_pending()), segment.size - segment.handed
+        segment.handed = segment.written = segment.size
+        self._flusher.synced_index = self.last_index
+        self._limit_cache(entries, size)
+
+    def end_loan(self, writing_to: int | None) -> None:
+        """Ends the loan, after the log has received all of the extension's entries.
+
+        `writing_to` is the end position of the extension's write, if one is still running.
+        """
+        self.is_lent = False
+        if writing_to is not None:
+            self._lent_write_runs = True
+            self._layout.active.lent_to = writing_to
+
+    def lent_write_done(self, error: OSError | None) -> None:
+        """Records the end of the extension's last write. After an `error`, the log accepts no more
+        writes."""
+        self._lent_write_runs = False
+        self._lent_error = error
+
+    # -------------------------------------------------------------------------------------- closing
+
     def close(self) -> None:
         """Write pending changes and a checkpoint, free preallocated space, and close. Blocking.
 
@@ -324,15 +516,14 @@ class Log(LendingLog):
         """
         is_borrowed = self.is_lent or self._lent_write_runs
         if self.corrupt is None and self.failed is None and not is_borrowed:
-            if self._job is not None:
-                self.job_done(self._job)
-            if self._on_disk_index != self.last_index or self._cut:
-                self._wants_checkpoint = True
+            if self._flusher.job is not None:
+                self.job_done(self._flusher.job)
+            self._flusher.schedule_final_checkpoint()
             while (job := self.take_job()) is not None:
                 job.run()
                 self.job_done(job)
             self._trim()
-        self._close_files()
+        self._flusher.close_files()
 
     def _trim(self) -> None:
         active = self._layout.active if self._layout.segments else None

@@ -14,11 +14,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TypeVar
 
+from quorate_broker.log.disk import Disk
 from quorate_broker.log.entry_cache import EntryCache
 from quorate_broker.log.errors import BelowLogStartError, CorruptLogError
+from quorate_broker.log.recovery.recovery import Recovered
 from quorate_broker.log.segments import lookup, sizes
 from quorate_broker.log.segments.index import NO_TIME, DamagedIndexError, SparseIndex
-from quorate_broker.log.segments.layout import Layout, Prefix, Segment
+from quorate_broker.log.segments.layout import Prefix, Segment
 from quorate_broker.log.segments.openfiles import OpenFiles
 from quorate_broker.log.segments.prefetch import Prefetch
 from quorate_broker.log.segments.reader import SegmentEntry
@@ -48,14 +50,14 @@ class Slice:
 class LogView:
     """The read-only part of a log."""
 
-    def __init__(self, path: str, layout: Layout, files: OpenFiles, corrupt: str | None) -> None:
-        self.corrupt = corrupt
+    def __init__(self, disk: Disk, path: str, recovered: Recovered) -> None:
+        self.corrupt = recovered.report.corrupt
         """Why the log is corrupt (found at open or by a later read), or None."""
         self._path = path
-        self._layout = layout
-        self._files = files
+        self._layout = recovered.layout
+        self._files = OpenFiles(disk, path, recovered.layout)
         self._cache = EntryCache()
-        self._state: tuple[int, bytes] | None = None
+        self._state = recovered.state
 
     # ------------------------------------------------------------------------------ where it ends
 
