@@ -26,6 +26,14 @@ def cluster(
     return config.ClusterConfig(version, texts, own or {})
 
 
+def test_a_changed_file_reaches_a_node_only_while_that_node_runs() -> None:
+    process, node = make(), make()
+    with process.forward_rereads(node):
+        process.reread(dataclasses.replace(FILE, super_users="User:a"))
+    process.reread(dataclasses.replace(FILE, super_users="User:b"))
+    assert (process.current.super_users, node.current.super_users) == ("User:b", "User:a")
+
+
 def test_a_changed_file_applies_what_is_its_own_and_needs_no_restart() -> None:
     found = make()
     found.update(cluster(fetch_max_bytes="2000"))

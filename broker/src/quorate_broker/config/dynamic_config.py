@@ -22,8 +22,9 @@ all callbacks.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from quorate_broker.config.compatibility import accepted, kafka_settings
 from quorate_broker.config.definitions import defaults
@@ -75,9 +76,7 @@ class DynamicConfig:
         self._started_with: Settings | None = None
         self._callbacks: dict[str, list[Callable[[], None]]] = {}
         self._any_callbacks: list[Callable[[], None]] = []
-        self.on_reread: Callable[[Settings], None] = lambda _: None
-        """Called after the configuration file was reloaded. The callback passes the new settings to
-        the running node, which has a separate `DynamicConfig`."""
+        self._reread_targets: list[DynamicConfig] = []
 
     @property
     def needs_restart(self) -> bool:
@@ -99,7 +98,18 @@ class DynamicConfig:
         values = {attribute: getattr(file, attribute) for attribute in _REREAD}
         self.file = dataclasses.replace(self.file, **values)
         self._change(self.cluster)
-        self.on_reread(file)
+        for target in self._reread_targets:
+            target.reread(file)
+
+    @contextlib.contextmanager
+    def forward_rereads(self, target: DynamicConfig) -> Iterator[None]:
+        """Pass each reloaded file to `target` during the `with` block. A broker can restart within
+        its process, and each run has its own `DynamicConfig`."""
+        self._reread_targets.append(target)
+        try:
+            yield
+        finally:
+            self._reread_targets.remove(target)
 
     def _change(self, cluster: ClusterConfig) -> None:
         before = self.current

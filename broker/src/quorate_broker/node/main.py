@@ -83,8 +83,8 @@ async def run(
     while True:
         environment = system_environment(dynamic_config.file, clock, source, disk or OsDisk())
         node = Node(dynamic_config.file, environment, stop, dynamic_config.pinned)
-        dynamic_config.on_reread = node.dynamic_config.reread
-        code = await _run(node)
+        with dynamic_config.forward_rereads(node.dynamic_config):
+            code = await _run(node)
         if not node.restarts:
             return code
 
