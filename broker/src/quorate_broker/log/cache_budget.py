@@ -31,8 +31,8 @@ class CacheBudget:
     The count is an upper bound, because a log may already have evicted some entries itself.
     """
 
-    def __init__(self, most_bytes: Callable[[], int]) -> None:
-        self._most_bytes = most_bytes
+    def __init__(self, max_bytes: Callable[[], int]) -> None:
+        self._max_bytes = max_bytes
         self._bytes = 0
         self._writes: deque[tuple[weakref.ref[CachingLog], int, int]] = deque()
         """The log, last index and cost of each write, oldest first."""
@@ -42,8 +42,8 @@ class CacheBudget:
         cost = size + entries * ENTRY_BYTES
         self._writes.append((weakref.ref(log), last_index, cost))
         self._bytes += cost
-        if self._bytes > (most_bytes := self._most_bytes()):
-            self._shrink(most_bytes - most_bytes // _SLACK_PARTS)
+        if self._bytes > (max_bytes := self._max_bytes()):
+            self._shrink(max_bytes - max_bytes // _SLACK_PARTS)
 
     def _shrink(self, wanted_bytes: int) -> None:
         ends: dict[CachingLog, int] = {}

@@ -49,7 +49,7 @@ class RejectedRecords(KafkaError):
 
 
 class DecompressionLimitError(Exception):
-    """A compressed batch would decompress to more than `most_bytes`."""
+    """A compressed batch would decompress to more than `max_bytes`."""
 
 
 Admitted = tuple[bytearray, BatchHeader]
@@ -101,18 +101,18 @@ def admit(
     buf: bytearray,
     rules: AppendRules,
     now_ms: int,
-    most_bytes: int = LIMITS.decompressed_bytes,
+    max_bytes: int = LIMITS.decompressed_bytes,
     pause: Callable[[], object] | None = None,
 ) -> Admitted:
     """Validates `buf` and returns the batch to append. It may modify `buf`.
 
-    Raises KafkaError for an invalid batch. The caller can set `most_bytes` below the broker's
+    Raises KafkaError for an invalid batch. The caller can set `max_bytes` below the broker's
     general limit. A batch that decompresses to more than this lower limit raises
     DecompressionLimitError.
     """
     header = batch.validate_produced(buf)
     _check_attributes(header)
-    seen = _walk(buf, header, most_bytes, pause, rules.checks_natively)
+    seen = _walk(buf, header, max_bytes, pause, rules.checks_natively)
     _check_records(buf, header, rules, seen, now_ms)
     codec = _CODECS.get(rules.compression, header.codec)
     if codec != header.codec or not seen.in_order:
@@ -149,24 +149,24 @@ def _check_attributes(header: BatchHeader) -> None:
 # ------------------------------------------------------------------------------------ the records
 
 
-def _chunks(buf: bytearray, header: BatchHeader, most_bytes: int) -> Iterator[bytes]:
+def _chunks(buf: bytearray, header: BatchHeader, max_bytes: int) -> Iterator[bytes]:
     with memoryview(buf) as view, view[HEADER_SIZE:] as payload:
-        yield from compression.decompressed(header.codec, payload, most_bytes)
+        yield from compression.decompressed(header.codec, payload, max_bytes)
 
 
 def _walk(
     buf: bytearray,
     header: BatchHeader,
-    most_bytes: int,
+    max_bytes: int,
     pause: Callable[[], object] | None,
     natively: bool,
 ) -> walker.Walk:
     try:
         if header.codec == Codec.NONE:
             return walker.walk((buf,), header.count, HEADER_SIZE, pause, natively)
-        return walker.walk(_chunks(buf, header, most_bytes), header.count, 0, pause, natively)
+        return walker.walk(_chunks(buf, header, max_bytes), header.count, 0, pause, natively)
     except compression.TooLongError as error:
-        if most_bytes < LIMITS.decompressed_bytes:
+        if max_bytes < LIMITS.decompressed_bytes:
             raise DecompressionLimitError from error
         raise KafkaError(ErrorCode.MESSAGE_TOO_LARGE, f"a compressed batch {error}") from error
     except compression.CompressionError as error:

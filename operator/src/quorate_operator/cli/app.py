@@ -60,9 +60,9 @@ APP: Final = typer.Typer(
 
 IDS: Final = "A broker's id is the number of its pod plus one: 2 is orders-broker-1."
 PIPE_COLUMNS: Final = 4096
-TAKEN_UP: Final = (("Reconciling", "True"), ("UpToDate", "False"))
-TAKEN_UP_PAUSE_S: Final = 0.25
-TAKEN_UP_TRIES: Final = 20
+STARTED_CONDITIONS: Final = (("Reconciling", "True"), ("UpToDate", "False"))
+START_POLL_INTERVAL_S: Final = 0.25
+MAX_START_POLLS: Final = 20
 WATCH_S: Final = 2.0
 pause: Final = time.sleep
 
@@ -136,12 +136,14 @@ def status(
     def look() -> tuple[Any, RenderableType]:
         if name:
             found = kubectl.cluster(name)
-            table = views.status_table(found, _troubles(kubectl, name))
+            table = views.status_table(found, _read_pod_problems(kubectl, name))
             return views.status(found), _append_warning(
-                table, _absence(kubectl, None if watch else found)
+                table, _find_operator_absence(kubectl, None if watch else found)
             )
         rows = views.overview(kubectl.clusters())
-        return rows, _append_warning(views.overview_table(rows), _absence(kubectl, None))
+        return rows, _append_warning(
+            views.overview_table(rows), _find_operator_absence(kubectl, None)
+        )
 
     if not watch:
         _show(output, *look())
@@ -157,11 +159,11 @@ def status(
             live.update(look()[1], refresh=True)
 
 
-def _absence(kubectl: Kubectl, cluster: dict[str, Any] | None) -> str:
+def _find_operator_absence(kubectl: Kubectl, cluster: dict[str, Any] | None) -> str:
     return attendance.find_absence(kubectl, cluster, SystemClock().now())
 
 
-def _troubles(kubectl: Kubectl, name: str) -> dict[str, str]:
+def _read_pod_problems(kubectl: Kubectl, name: str) -> dict[str, str]:
     """Returns the problems of pods, or nothing if the user may not read pods."""
     try:
         return views.troubles(kubectl.listed("pods", name))
@@ -206,7 +208,9 @@ def explain(  # noqa: PLR0913 - one parameter per command-line option
         _show(output, explained, groups.text(explained))
         return
     cluster = kubectl.cluster(name)
-    found = views.explanation(cluster, _troubles(kubectl, name), _absence(kubectl, cluster))
+    found = views.explanation(
+        cluster, _read_pod_problems(kubectl, name), _find_operator_absence(kubectl, cluster)
+    )
     _show(output, found, views.explanation_text(name, found))
 
 
@@ -292,11 +296,11 @@ def _wait_for_restart(kubectl: Kubectl, name: str) -> bool:
     An annotation does not change the generation. Without this wait, a `kubectl wait` right after
     the command would succeed before the operator has seen the request.
     """
-    for _ in range(TAKEN_UP_TRIES):
+    for _ in range(MAX_START_POLLS):
         found = views.conditions(kubectl.cluster(name))
-        if any(found.get(kind, {}).get("status") == state for kind, state in TAKEN_UP):
+        if any(found.get(kind, {}).get("status") == state for kind, state in STARTED_CONDITIONS):
             return True
-        pause(TAKEN_UP_PAUSE_S)
+        pause(START_POLL_INTERVAL_S)
     return False
 
 

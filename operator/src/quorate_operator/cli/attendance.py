@@ -22,10 +22,10 @@ from quorate_operator.cli.talk import CommandFailed, Kubectl
 from quorate_operator.settings import LEASE_NAME
 
 Json = dict[str, Any]
-GONE_S: Final = 60.0
+ABSENT_AFTER_S: Final = 60.0
 """The time after which the operator counts as absent. It is longer than any failover."""
 UNWATCHED: Final = "quorate_admin_unwatched_seconds"
-MEANWHILE: Final = (
+IMPACT: Final = (
     "The status has not been updated since then. Brokers still serve clients and elect leaders, "
     "but changes to the spec are not applied, and no broker is restarted or replaced."
 )
@@ -42,12 +42,12 @@ def find_absence(kubectl: Kubectl, cluster: Json | None, now: datetime.datetime)
     lease = _named_lease(kubectl, named) if named else _newest_lease(kubectl)
     if lease is not None:
         since = datetime.datetime.fromisoformat(lease["spec"]["renewTime"])
-        if (now - since).total_seconds() > GONE_S:
+        if (now - since).total_seconds() > ABSENT_AFTER_S:
             return _describe_lease(lease, since)
     if cluster is None:
         return ""
     idle_s = _unwatched_s(kubectl, cluster)
-    return _describe_cluster(cluster, now, idle_s) if idle_s > GONE_S else ""
+    return _describe_cluster(cluster, now, idle_s) if idle_s > ABSENT_AFTER_S else ""
 
 
 def _named_lease(kubectl: Kubectl, named: str) -> Json | None:
@@ -94,7 +94,7 @@ def _describe_lease(lease: Json, since: datetime.datetime) -> str:
     namespace, name = lease["metadata"]["namespace"], lease["metadata"]["name"]
     return (
         f"No operator has run since {since:%Y-%m-%d %H:%M:%S} UTC: its lease {namespace}/{name}"
-        f" has not been renewed. {MEANWHILE} To find the cause: kubectl get deployments,pods,events"
+        f" has not been renewed. {IMPACT} To find the cause: kubectl get deployments,pods,events"
         f" --namespace {namespace}"
     )
 
@@ -103,7 +103,7 @@ def _describe_cluster(cluster: Json, now: datetime.datetime, idle_s: float) -> s
     since = now - datetime.timedelta(seconds=idle_s)
     namespace = cluster["metadata"]["namespace"]
     return (
-        f"No operator has managed this cluster since {since:%Y-%m-%d %H:%M:%S} UTC. {MEANWHILE} "
+        f"No operator has managed this cluster since {since:%Y-%m-%d %H:%M:%S} UTC. {IMPACT} "
         f"Either no operator is running, or its watchNamespaces do not include {namespace}, or it "
         "cannot reach port 9644 of the brokers. To find the cause: kubectl get deployments "
         "--all-namespaces --selector app.kubernetes.io/name=quorate-operator"

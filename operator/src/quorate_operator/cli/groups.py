@@ -17,7 +17,7 @@ from quorate_operator.cli.talk import CommandFailed, Kubectl
 Json = dict[str, Any]
 WORD: Final = "group"
 """The subcommand in `kubectl quorate explain group NAME`."""
-SHOWN_MEMBERS: Final = 20
+MAX_LISTED_MEMBERS: Final = 20
 USAGE: Final = (
     f"explain takes the name of a BrokerCluster, or `{WORD}` and the name of a consumer group"
 )
@@ -55,9 +55,11 @@ def text(found: Json) -> RenderableType:
         if one["advice"]:
             lines.append(Text(f"    {one['advice']}", "yellow"))
     members = found["members"]
-    lines += [Text(_member(one)) for one in members[:SHOWN_MEMBERS]]
-    if len(members) > SHOWN_MEMBERS:
-        lines.append(Text(f"  and {len(members) - SHOWN_MEMBERS} more members (-o json has all)"))
+    lines += [Text(_member(one)) for one in members[:MAX_LISTED_MEMBERS]]
+    if len(members) > MAX_LISTED_MEMBERS:
+        lines.append(
+            Text(f"  and {len(members) - MAX_LISTED_MEMBERS} more members (-o json has all)")
+        )
     return Group(*lines)
 
 

@@ -39,9 +39,9 @@ class Https:
 Json = dict[str, Any]
 Run = Callable[[Sequence[str]], str]
 Ask = Callable[[Sequence[str], str, str, Https | None], str]
-ANSWER_S: Final = 30.0
+RESPONSE_TIMEOUT_S: Final = 30.0
 REFUSALS: Final = ("forbidden", "unauthorized", "must be logged in")
-NOT_NOW: Final = (429, 502, 503, 504)
+RETRIABLE_STATUSES: Final = (429, 502, 503, 504)
 """The HTTP statuses that mean a temporary failure, such as a broker that is still starting."""
 FORWARDING: Final = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+)")
 NO_KUBECTL: Final = "kubectl is not on the PATH: install it, or add its directory to PATH"
@@ -103,11 +103,11 @@ class _Forwarded(http.client.HTTPConnection):
     """HTTPS to a broker whose port is forwarded to this machine."""
 
     def __init__(self, port: int, https: Https) -> None:
-        super().__init__("127.0.0.1", port, timeout=ANSWER_S)
+        super().__init__("127.0.0.1", port, timeout=RESPONSE_TIMEOUT_S)
         self._https = https
 
     def connect(self) -> None:
-        plain = socket.create_connection((self.host, self.port), ANSWER_S)
+        plain = socket.create_connection((self.host, self.port), RESPONSE_TIMEOUT_S)
         self.sock = self._https.context.wrap_socket(plain, server_hostname=self._https.host)
 
 
@@ -115,7 +115,7 @@ def _request(port: int, method: str, path: str, https: Https | None) -> str:
     connection = (
         _Forwarded(port, https)
         if https
-        else http.client.HTTPConnection("127.0.0.1", port, timeout=ANSWER_S)
+        else http.client.HTTPConnection("127.0.0.1", port, timeout=RESPONSE_TIMEOUT_S)
     )
     try:
         connection.request(method, path)
@@ -126,7 +126,7 @@ def _request(port: int, method: str, path: str, https: Https | None) -> str:
     finally:
         connection.close()
     if answer.status >= 300:
-        kind = BrokerUnavailable if answer.status in NOT_NOW else CommandFailed
+        kind = BrokerUnavailable if answer.status in RETRIABLE_STATUSES else CommandFailed
         raise kind(
             f"the broker answered {method} {path} with status {answer.status}: {_message(text)}"
         )

@@ -60,15 +60,15 @@ class BallastDisk(DiskLayer):
     """A disk wrapper that manages the ballast. It uses the file only while the broker holds the
     data directory's lock."""
 
-    def __init__(self, inner: Disk, folder: str, most_bytes: int) -> None:
+    def __init__(self, inner: Disk, folder: str, max_bytes: int) -> None:
         super().__init__(inner)
         self.on_full: Callable[[], None] = _do_nothing
         self.on_written: Callable[[], None] = _do_nothing
         """Called from any thread after the number of bytes set by `report_after` was written."""
         self._unreported_bytes = _UNLIMITED
         self._folder = folder
-        self._most_bytes = most_bytes
-        self._step = max(_BLOCK, most_bytes // _STEPS)
+        self._max_bytes = max_bytes
+        self._step = max(_BLOCK, max_bytes // _STEPS)
         self._handle: int | None = None
         self._size = 0
         self._whole = 0
@@ -119,7 +119,7 @@ class BallastDisk(DiskLayer):
             return not self._has_shrunk
 
     def _whole_bytes(self) -> int:
-        whole = min(self._most_bytes, self.inner.total_bytes(self._folder) // DISK_PARTS)
+        whole = min(self._max_bytes, self.inner.total_bytes(self._folder) // DISK_PARTS)
         self._whole = whole - whole % _BLOCK
         return self._whole
 
@@ -134,7 +134,7 @@ class BallastDisk(DiskLayer):
             self.inner.preallocate(self._handle, self._size, size - self._size)
         except OSError as error:
             if error.errno not in FULL:  # preallocation is unsupported, so stop growing the ballast
-                self._most_bytes = self._size
+                self._max_bytes = self._size
             elif self._handle is not None:
                 self._size = self.inner.size(self._handle)  # the file may have grown partially
             return
