@@ -255,7 +255,7 @@ class Hosts:
 def shown(overview) -> list[dict]:
     from quorate_broker.admin import shapes
 
-    return shapes.brokers(overview)
+    return [dict(one) for one in shapes.brokers(overview)]
 
 
 # ------------------------------------------------------------------- the operator's connections

@@ -5,10 +5,14 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import json
 import logging
+import math
 import sys
 import time
+from collections.abc import Iterator
 
 from quorate_broker import config
 from quorate_broker.logger_names import current_name
@@ -44,6 +48,56 @@ class _Json(logging.Formatter):
         return json.dumps(fields, ensure_ascii=False)
 
 
+class TemporaryLevels:
+    """Levels that were set through the Admin API. They override the settings until they expire."""
+
+    def __init__(self) -> None:
+        self._configured: dict[str, int] = {}
+        """The level that each overridden logger returns to."""
+        self._timers: dict[str, asyncio.TimerHandle] = {}
+
+    def set(self, name: str, level: int, expiry_s: int) -> None:
+        """Override a logger's level. If `expiry_s` is 0, the level never expires."""
+        self._reset(name)
+        logger = logging.getLogger(name)
+        self._configured[name] = logger.level
+        logger.setLevel(level)
+        if expiry_s:
+            self._timers[name] = asyncio.get_running_loop().call_later(expiry_s, self._reset, name)
+
+    def remaining_s(self, name: str) -> int:
+        """Return the seconds until a logger's level expires, or 0 if it does not expire."""
+        timer = self._timers.get(name)
+        return max(1, math.ceil(timer.when() - asyncio.get_running_loop().time())) if timer else 0
+
+    @contextlib.contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Restore the configured levels during the block, which may change those levels."""
+        temporary = _swap_levels(self._configured)
+        try:
+            yield
+        finally:
+            self._configured = _swap_levels(temporary)
+
+    def _reset(self, name: str) -> None:
+        if name in self._timers:
+            self._timers.pop(name).cancel()
+        if name in self._configured:
+            logging.getLogger(name).setLevel(self._configured.pop(name))
+
+
+def _swap_levels(levels: dict[str, int]) -> dict[str, int]:
+    """Set the levels of loggers, and return their previous levels."""
+    previous = {name: logging.getLogger(name).level for name in levels}
+    for name, level in levels.items():
+        logging.getLogger(name).setLevel(level)
+    return previous
+
+
+TEMPORARY_LEVELS = TemporaryLevels()
+"""There is one instance, because Python's loggers are global to the process."""
+
+
 class Logs:
     """The log handler of the process, and the levels of its loggers."""
 
@@ -62,8 +116,9 @@ class Logs:
         logging.getLogger().setLevel(settings.log_level.upper())
         named = (text.split("=") for text in settings.log_loggers)
         levels = {current_name(name): level for name, level in named}
-        for name in self._overridden:
-            logging.getLogger(name).setLevel(logging.NOTSET)
-        for name, level in levels.items():
-            logging.getLogger(name).setLevel(level.upper())
+        with TEMPORARY_LEVELS.suspended():
+            for name in self._overridden:
+                logging.getLogger(name).setLevel(logging.NOTSET)
+            for name, level in levels.items():
+                logging.getLogger(name).setLevel(level.upper())
         self._overridden = tuple(levels)

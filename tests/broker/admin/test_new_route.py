@@ -6,10 +6,9 @@ import random
 
 import httpx
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
 from quorate_broker.admin import app
+from quorate_broker.admin.openapi import Endpoint
 from quorate_broker.admin.view import ClusterView
 from quorate_broker.cluster import commands
 from quorate_broker.web import paths
@@ -19,14 +18,14 @@ from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import running_node
 
 
-def routes(view: ClusterView) -> list[Route]:
-    async def create(request: Request) -> Response:
+def routes(view: ClusterView) -> list[Endpoint]:
+    async def create(request: Request) -> dict[str, int]:
         name = request.path_params["name"]
         await view.controller(commands.CreateTopics((commands.NewTopic(name, 2, 1),)))
         await view.wait_until_applied(lambda image: name in image.topics)
-        return JSONResponse({"partitions": len(view.image.topics[name].partitions)})
+        return {"partitions": len(view.image.topics[name].partitions)}
 
-    return [Route("/v1/example/{name}", create, methods=["PUT"])]
+    return [Endpoint("PUT /v1/example/{name}", create, "Create an example topic")]
 
 
 async def put(view: ClusterView) -> object:

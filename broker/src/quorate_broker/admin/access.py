@@ -4,8 +4,8 @@ Reading requires DESCRIBE on the cluster, and all other requests require ALTER. 
 requires no permission, since the kubelet has no credentials. Unauthenticated clients are ANONYMOUS.
 
 Flanking nodes (the nodes that only serve the HTTP Proxy) may register with the brokers without an
-ACL. This is safe, because the list of registered nodes is only informational. Their certificate
-grants nothing else, because they share a pod with users' containers.
+ACL. This is safe, because the list of registered nodes is only informational. A flanking node's
+certificate grants no other permission, because its pod may also run users' containers.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Collects the routes of the Admin API, and serves the broker's status. Read `view` first.
 
-Every request except the readiness probe is authorized (`access`), and every error is
-`{"message", "code"}` with the HTTP status as the code, as Redpanda's clients expect. Reading does
-not need a quorum. `watch` is a long poll that returns the complete state of the cluster as soon as
-it changes.
+`access` checks the permissions of every request except the readiness probe. An error response is
+`{"message", "code"}`, where `code` is the HTTP status, as Redpanda's clients expect. A broker
+reports its status even without a quorum. `watch` is a long poll that returns the complete state of
+the cluster as soon as it changes.
 """
 
 from __future__ import annotations
@@ -11,36 +11,41 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable
-from typing import Protocol
+from typing import Any, Protocol
 
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
 from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
 from quorate_broker.admin import (
     access,
     brokers,
     cluster_config,
     consoles,
+    controller_status,
     deleted_topics,
     flanking_nodes,
     groups,
+    log_levels,
     maintenance,
     metrics,
     moving,
+    openapi,
     partitions,
     probes,
     recovery,
     requests,
+    responses,
     security,
     shapes,
     topics,
+    transactions,
     user_batches,
     users,
 )
+from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.api.error_messages import message_of
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import AllowAll, Authorizer
@@ -88,6 +93,7 @@ class StatusView(metrics.View, Protocol):
 
 class AdminView(
     StatusView,
+    controller_status.View,
     flanking_nodes.View,
     groups.View,
     maintenance.View,
@@ -95,6 +101,7 @@ class AdminView(
     partitions.View,
     probes.View,
     recovery.View,
+    transactions.View,
     users.View,
     Protocol,
 ):
@@ -108,20 +115,17 @@ def build(
 ) -> Starlette:
     """Build a broker's app for `web.serve`. Without `sign_in`, credentials are ignored."""
     handlers = _Handlers(view)
-    get = ["GET"]
     app = paths.build(
         [
-            Route("/v1/status/ready", handlers.ready, methods=get),
-            Route("/v1/cluster/health_overview", handlers.health_overview, methods=get),
-            Route("/v1/watch", handlers.watch, methods=get),
-            Route("/public_metrics", handlers.public_metrics, methods=get),
-            Route("/metrics", handlers.public_metrics, methods=get),
+            *_status_routes(handlers),
             *brokers.routes(view),
             *flanking_nodes.routes(view),
             *consoles.routes(),
             *cluster_config.routes(view),
+            *controller_status.routes(view),
             *deleted_topics.routes(view),
             *groups.routes(view),
+            *log_levels.routes(),
             *maintenance.routes(view),
             *moving.routes(view),
             *partitions.routes(view),
@@ -129,6 +133,7 @@ def build(
             *recovery.routes(view),
             *security.routes(view),
             *topics.routes(view),
+            *transactions.routes(view),
             *user_batches.routes(view),
             *users.routes(view),
         ],
@@ -142,30 +147,74 @@ def build(
     return app
 
 
+def _status_routes(handlers: _Handlers) -> list[Endpoint]:
+    return [
+        Endpoint(
+            "GET /v1/status/ready",
+            handlers.ready,
+            "Check whether this broker is ready",
+            errors={503: responses.Readiness},
+        ),
+        Endpoint(
+            "GET /v1/cluster/health_overview", handlers.health_overview, "Get the cluster's health"
+        ),
+        Endpoint(
+            "GET /v1/watch",
+            handlers.watch,
+            "Wait until the cluster's state changes, and return the state",
+            query=[
+                Query("after", int, "The `version` of the previous response."),
+                Query("timeout_ms", int, f"The longest wait, capped at {MAX_WATCH_TIMEOUT_MS}."),
+            ],
+        ),
+        Endpoint("GET /v1/openapi.json", handlers.openapi_document, "Get this OpenAPI document"),
+        Endpoint(
+            "GET /public_metrics",
+            handlers.public_metrics,
+            "Get the Prometheus metrics",
+            media_type="text/plain",
+        ),
+        Endpoint(
+            "GET /metrics",
+            handlers.public_metrics,
+            "Get the same metrics as /public_metrics",
+            media_type="text/plain",
+        ),
+    ]
+
+
 class _Handlers:
     def __init__(self, view: StatusView) -> None:
         self._view = view
         self.closing = asyncio.Event()
+        self._document: dict[str, Any] | None = None
         self._watchers = 0
         self._watched_s: float | None = None
         """When the last watch ended, by the event loop's clock."""
 
-    async def ready(self, request: Request) -> Response:
+    async def ready(self, request: Request) -> responses.Readiness | Response:
         """Respond with 200 if this process is ready, and with 503 otherwise. Redpanda always
         responds with 200."""
         if self._view.ready:
-            return JSONResponse({"status": "ready"})
+            return {"status": "ready"}
         return JSONResponse({"status": "booting"}, status_code=503)
 
-    async def health_overview(self, request: Request) -> Response:
-        return JSONResponse(shapes.health_overview(self._view.overview()))
+    async def openapi_document(self, request: Request) -> dict[str, Any]:
+        """Generate the document on first use, so that it does not delay the broker's start."""
+        if self._document is None:
+            routes, version = request.app.routes, self._view.version
+            self._document = await asyncio.to_thread(openapi.document, routes, version)
+        return self._document
 
-    async def watch(self, request: Request) -> Response:
+    async def health_overview(self, request: Request) -> responses.HealthOverview:
+        return shapes.health_overview(self._view.overview())
+
+    async def watch(self, request: Request) -> responses.ClusterState:
         """Respond as soon as the state's version differs from `after`, or at the timeout.
 
-        Versions are local to a process. If `after` is greater than the current version, the client
-        got it from another process: this broker was restarted, or a Kubernetes Service chose
-        another broker. The response is then immediate.
+        Each broker process counts versions on its own. If `after` is greater than the current
+        version, the client got it from another process: this broker was restarted, or a Kubernetes
+        Service chose another broker. The response is then immediate.
         """
         after = requests.integer(request, "after", -1)
         timeout_ms = requests.integer(request, "timeout_ms", WATCH_TIMEOUT_MS)
@@ -183,7 +232,7 @@ class _Handlers:
             finally:
                 self._watchers -= 1
                 self._watched_s = asyncio.get_running_loop().time()
-        return JSONResponse(shapes.watch(self._view.overview()))
+        return shapes.watch(self._view.overview())
 
     async def _wait(self, request: Request, after: int, timeout_ms: int) -> None:
         """Wait for a change, the timeout, the server's shutdown, or the client's disconnect."""
@@ -200,7 +249,7 @@ class _Handlers:
         now_s = asyncio.get_running_loop().time()
         return None if self._watched_s is None else now_s - self._watched_s
 
-    async def public_metrics(self, request: Request) -> Response:
+    async def public_metrics(self, request: Request) -> str | Response:
         """Take a snapshot, then encode it in a thread, since there may be 6,000 time series."""
         picture = metrics.gather(self._view, self._watchers, self._unwatched_s())
         text = await asyncio.to_thread(metrics.render, picture)
@@ -234,7 +283,7 @@ async def _wait_for_disconnect(request: Request) -> None:
 
 
 class _First(Exception):
-    """The first of several waits has ended."""
+    """Raised when one wait ends, so that the task group cancels the other waits."""
 
 
 async def first_of(timeout_seconds: float, *waits: Callable[[], Awaitable[object]]) -> None:

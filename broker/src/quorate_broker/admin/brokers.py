@@ -1,39 +1,59 @@
-"""The brokers of the cluster, their ids, and their decommissioning.
-
-    GET  /v1/brokers[/ID], /v1/cluster_view, /v1/broker_uuids, /v1/node_config
-    GET  /v1/cluster/uuid, /v1/cluster/metrics_uuid
-    PUT  /v1/brokers/ID/decommission     move the broker's replicas away, then remove the broker
-    PUT  /v1/brokers/ID/recommission     cancel a decommission
-    POST /v1/partitions/rebalance        move replicas to brokers that have too few replicas
+"""Lists and decommissions brokers, and starts a rebalance of the replicas.
 
 Read next: `moving`, which reports the progress.
 """
 
 from __future__ import annotations
 
+from typing import Any, TypedDict
+
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
-from quorate_broker.admin import maintenance, shapes
+from quorate_broker.admin import maintenance, responses, shapes
+from quorate_broker.admin.openapi import Endpoint
 from quorate_broker.cluster import commands
 
 
-def routes(view: maintenance.View) -> list[Route]:
+class ClusterUuid(TypedDict):
+    cluster_uuid: str
+
+
+class MetricsUuid(TypedDict):
+    uuid: str
+
+
+def routes(view: maintenance.View) -> list[Endpoint]:
     handlers = _Handlers(view)
-    get = ["GET"]
     return [
-        Route("/v1/brokers", handlers.brokers, methods=get),
-        Route("/v1/brokers/{id:int}", handlers.broker, methods=get),
-        Route("/v1/brokers/{id:int}/decommission", handlers.decommission, methods=["PUT"]),
-        Route("/v1/brokers/{id:int}/recommission", handlers.recommission, methods=["PUT"]),
-        Route("/v1/cluster_view", handlers.cluster_view, methods=get),
-        Route("/v1/broker_uuids", handlers.broker_uuids, methods=get),
-        Route("/v1/cluster/uuid", handlers.cluster_uuid, methods=get),
-        Route("/v1/cluster/metrics_uuid", handlers.metrics_uuid, methods=get),
-        Route("/v1/node_config", handlers.node_config, methods=get),
-        Route("/v1/partitions/rebalance", handlers.rebalance, methods=["POST"]),
+        Endpoint("GET /v1/brokers", handlers.brokers, "List the brokers"),
+        Endpoint("GET /v1/brokers/{id:int}", handlers.broker, "Describe a broker"),
+        Endpoint(
+            "PUT /v1/brokers/{id:int}/decommission",
+            handlers.decommission,
+            "Move a broker's replicas to other brokers, and then remove the broker",
+        ),
+        Endpoint(
+            "PUT /v1/brokers/{id:int}/recommission",
+            handlers.recommission,
+            "Cancel the removal of a broker",
+        ),
+        Endpoint(
+            "GET /v1/cluster_view",
+            handlers.cluster_view,
+            "List the brokers, with the version of the cluster's state",
+        ),
+        Endpoint("GET /v1/broker_uuids", handlers.broker_uuids, "List the UUIDs of the brokers"),
+        Endpoint("GET /v1/cluster/uuid", handlers.cluster_uuid, "Get the cluster id"),
+        Endpoint(
+            "GET /v1/cluster/metrics_uuid", handlers.metrics_uuid, "Get the cluster id for metrics"
+        ),
+        Endpoint("GET /v1/node_config", handlers.node_config, "Get this broker's own settings"),
+        Endpoint(
+            "POST /v1/partitions/rebalance",
+            handlers.rebalance,
+            "Balance replicas and leaders across the brokers",
+        ),
     ]
 
 
@@ -41,46 +61,44 @@ class _Handlers:
     def __init__(self, view: maintenance.View) -> None:
         self._view = view
 
-    async def brokers(self, request: Request) -> Response:
-        return JSONResponse(shapes.brokers(self._view.overview(), maintenance.statuses(self._view)))
+    async def brokers(self, request: Request) -> list[responses.Broker]:
+        return shapes.brokers(self._view.overview(), maintenance.statuses(self._view))
 
-    async def broker(self, request: Request) -> Response:
+    async def broker(self, request: Request) -> responses.Broker:
         node_id = request.path_params["id"]
         for member in self._view.overview().members:
             if member.node_id == node_id:
                 status = maintenance.statuses(self._view).get(node_id)
-                return JSONResponse(shapes.broker(member, status))
+                return shapes.broker(member, status)
         raise HTTPException(404, f"broker with id {node_id} not found")
 
-    async def decommission(self, request: Request) -> Response:
-        return await self._set_draining(request.path_params["id"], True)
+    async def decommission(self, request: Request) -> None:
+        await self._set_draining(request.path_params["id"], True)
 
-    async def recommission(self, request: Request) -> Response:
-        return await self._set_draining(request.path_params["id"], False)
+    async def recommission(self, request: Request) -> None:
+        await self._set_draining(request.path_params["id"], False)
 
-    async def _set_draining(self, node_id: int, draining: bool) -> Response:
+    async def _set_draining(self, node_id: int, draining: bool) -> None:
         await self._view.controller(commands.DrainBroker(node_id, draining))
         await self._view.wait_until_applied(
             lambda image: (node_id in image.draining | image.departed) == draining
         )
-        return Response(status_code=200)
 
-    async def rebalance(self, request: Request) -> Response:
+    async def rebalance(self, request: Request) -> None:
         await self._view.controller(commands.Rebalance())
-        return Response(status_code=200)
 
-    async def cluster_view(self, request: Request) -> Response:
+    async def cluster_view(self, request: Request) -> responses.ClusterView:
         statuses = maintenance.statuses(self._view)
-        return JSONResponse(shapes.cluster_view(self._view.overview(), statuses))
+        return shapes.cluster_view(self._view.overview(), statuses)
 
-    async def broker_uuids(self, request: Request) -> Response:
-        return JSONResponse(shapes.broker_uuids(self._view.overview()))
+    async def broker_uuids(self, request: Request) -> list[responses.BrokerUuid]:
+        return shapes.broker_uuids(self._view.overview())
 
-    async def cluster_uuid(self, request: Request) -> Response:
-        return JSONResponse({"cluster_uuid": self._cluster_id()})
+    async def cluster_uuid(self, request: Request) -> ClusterUuid:
+        return {"cluster_uuid": self._cluster_id()}
 
-    async def metrics_uuid(self, request: Request) -> Response:
-        return JSONResponse({"uuid": self._cluster_id()})
+    async def metrics_uuid(self, request: Request) -> MetricsUuid:
+        return {"uuid": self._cluster_id()}
 
     def _cluster_id(self) -> str:
         cluster_id = self._view.overview().cluster_id
@@ -94,5 +112,5 @@ class _Handlers:
             )
         return cluster_id
 
-    async def node_config(self, request: Request) -> Response:
-        return JSONResponse(shapes.node_config(self._view.settings))
+    async def node_config(self, request: Request) -> dict[str, Any]:
+        return shapes.node_config(self._view.settings)

@@ -1,9 +1,8 @@
 """Converts the metrics that clients have pushed to the Prometheus format.
 
-Kafka's
-`org.apache.kafka.producer.record.send.total` becomes `kafka_client_producer_record_send_total`,
-labelled with the client id and the client's own labels. Read next: `metrics`, which has all other
-metrics.
+For example, Kafka's `org.apache.kafka.producer.record.send.total` becomes
+`kafka_client_producer_record_send_total`, labelled with the client id and the client's own labels.
+Read next: `metrics`, which has all other metrics.
 """
 
 from __future__ import annotations

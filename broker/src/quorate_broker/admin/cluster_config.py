@@ -1,28 +1,23 @@
-"""The cluster's settings and its feature level, with Redpanda's paths and JSON formats.
+"""Reads and changes the cluster's settings and feature level, with Redpanda's paths and formats.
 
-    GET  /v1/cluster_config            values, with defaults unless include_defaults=false
-    PUT  /v1/cluster_config            {"upsert": {name: value}, "remove": [name]}
-    GET  /v1/cluster_config/schema     descriptions, types and limits of all settings
-    GET  /v1/cluster_config/status     each broker's config version and errors
-    GET  /v1/features, PUT /v1/features/NAME {"state": "active"}
-
-Settings have Kafka's names; Redpanda's names are accepted too, and a response uses the name that
-the request used. An invalid change is answered with 400 and an error per setting, which Redpanda's
-command-line tool rpk prints. Read next: `sent_values`, then `config.dynamic_config`.
+Settings have the same names as in Kafka. Redpanda's names are also accepted, and the response uses
+the name that the request used. An invalid change is answered with 400 and an error per setting,
+which Redpanda's command-line tool rpk prints. Read next: `sent_values`, then
+`config.dynamic_config`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from typing import Any, NotRequired, TypedDict
 
 import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
 from quorate_broker import config
 from quorate_broker.admin import requests, sent_values
+from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.admin.shapes import Json, plain
 from quorate_broker.admin.view import ClusterView, Overview
 from quorate_broker.cluster import commands, records
@@ -40,7 +35,7 @@ TYPES = {
 SHARED = {name: row for name, row in config.SETTINGS.items() if row.scope is not config.Scope.NODE}
 
 
-class Change(msgspec.Struct, forbid_unknown_fields=True):
+class SettingsChange(msgspec.Struct, forbid_unknown_fields=True):
     """The body of PUT /v1/cluster_config. A null value resets a setting, like a removal."""
 
     upsert: dict[str, sent_values.Value] | None = None
@@ -53,16 +48,88 @@ class FeatureState(msgspec.Struct):
     state: str
 
 
-def routes(view: ClusterView) -> list[Route]:
+class ConfigVersion(TypedDict):
+    config_version: int
+
+
+class SettingSchema(TypedDict):
+    type: str
+    description: str
+    nullable: bool
+    needs_restart: bool
+    visibility: str
+    is_secret: bool
+    default: Any
+    aliases: list[str]
+    units: NotRequired[str]
+    enum_values: NotRequired[list[str]]
+    items: NotRequired[dict[str, str]]
+    minimum: NotRequired[float]
+    maximum: NotRequired[float]
+
+
+class ConfigSchema(TypedDict):
+    properties: dict[str, SettingSchema]
+
+
+class ConfigStatus(TypedDict):
+    node_id: int
+    restart: bool
+    config_version: int
+    invalid: list[str]
+    unknown: list[str]
+
+
+class Feature(TypedDict):
+    """`state` is `active`, `available` or `unavailable`."""
+
+    name: str
+    state: str
+    was_active: bool
+    level: int
+
+
+class Features(TypedDict):
+    cluster_version: int
+    original_cluster_version: int
+    node_latest_version: int
+    node_earliest_version: int
+    features: list[Feature]
+
+
+def routes(view: ClusterView) -> list[Endpoint]:
     handlers = _Handlers(view)
-    path = "/v1/cluster_config"
     return [
-        Route(path, handlers.values, methods=["GET"]),
-        Route(path, handlers.change, methods=["PUT"]),
-        Route(path + "/schema", handlers.schema, methods=["GET"]),
-        Route(path + "/status", handlers.status, methods=["GET"]),
-        Route("/v1/features", handlers.features, methods=["GET"]),
-        Route("/v1/features/{name}", handlers.activate, methods=["PUT"]),
+        Endpoint(
+            "GET /v1/cluster_config",
+            handlers.values,
+            "Get the cluster's settings",
+            query=[
+                Query("include_defaults", bool, "Include unchanged settings (default true)."),
+                Query("key", str, "Return only this setting."),
+            ],
+        ),
+        Endpoint(
+            "PUT /v1/cluster_config",
+            handlers.change,
+            "Change the cluster's settings",
+            query=[Query("dry_run", bool, "Only validate the change.")],
+            body=SettingsChange,
+            errors={400: dict[str, str | int]},
+        ),
+        Endpoint("GET /v1/cluster_config/schema", handlers.schema, "Describe all cluster settings"),
+        Endpoint(
+            "GET /v1/cluster_config/status",
+            handlers.status,
+            "Get the version of the settings that each broker has applied",
+        ),
+        Endpoint("GET /v1/features", handlers.features, "Get the cluster's feature level"),
+        Endpoint(
+            "PUT /v1/features/{name}",
+            handlers.activate,
+            "Permanently raise the feature level to the level of a feature",
+            body=FeatureState,
+        ),
     ]
 
 
@@ -70,7 +137,7 @@ class _Handlers:
     def __init__(self, view: ClusterView) -> None:
         self._view = view
 
-    async def values(self, request: Request) -> Response:
+    async def values(self, request: Request) -> dict[str, Any]:
         overview = self._view.overview()
         found: Json = {}
         if requests.flag(request, "include_defaults", True):
@@ -78,15 +145,15 @@ class _Handlers:
         found |= {name: _parse_or_text(name, text) for name, text in overview.settings.items()}
         key = request.query_params.get("key")
         if key is None:
-            return JSONResponse(found)
+            return found
         row = dynamic_config.find(key)
         name = row.name if row else key
         if name not in found:
             raise HTTPException(404, _explain_missing(key, row))
-        return JSONResponse({key: found[name]})
+        return {key: found[name]}
 
-    async def change(self, request: Request) -> Response:
-        asked: Change = await requests.decode_body(request, Change)
+    async def change(self, request: Request) -> ConfigVersion | Response:
+        asked: SettingsChange = await requests.decode_body(request, SettingsChange)
         overview = self._view.overview()
         names = {_name(key): key for key in (*(asked.remove or ()), *(asked.upsert or ()))}
         sent = {_name(key): value for key, value in (asked.upsert or {}).items()}
@@ -108,20 +175,20 @@ class _Handlers:
         if result.problems:
             problems = {names.get(name, name): why for name, why in result.problems.items()}
             return JSONResponse(problems, status_code=400)
-        return JSONResponse({"config_version": result.version})
+        return {"config_version": result.version}
 
-    async def schema(self, request: Request) -> Response:
+    async def schema(self, request: Request) -> ConfigSchema:
         formed_with = self._view.overview().defaults
         properties = {name: _schema_of(row, formed_with) for name, row in SHARED.items()}
-        return JSONResponse({"properties": properties})
+        return {"properties": properties}
 
-    async def status(self, request: Request) -> Response:
-        return JSONResponse(config_statuses(self._view.overview()))
+    async def status(self, request: Request) -> list[ConfigStatus]:
+        return config_statuses(self._view.overview())
 
-    async def features(self, request: Request) -> Response:
-        return JSONResponse(features(self._view.overview()))
+    async def features(self, request: Request) -> Features:
+        return features(self._view.overview())
 
-    async def activate(self, request: Request) -> Response:
+    async def activate(self, request: Request) -> None:
         name = request.path_params["name"]
         level = records.FEATURES.get(name)
         if level is None:
@@ -137,10 +204,9 @@ class _Handlers:
                 ),
             )
         await self._view.controller(commands.RaiseFeatureLevel(level))
-        return Response(status_code=200)
 
 
-def config_statuses(overview: Overview) -> list[Json]:
+def config_statuses(overview: Overview) -> list[ConfigStatus]:
     """Return the response to GET /v1/cluster_config/status. A broker that has not reported yet has
     version -1."""
     return [
@@ -155,7 +221,7 @@ def config_statuses(overview: Overview) -> list[Json]:
     ]
 
 
-def features(overview: Overview) -> Json:
+def features(overview: Overview) -> Features:
     """Return the response to GET /v1/features. The field `level`, which Redpanda lacks, is the
     feature level that a feature requires."""
     known = min((member.feature_level for member in overview.members), default=0)
@@ -176,8 +242,8 @@ def features(overview: Overview) -> Json:
     }
 
 
-def _schema_of(row: config.Setting, formed_with: int) -> Json:
-    found: Json = {
+def _schema_of(row: config.Setting, formed_with: int) -> SettingSchema:
+    found: SettingSchema = {
         "type": TYPES.get(row.kind, "array"),
         "description": row.doc,
         "nullable": False,
@@ -187,14 +253,17 @@ def _schema_of(row: config.Setting, formed_with: int) -> Json:
         "default": plain(default(row, formed_with)),
         "aliases": [row.alias] if row.alias else [],
     }
-    optional: Mapping[str, object] = {
-        "units": row.unit,
-        "enum_values": list(row.choices),
-        "items": {"type": "string"} if row.kind not in TYPES else None,
-        "minimum": row.minimum,
-        "maximum": row.maximum,
-    }
-    return found | {key: value for key, value in optional.items() if value not in ("", [], None)}
+    if row.unit:
+        found["units"] = row.unit
+    if row.choices:
+        found["enum_values"] = list(row.choices)
+    if row.kind not in TYPES:
+        found["items"] = {"type": "string"}
+    if row.minimum is not None:
+        found["minimum"] = row.minimum
+    if row.maximum is not None:
+        found["maximum"] = row.maximum
+    return found
 
 
 def _explain_missing(key: str, row: config.Setting | None) -> str:

@@ -1,35 +1,50 @@
 """Answers licence requests from Redpanda's tools (rpk and Console). Quorate needs no licence.
 
-    GET /v1/features/license        no licence is loaded, and none is needed
-    GET /v1/features/enterprise     no feature that needs a licence is in use
-
 Console would display an error response as a cluster problem, so these requests return empty results
 instead. A request to add a licence is rejected with an explanation.
 """
 
 from __future__ import annotations
 
+from typing import TypedDict
+
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
+
+from quorate_broker.admin.openapi import Endpoint
 
 
-def routes() -> list[Route]:
+class License(TypedDict):
+    loaded: bool
+
+
+class EnterpriseFeatures(TypedDict):
+    license_status: str
+    violation: bool
+    features: list[str]
+
+
+def routes() -> list[Endpoint]:
     return [
-        Route("/v1/features/license", _license, methods=["GET"]),
-        Route("/v1/features/license", _refuse_license, methods=["PUT"]),
-        Route("/v1/features/enterprise", _enterprise, methods=["GET"]),
+        Endpoint("GET /v1/features/license", _license, "Report that no licence is loaded"),
+        Endpoint(
+            "PUT /v1/features/license",
+            _refuse_license,
+            "Always fails, because Quorate needs no licence",
+        ),
+        Endpoint(
+            "GET /v1/features/enterprise", _enterprise, "Report that no feature needs a licence"
+        ),
     ]
 
 
-async def _license(request: Request) -> Response:
-    return JSONResponse({"loaded": False})
+async def _license(request: Request) -> License:
+    return {"loaded": False}
 
 
-async def _refuse_license(request: Request) -> Response:
+async def _refuse_license(request: Request) -> None:
     raise HTTPException(400, "no licence was stored: Quorate needs none")
 
 
-async def _enterprise(request: Request) -> Response:
-    return JSONResponse({"license_status": "not_present", "violation": False, "features": []})
+async def _enterprise(request: Request) -> EnterpriseFeatures:
+    return {"license_status": "not_present", "violation": False, "features": []}

@@ -1,35 +1,38 @@
 """The routes through which flanking nodes (the nodes that only serve the HTTP Proxy) register with
 the brokers.
 
-    GET         /v1/flanking       list the registered nodes
-    PUT, DELETE /v1/flanking/ID    add or renew (PUT) or remove (DELETE) a registration
-
 Read next: `flanking_registry`, which holds the registrations.
 """
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Annotated, Protocol, TypedDict
 
 import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
-from quorate_broker.admin import flanking_registry, requests, shapes
+from quorate_broker.admin import flanking_registry, requests, responses, shapes
 from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.openapi import Endpoint, NonEmpty, Query
 from quorate_broker.admin.view import ClusterView
+
+Text = Annotated[str, msgspec.Meta(max_length=512)]
+"""The length is limited, because the metadata leader sends all registrations to every broker."""
 
 
 class Registration(msgspec.Struct, forbid_unknown_fields=True):
     """Body of PUT /v1/flanking/{id}."""
 
-    pod: str
-    incarnation: str
+    pod: Text
+    incarnation: Text
     ready: bool = True
-    version: str = ""
-    proxy: str = ""
+    version: Text = ""
+    proxy: Text = ""
+
+
+class RegistrationLifetime(TypedDict):
+    ttl_ms: int
 
 
 class View(ClusterView, Protocol):
@@ -47,32 +50,42 @@ class View(ClusterView, Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
-    async def flanking(request: Request) -> Response:
-        return JSONResponse([shapes.flanking(node) for node in view.overview().flanking])
+def routes(view: View) -> list[Endpoint]:
+    async def flanking(request: Request) -> list[responses.FlankingNode]:
+        return [shapes.flanking(node) for node in view.overview().flanking]
 
-    async def register(request: Request) -> Response:
+    async def register(request: Request) -> RegistrationLifetime:
         """Register a flanking node. The node repeats the request every 3 s, and the registration
         expires after 10 s."""
         node_id = _flanking_id(request)
         body: Registration = await requests.decode_body(request, Registration)
         node = FlankingNode(node_id=node_id, **msgspec.structs.asdict(body))
         await view.register_flanking(node)
-        return JSONResponse({"ttl_ms": flanking_registry.TIME_TO_LIVE_MS})
+        return {"ttl_ms": flanking_registry.TIME_TO_LIVE_MS}
 
-    async def deregister(request: Request) -> Response:
+    async def deregister(request: Request) -> None:
         incarnation = request.query_params.get("incarnation")
         if not incarnation:
             raise HTTPException(
                 400, "incarnation is missing: add ?incarnation= with the value used to register"
             )
         await view.remove_flanking(_flanking_id(request), incarnation)
-        return Response(status_code=204)
 
     return [
-        Route("/v1/flanking", flanking, methods=["GET"]),
-        Route("/v1/flanking/{id:int}", register, methods=["PUT"]),
-        Route("/v1/flanking/{id:int}", deregister, methods=["DELETE"]),
+        Endpoint("GET /v1/flanking", flanking, "List the registered flanking nodes"),
+        Endpoint(
+            "PUT /v1/flanking/{id:int}",
+            register,
+            "Add or renew the registration of a flanking node",
+            body=Registration,
+        ),
+        Endpoint(
+            "DELETE /v1/flanking/{id:int}",
+            deregister,
+            "Remove the registration of a flanking node",
+            query=[Query("incarnation", NonEmpty, "The registered process id.", is_required=True)],
+            status=204,
+        ),
     ]
 
 

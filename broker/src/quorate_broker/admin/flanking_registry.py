@@ -1,9 +1,9 @@
-"""The registered flanking nodes, in the memory of the metadata leader (Kafka's controller).
+"""Keeps the list of flanking nodes in the memory of the metadata leader (Kafka's controller).
 
 A flanking node only serves the HTTP Proxy, and stores no data. It registers every 3 s, and its
 registration expires after 10 s. Registrations are not persisted: a new metadata leader starts from
-the last list that it received by gossip, and its registry is complete after 3 s. No broker depends
-on flanking nodes.
+the last list that it received from other brokers, and all running nodes register again within 3 s.
+No broker depends on flanking nodes.
 """
 
 from __future__ import annotations

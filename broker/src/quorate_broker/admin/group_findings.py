@@ -58,8 +58,8 @@ def lag(one: PartitionLag) -> int:
 
 
 def stuck_since_ms(one: PartitionLag) -> int:
-    """Return the time at which the group became stuck in this partition. That is the time of its
-    last progress or of the first unread record, whichever is later.
+    """Return the time at which the group became stuck in this partition. That is the time of the
+    group's last progress or the timestamp of the first unread record, whichever is later.
     """
     return max(one.reached_ms, one.first_unread_ms)
 
@@ -236,8 +236,8 @@ def _blame_record(found: GroupExplanation, one: PartitionLag, head: str, count: 
 
 
 def _stopped_quickly(gone: Departure) -> bool:
-    """Whether the member stopped soon after it began to read. A member that hung first does not
-    count."""
+    """Whether the member stopped soon after it began to read. A member that hung before it stopped
+    does not count."""
     if gone.reason not in (Reason.SESSION_TIMEOUT, Reason.LEFT):
         return False
     return gone.idle_ms - max(0, gone.timeout_ms) < QUICK_STOP_MS

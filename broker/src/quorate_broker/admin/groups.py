@@ -1,27 +1,84 @@
 """Explains why a consumer group is stalled: its members, partitions, history and findings.
 
-    GET /v1/groups/GROUP
-
 Any broker can answer, because it asks the group's coordinator. Redpanda has no such path. Read
 next: `group_findings`, which writes the findings.
 """
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Protocol, TypedDict
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
 from quorate_broker.admin import group_findings, requests
-from quorate_broker.admin.shapes import Json, format_time
+from quorate_broker.admin.openapi import Endpoint
+from quorate_broker.admin.shapes import format_time
 from quorate_broker.admin.view import GroupExplanation, PartitionLag
 from quorate_broker.groups.departures import Departure
 from quorate_broker.groups.group_report import MemberReport
 
 MAX_PARTITIONS = 1_000
 """The maximum number of partitions in a response. The partitions with the most lag are listed."""
+
+
+class GroupFinding(TypedDict):
+    kind: str
+    message: str
+    advice: str | None
+
+
+class MemberIdentity(TypedDict):
+    member_id: str
+    instance_id: str | None
+    client_id: str
+    client_host: str
+
+
+class GroupMember(MemberIdentity):
+    partitions: dict[str, list[int]]
+    last_heartbeat_seconds: float | None
+    is_away: bool
+    delays_rebalance: bool
+
+
+class FormerMember(MemberIdentity):
+    time: str | None
+    reason: str
+    is_inferred: bool
+    message: str
+    client_reason: str | None
+
+
+class GroupPartition(TypedDict):
+    topic: str
+    partition: int
+    member_id: str | None
+    committed_offset: int | None
+    committed_offset_since: str | None
+    log_start_offset: int | None
+    log_end_offset: int | None
+    lag: int | None
+    lag_seconds: float | None
+    unread_kept_until: str | None
+
+
+class Group(TypedDict):
+    """Times are in UTC, and unknown values are null."""
+
+    group: str
+    state: str
+    protocol: str
+    coordinator_id: int
+    coordinator_since: str | None
+    findings: list[GroupFinding]
+    lag: int
+    lag_seconds: float
+    members: list[GroupMember]
+    partition_count: int
+    partitions: list[GroupPartition]
+    rebalances: dict[str, int]
+    departures: list[FormerMember]
+    history_since: str | None
 
 
 class View(Protocol):
@@ -35,14 +92,16 @@ class View(Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
-    async def explain(request: Request) -> Response:
-        return JSONResponse(shape(await view.explain_group(requests.name_at_end(request))))
+def routes(view: View) -> list[Endpoint]:
+    async def explain(request: Request) -> Group:
+        return shape(await view.explain_group(requests.name_at_end(request)))
 
-    return [Route("/v1/groups/{group}", explain, methods=["GET"])]
+    return [
+        Endpoint("GET /v1/groups/{group}", explain, "Diagnose a consumer group"),
+    ]
 
 
-def shape(found: GroupExplanation) -> Json:
+def shape(found: GroupExplanation) -> Group:
     """Return the JSON response. Times are UTC, ages are seconds, and unknown values are null."""
     report = found.report
     partitions = sorted(found.partitions, key=group_findings.lag, reverse=True)
@@ -73,7 +132,7 @@ def shape(found: GroupExplanation) -> Json:
     }
 
 
-def _member(one: MemberReport) -> Json:
+def _member(one: MemberReport) -> GroupMember:
     topics: dict[str, list[int]] = {}
     for topic, index in one.partitions:
         topics.setdefault(topic, []).append(index)
@@ -89,7 +148,7 @@ def _member(one: MemberReport) -> Json:
     }
 
 
-def _partition(found: GroupExplanation, one: PartitionLag, member_id: str | None) -> Json:
+def _partition(found: GroupExplanation, one: PartitionLag, member_id: str | None) -> GroupPartition:
     has_committed = one.offset >= 0
     return {
         "topic": one.topic,
@@ -105,7 +164,7 @@ def _partition(found: GroupExplanation, one: PartitionLag, member_id: str | None
     }
 
 
-def _departure(one: Departure) -> Json:
+def _departure(one: Departure) -> FormerMember:
     return {
         "time": _time(one.at_ms),
         "reason": one.reason.value,

@@ -1,8 +1,5 @@
 """Maintenance mode: a broker transfers partition leadership before it is restarted.
 
-    PUT, DELETE /v1/brokers/ID/maintenance     begin or end the mode (rpk's rolling upgrade)
-    GET, PUT, DELETE /v1/maintenance           the same for the broker that gets the request
-
 The restart then does not disturb clients. The progress is reported as `maintenance_status` in
 /v1/brokers. Read next: `node.membership.maintenance_mode`.
 """
@@ -12,10 +9,9 @@ from __future__ import annotations
 from typing import Protocol
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
-from quorate_broker.admin import shapes
+from quorate_broker.admin import responses, shapes
+from quorate_broker.admin.openapi import Endpoint
 from quorate_broker.admin.view import ClusterView, MaintenanceStatus
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -29,19 +25,24 @@ class View(ClusterView, Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
-    async def change(request: Request) -> Response:
+def routes(view: View) -> list[Endpoint]:
+    async def change(request: Request) -> None:
         node_id = request.path_params.get("id", view.settings.node_id)
         await _set_mode(view, node_id, request.method == "PUT")
-        return Response(status_code=200)
 
-    async def own(request: Request) -> Response:
-        return JSONResponse(shapes.maintenance(statuses(view).get(view.settings.node_id)))
+    async def own(request: Request) -> responses.Maintenance:
+        return shapes.maintenance(statuses(view).get(view.settings.node_id))
 
     return [
-        Route("/v1/brokers/{id:int}/maintenance", change, methods=["PUT", "DELETE"]),
-        Route("/v1/maintenance", own, methods=["GET"]),
-        Route("/v1/maintenance", change, methods=["PUT", "DELETE"]),
+        Endpoint(
+            "PUT /v1/brokers/{id:int}/maintenance", change, "Start a broker's maintenance mode"
+        ),
+        Endpoint(
+            "DELETE /v1/brokers/{id:int}/maintenance", change, "End a broker's maintenance mode"
+        ),
+        Endpoint("GET /v1/maintenance", own, "Get the progress of this broker's maintenance mode"),
+        Endpoint("PUT /v1/maintenance", change, "Start this broker's maintenance mode"),
+        Endpoint("DELETE /v1/maintenance", change, "End this broker's maintenance mode"),
     ]
 
 

@@ -1,8 +1,8 @@
 """GET /public_metrics: metrics in Prometheus format, with Redpanda's names where they exist.
 
 `gather` takes a consistent snapshot on the event loop; `render` encodes it and may run in a thread.
-There is no global registry. Every metric is listed in docs/reference/metrics.md, and every label
-has a limited set of values (existing topics, node ids).
+This module does not use prometheus-client's global registry. Every metric is listed in
+docs/reference/metrics.md, and every label has a limited set of values (existing topics, node ids).
 """
 
 from __future__ import annotations

@@ -1,12 +1,4 @@
-"""Partition reassignments, and their progress.
-
-    POST /v1/partitions/NS/TOPIC/P/replicas                 [{"node_id": 1, "core": 0}, ...]
-    POST /v1/partitions/NS/TOPIC/P/cancel_reconfiguration   return to the former replicas
-    POST /v1/cluster/cancel_reconfigurations                cancel all moves
-    POST /v1/brokers/ID/cancel_partition_moves              cancel the moves from and to a broker
-    GET  /v1/partitions/reconfigurations                    moves in progress, in bytes
-    GET  /v1/brokers/ID/decommission                        partitions that the broker still has
-    GET  /v1/cluster/partition_balancer/status
+"""Starts and cancels partition reassignments, and reports their progress.
 
 These requests correspond to Kafka's AlterPartitionReassignments. Read next: `view`, `shapes`.
 """
@@ -14,15 +6,14 @@ These requests correspond to Kafka's AlterPartitionReassignments. Read next: `vi
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol
+from typing import Protocol, TypedDict
 
 import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
-from quorate_broker.admin import requests, shapes
+from quorate_broker.admin import requests, responses, shapes
+from quorate_broker.admin.openapi import Endpoint, Integer
 from quorate_broker.admin.view import ClusterView, Decommission, Moving
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -33,8 +24,28 @@ NAMESPACE = "kafka"
 class Replica(msgspec.Struct):
     """A target replica. `core` is a Redpanda field; Quorate reports one core per broker."""
 
-    node_id: int
+    node_id: Integer
     core: int = 0
+
+
+class CancelledMove(TypedDict):
+    """`result` is `success`, or the name of a Kafka error code."""
+
+    ns: str
+    topic: str
+    partition: int
+    result: str
+
+
+class BalancerStatus(TypedDict):
+    """`status` is `ready`, `in_progress` or `stalled`."""
+
+    status: str
+    violations: dict[str, list[int]]
+    seconds_since_last_tick: int
+    current_reassignments_count: int
+    partitions_pending_force_recovery_count: int
+    partitions_pending_force_recovery_sample: list[str]
 
 
 class View(ClusterView, Protocol):
@@ -50,18 +61,45 @@ class View(ClusterView, Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
+def routes(view: View) -> list[Endpoint]:
     handlers = _Handlers(view)
-    partition = "/v1/partitions/{ns}/{topic}/{p:int}"
-    get, post = ["GET"], ["POST"]
     return [
-        Route(partition + "/replicas", handlers.move, methods=post),
-        Route(partition + "/cancel_reconfiguration", handlers.cancel, methods=post),
-        Route("/v1/cluster/cancel_reconfigurations", handlers.cancel_all, methods=post),
-        Route("/v1/brokers/{id:int}/cancel_partition_moves", handlers.cancel_all, methods=post),
-        Route("/v1/partitions/reconfigurations", handlers.reconfigurations, methods=get),
-        Route("/v1/brokers/{id:int}/decommission", handlers.decommissioning, methods=get),
-        Route("/v1/cluster/partition_balancer/status", handlers.balancer, methods=get),
+        Endpoint(
+            "POST /v1/partitions/{ns}/{topic}/{p:int}/replicas",
+            handlers.move,
+            "Start a partition reassignment",
+            body=list[Replica],
+        ),
+        Endpoint(
+            "POST /v1/partitions/{ns}/{topic}/{p:int}/cancel_reconfiguration",
+            handlers.cancel,
+            "Cancel the reassignment of a partition",
+        ),
+        Endpoint(
+            "POST /v1/cluster/cancel_reconfigurations",
+            handlers.cancel_all,
+            "Cancel all reassignments",
+        ),
+        Endpoint(
+            "POST /v1/brokers/{id:int}/cancel_partition_moves",
+            handlers.cancel_all,
+            "Cancel the reassignments from and to a broker",
+        ),
+        Endpoint(
+            "GET /v1/partitions/reconfigurations",
+            handlers.reconfigurations,
+            "List the reassignments that are in progress",
+        ),
+        Endpoint(
+            "GET /v1/brokers/{id:int}/decommission",
+            handlers.decommissioning,
+            "Get the progress of a broker's removal",
+        ),
+        Endpoint(
+            "GET /v1/cluster/partition_balancer/status",
+            handlers.balancer,
+            "Get the status of automatic reassignments",
+        ),
     ]
 
 
@@ -69,14 +107,12 @@ class _Handlers:
     def __init__(self, view: View) -> None:
         self._view = view
 
-    async def move(self, request: Request) -> Response:
+    async def move(self, request: Request) -> None:
         wanted: list[Replica] = await requests.decode_body(request, list[Replica])
         await self._reassign(request, tuple(one.node_id for one in wanted))
-        return Response(status_code=200)
 
-    async def cancel(self, request: Request) -> Response:
+    async def cancel(self, request: Request) -> None:
         await self._reassign(request, None)
-        return Response(status_code=200)
 
     async def _reassign(self, request: Request, replicas: tuple[int, ...] | None) -> None:
         ns, topic, number = (request.path_params[name] for name in ("ns", "topic", "p"))
@@ -103,7 +139,7 @@ class _Handlers:
         where = f": its replicas are on brokers {', '.join(map(str, found[0]))}" if found else ""
         return f"{path} is not moving{where}"
 
-    async def cancel_all(self, request: Request) -> Response:
+    async def cancel_all(self, request: Request) -> list[CancelledMove]:
         """Cancel all moves, or the moves of one broker. The response has one result per move, which
         Redpanda's tool rpk prints.
         """
@@ -117,22 +153,20 @@ class _Handlers:
         ]
         cancelled = tuple(commands.Reassignment(one.topic, one.partition, None) for one in moving)
         reply = await self._view.controller(commands.ReassignPartitions(cancelled))
-        return JSONResponse(
-            [
-                {
-                    "ns": NAMESPACE,
-                    "topic": one.topic,
-                    "partition": one.partition,
-                    "result": ErrorCode(result.code).name if result.code else "success",
-                }
-                for one, result in zip(moving, reply.results, strict=True)
-            ]
-        )
+        return [
+            {
+                "ns": NAMESPACE,
+                "topic": one.topic,
+                "partition": one.partition,
+                "result": ErrorCode(result.code).name if result.code else "success",
+            }
+            for one, result in zip(moving, reply.results, strict=True)
+        ]
 
-    async def reconfigurations(self, request: Request) -> Response:
-        return JSONResponse([shapes.reconfiguration(one) for one in await self._view.moving()])
+    async def reconfigurations(self, request: Request) -> list[responses.Reconfiguration]:
+        return [shapes.reconfiguration(one) for one in await self._view.moving()]
 
-    async def decommissioning(self, request: Request) -> Response:
+    async def decommissioning(self, request: Request) -> responses.Decommission:
         node_id = request.path_params["id"]
         try:
             status = self._view.decommission_status(node_id)
@@ -144,27 +178,25 @@ class _Handlers:
         if status.partitions:
             found.extend(await self._view.moving(node_id))
         moving = {(one.topic, one.partition): one for one in found}
-        return JSONResponse(shapes.decommission(status, moving))
+        return shapes.decommission(status, moving)
 
     def _require(self, node_id: int) -> None:
         if all(member.node_id != node_id for member in self._view.overview().members):
             raise _unknown(node_id)
 
-    async def balancer(self, request: Request) -> Response:
+    async def balancer(self, request: Request) -> BalancerStatus:
         """Report the status of the automatic reassignments that move replicas off decommissioned
         brokers and onto new brokers.
         """
         count = sum(state.status == "in_progress" for state in self._view.partitions())
-        return JSONResponse(
-            {
-                "status": "in_progress" if count else self._idle_status(),
-                "violations": {},
-                "seconds_since_last_tick": 0,
-                "current_reassignments_count": count,
-                "partitions_pending_force_recovery_count": 0,
-                "partitions_pending_force_recovery_sample": [],
-            }
-        )
+        return {
+            "status": "in_progress" if count else self._idle_status(),
+            "violations": {},
+            "seconds_since_last_tick": 0,
+            "current_reassignments_count": count,
+            "partitions_pending_force_recovery_count": 0,
+            "partitions_pending_force_recovery_sample": [],
+        }
 
     def _idle_status(self) -> str:
         members = self._view.overview().members

@@ -1,10 +1,4 @@
-"""Partitions: their replicas and leaders, and leadership transfers.
-
-    GET  /v1/partitions[/NS/TOPIC[/P]]                      partitions, replicas and leaders
-    GET  /v1/partitions/local_summary                       partition counts of this broker
-    GET  /v1/cluster/partitions[/NS/TOPIC]?with_internal=&disabled=
-    POST /v1/partitions/NS/TOPIC/P/transfer_leadership?target=
-    POST /v1/raft/GROUP/transfer_leadership?target=
+"""Lists the replicas and leaders of partitions, and transfers their leadership.
 
 Read next: `moving`, for reassignments.
 """
@@ -16,10 +10,9 @@ from typing import Protocol
 import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
-from quorate_broker.admin import requests, shapes
+from quorate_broker.admin import requests, responses, shapes
+from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.admin.view import ClusterView, PartitionState
 
 
@@ -41,21 +34,59 @@ class View(ClusterView, Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
+def routes(view: View) -> list[Endpoint]:
     handlers = _Handlers(view)
-    topic, of_cluster = "/v1/partitions/{ns}/{topic}", "/v1/cluster/partitions"
-    get, post = ["GET"], ["POST"]
+    target = Query("target", int, "The new leader. The default is the most up-to-date follower.")
+    disabled = Query("disabled", bool, "List only disabled partitions, of which there are none.")
     return [
-        Route("/v1/partitions", handlers.all, methods=get),
-        Route("/v1/partitions/local_summary", handlers.local_summary, methods=get),
-        Route(topic, handlers.topic, methods=get),
-        Route(topic + "/{p:int}", handlers.partition, methods=get),
-        Route(topic + "/{p:int}/transfer_leadership", handlers.transfer, methods=post),
-        Route("/v1/raft/{group:int}/transfer_leadership", handlers.transfer_raft, methods=post),
-        Route(of_cluster, handlers.of_cluster, methods=get),
-        Route(of_cluster + "/{ns}/{topic}", handlers.of_cluster, methods=get),
-        Route(of_cluster + "/{ns}/{topic}", handlers.toggle, methods=post),
-        Route(of_cluster + "/{ns}/{topic}/{p:int}", handlers.toggle, methods=post),
+        Endpoint("GET /v1/partitions", handlers.all, "List all partitions"),
+        Endpoint(
+            "GET /v1/partitions/local_summary",
+            handlers.local_summary,
+            "Count this broker's partitions",
+        ),
+        Endpoint(
+            "GET /v1/partitions/{ns}/{topic}", handlers.topic, "List the partitions of a topic"
+        ),
+        Endpoint(
+            "GET /v1/partitions/{ns}/{topic}/{p:int}", handlers.partition, "Describe a partition"
+        ),
+        Endpoint(
+            "POST /v1/partitions/{ns}/{topic}/{p:int}/transfer_leadership",
+            handlers.transfer,
+            "Transfer the leadership of a partition",
+            query=[target],
+        ),
+        Endpoint(
+            "POST /v1/raft/{group:int}/transfer_leadership",
+            handlers.transfer_raft,
+            "Transfer the leadership of a Raft group",
+            query=[target],
+        ),
+        Endpoint(
+            "GET /v1/cluster/partitions",
+            handlers.of_cluster,
+            "List the leaders and replicas of all partitions",
+            query=[Query("with_internal", bool, "Include internal topics."), disabled],
+        ),
+        Endpoint(
+            "GET /v1/cluster/partitions/{ns}/{topic}",
+            handlers.of_cluster,
+            "List the leaders and replicas of a topic's partitions",
+            query=[disabled],
+        ),
+        Endpoint(
+            "POST /v1/cluster/partitions/{ns}/{topic}",
+            handlers.toggle,
+            "Confirm that a topic is enabled (topics cannot be disabled)",
+            body=Toggle,
+        ),
+        Endpoint(
+            "POST /v1/cluster/partitions/{ns}/{topic}/{p:int}",
+            handlers.toggle,
+            "Confirm that a partition is enabled (partitions cannot be disabled)",
+            body=Toggle,
+        ),
     ]
 
 
@@ -63,10 +94,10 @@ class _Handlers:
     def __init__(self, view: View) -> None:
         self._view = view
 
-    async def all(self, request: Request) -> Response:
-        return JSONResponse([shapes.partition(state) for state in self._view.partitions()])
+    async def all(self, request: Request) -> list[responses.Partition]:
+        return [shapes.partition(state) for state in self._view.partitions()]
 
-    async def of_cluster(self, request: Request) -> Response:
+    async def of_cluster(self, request: Request) -> list[responses.ClusterPartition]:
         """List all partitions, or those of one topic. Partitions are never disabled."""
         if "topic" in request.path_params:
             states = self._states(request)
@@ -75,26 +106,25 @@ class _Handlers:
             states = [one for one in self._view.partitions() if internal or not one.internal]
         if requests.flag(request, "disabled", False):
             states = []
-        return JSONResponse([shapes.cluster_partition(state) for state in states])
+        return [shapes.cluster_partition(state) for state in states]
 
-    async def toggle(self, request: Request) -> Response:
+    async def toggle(self, request: Request) -> None:
         states = [self._state(request)] if "p" in request.path_params else self._states(request)
         wanted: Toggle = await requests.decode_body(request, Toggle)
         if wanted.disabled:
             names = f"{states[0].namespace}/{states[0].topic}"
             raise HTTPException(400, f"{names} stays enabled: partitions cannot be disabled here")
-        return Response(status_code=200)
 
-    async def local_summary(self, request: Request) -> Response:
+    async def local_summary(self, request: Request) -> responses.PartitionSummary:
         me = self._view.settings.node_id
         local = [state for state in self._view.partitions() if me in state.replicas]
-        return JSONResponse(shapes.partition_summary(local))
+        return shapes.partition_summary(local)
 
-    async def topic(self, request: Request) -> Response:
-        return JSONResponse([shapes.partition(state) for state in self._states(request)])
+    async def topic(self, request: Request) -> list[responses.Partition]:
+        return [shapes.partition(state) for state in self._states(request)]
 
-    async def partition(self, request: Request) -> Response:
-        return JSONResponse(shapes.partition(self._state(request)))
+    async def partition(self, request: Request) -> responses.Partition:
+        return shapes.partition(self._state(request))
 
     def _states(self, request: Request) -> list[PartitionState]:
         ns, topic = request.path_params["ns"], request.path_params["topic"]
@@ -116,20 +146,19 @@ class _Handlers:
         topic = f"{states[0].namespace}/{states[0].topic}"
         raise HTTPException(404, f"{topic} has {len(states)} partitions and no partition {number}")
 
-    async def transfer(self, request: Request) -> Response:
-        return await self._transfer(request, self._state(request))
+    async def transfer(self, request: Request) -> None:
+        await self._transfer(request, self._state(request))
 
-    async def transfer_raft(self, request: Request) -> Response:
+    async def transfer_raft(self, request: Request) -> None:
         group_id = request.path_params["group"]
         for state in self._view.partitions():
             if state.group_id == group_id:
                 return await self._transfer(request, state)
         raise HTTPException(404, f"raft group {group_id} not found")
 
-    async def _transfer(self, request: Request, state: PartitionState) -> Response:
+    async def _transfer(self, request: Request, state: PartitionState) -> None:
         target = requests.integer(request, "target", -1)
         wanted = target if "target" in request.query_params else None
         if wanted is not None and wanted not in state.replicas:
             raise HTTPException(400, f"broker {wanted} has no replica of {state.path}")
         await self._view.transfer_leadership(state.group_id, wanted)
-        return Response(status_code=200)

@@ -1,27 +1,37 @@
-"""Checks before and after the restart of a broker.
-
-    GET /v1/broker/pre_restart_probe?limit=    partitions at risk while this broker is down
-    GET /v1/broker/post_restart_probe          percentage of its replicas that have caught up
+"""Reports the risks of restarting this broker, and how far it has caught up after a restart.
 
 Both paths come from Redpanda (25.1). The risks are derived from the in-sync replicas that leaders
-report, and the percentage is derived from this broker's own replicas. Read next: `view`.
+report, and the progress is derived from this broker's own replicas. Read next: `view`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Protocol
+from typing import Protocol, TypedDict
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
 from quorate_broker.admin import requests
-from quorate_broker.admin.shapes import Json
+from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.admin.view import ClusterView, PartitionState
 
 LISTED = 128
 """The default number of partitions that are listed per risk."""
+
+
+class RestartRisks(TypedDict):
+    rf1_offline: list[str]
+    full_acks_produce_unavailable: list[str]
+    unavailable: list[str]
+    acks1_data_loss: list[str]
+
+
+class PreRestartProbe(TypedDict):
+    risks: RestartRisks
+
+
+class PostRestartProbe(TypedDict):
+    load_reclaimed_pc: int
 
 
 class View(ClusterView, Protocol):
@@ -32,24 +42,32 @@ class View(ClusterView, Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
-    async def before(request: Request) -> Response:
+def routes(view: View) -> list[Endpoint]:
+    async def before(request: Request) -> PreRestartProbe:
         limit = max(0, requests.integer(request, "limit", LISTED))
         me = view.settings.node_id
-        return JSONResponse({"risks": risks(view.partitions(), me, limit)})
+        return {"risks": risks(view.partitions(), me, limit)}
 
-    async def after(request: Request) -> Response:
+    async def after(request: Request) -> PostRestartProbe:
         held, caught_up = view.load()
-        return JSONResponse({"load_reclaimed_pc": 100 * caught_up // held if held else 100})
+        return {"load_reclaimed_pc": 100 * caught_up // held if held else 100}
 
-    get = ["GET"]
     return [
-        Route("/v1/broker/pre_restart_probe", before, methods=get),
-        Route("/v1/broker/post_restart_probe", after, methods=get),
+        Endpoint(
+            "GET /v1/broker/pre_restart_probe",
+            before,
+            "List the partitions that a restart of this broker would put at risk",
+            query=[Query("limit", int, f"Partitions to list per risk (default {LISTED}).")],
+        ),
+        Endpoint(
+            "GET /v1/broker/post_restart_probe",
+            after,
+            "Get the percentage of this broker's replicas that have caught up",
+        ),
     ]
 
 
-def risks(states: Iterable[PartitionState], me: int, limit: int = LISTED) -> Json:
+def risks(states: Iterable[PartitionState], me: int, limit: int = LISTED) -> RestartRisks:
     """Return the partitions at risk while broker `me` is down, by kind of risk.
 
     A partition that cannot elect a leader without `me` cannot acknowledge acks=all either.

@@ -1,11 +1,8 @@
-"""Recovery after the permanent loss of a majority of the disks.
+"""Recovers a cluster that has permanently lost a majority of its brokers' disks.
 
-    GET  /v1/recovery?lost=2,3    the surviving replicas, and possible data loss
-    POST /v1/recovery             {"lost": [2, 3], "begin_empty": ["topic", "topic/0", "*"]}
-
-The POST recovers the partitions from their surviving replicas. Each request makes one attempt and
-is idempotent. The client repeats the request until `needed` is false. `quorate-broker recover` is
-the client of these routes. Read next: `cluster.quorum_loss`.
+GET reports which data would be lost. POST recovers the partitions from their surviving replicas.
+Each request makes one attempt and is idempotent. The client repeats the request until `needed` is
+false. `quorate-broker recover` is the client of these routes. Read next: `cluster.quorum_loss`.
 """
 
 from __future__ import annotations
@@ -13,26 +10,62 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Collection
-from typing import Annotated, Protocol
+from typing import Annotated, Protocol, TypedDict
 
 import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
 from quorate_broker.admin import requests
-from quorate_broker.admin.shapes import Json
+from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.cluster.quorum_loss import Findings, GroupAssessment, Partition, Recoverability
 
 NodeId = Annotated[int, msgspec.Meta(ge=1, le=99)]
 
 
 class Recovery(msgspec.Struct, forbid_unknown_fields=True):
-    """The body of POST /v1/recovery."""
+    """`begin_empty` names the partitions that may restart empty: `topic`, `topic/0` or `*`."""
 
     lost: Annotated[list[NodeId], msgspec.Meta(max_length=99)] = []
     begin_empty: Annotated[list[str], msgspec.Meta(max_length=1_000)] = []
+
+
+class SurvivingReplica(TypedDict):
+    node_id: int
+    term: int
+    start_offset: int
+    end_offset: int
+    damaged: bool
+
+
+class RecoveryOutcome(TypedDict):
+    """`continues_on` is the broker whose replica is kept. `left` lists the surviving replicas."""
+
+    fate: str
+    continues_on: int | None
+    left: list[SurvivingReplica]
+
+
+class PartitionRecovery(RecoveryOutcome):
+    topic: str
+    partition: int
+    replicas: list[int]
+
+
+class BrokerDisk(TypedDict):
+    node_id: int
+    disk: str
+
+
+class RecoveryReport(TypedDict):
+    cluster_id: str
+    needed: bool
+    refusal: str
+    brokers: list[BrokerDisk]
+    metadata: RecoveryOutcome
+    summary: dict[str, int]
+    partitions: list[PartitionRecovery]
 
 
 class View(Protocol):
@@ -53,17 +86,27 @@ class View(Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
-    async def find(request: Request) -> Response:
+def routes(view: View) -> list[Endpoint]:
+    async def find(request: Request) -> RecoveryReport | Response:
         return await _answer(await view.find_losses(_parse_lost_brokers(request)))
 
-    async def recover(request: Request) -> Response:
+    async def recover(request: Request) -> RecoveryReport | Response:
         asked: Recovery = await requests.decode_body(request, Recovery)
         return await _answer(await view.recover(asked.lost, asked.begin_empty))
 
     return [
-        Route("/v1/recovery", find, methods=["GET"]),
-        Route("/v1/recovery", recover, methods=["POST"]),
+        Endpoint(
+            "GET /v1/recovery",
+            find,
+            "Preview a recovery after the loss of a majority of the disks",
+            query=[Query("lost", str, "The ids of the lost brokers, separated by commas.")],
+        ),
+        Endpoint(
+            "POST /v1/recovery",
+            recover,
+            "Recover partitions from their surviving replicas, which may lose data",
+            body=Recovery,
+        ),
     ]
 
 
@@ -81,7 +124,7 @@ def _parse_lost_brokers(request: Request) -> list[int]:
         raise HTTPException(400, message) from None
 
 
-def findings(found: Findings) -> Json:
+def findings(found: Findings) -> RecoveryReport:
     """Convert the findings to JSON, with every partition."""
     fates = Counter(one.assessment.recoverability for one in found.partitions)
     return {
@@ -95,7 +138,7 @@ def findings(found: Findings) -> Json:
     }
 
 
-def _partition(one: Partition) -> Json:
+def _partition(one: Partition) -> PartitionRecovery:
     return {
         "topic": one.topic,
         "partition": one.index,
@@ -104,7 +147,7 @@ def _partition(one: Partition) -> Json:
     }
 
 
-def _encode_assessment(assessment: GroupAssessment) -> Json:
+def _encode_assessment(assessment: GroupAssessment) -> RecoveryOutcome:
     return {
         "fate": str(assessment.recoverability),
         "continues_on": assessment.survivor or None,

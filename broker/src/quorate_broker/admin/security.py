@@ -1,22 +1,28 @@
 """Reports the security settings that are in effect on a broker.
 
-    GET /v1/security/status
-    {"rpc_ssl_mode": "allow", "authorizer": "enforce",
-     "files": [{"location": path, "sha256": hex, "not_after": "2027-12-24T00:00:00Z"}]}
-
 Redpanda has no such path. Read next: `node.security.security_status`.
 """
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Protocol, TypedDict
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
-from quorate_broker.admin.shapes import Json
+from quorate_broker.admin.openapi import Endpoint
 from quorate_broker.admin.view import SecurityStatus
+
+
+class CertificateFile(TypedDict):
+    location: str
+    sha256: str
+    not_after: str
+
+
+class SecurityReport(TypedDict):
+    rpc_ssl_mode: str
+    authorizer: str
+    files: list[CertificateFile]
 
 
 class View(Protocol):
@@ -27,14 +33,20 @@ class View(Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
-    async def status(request: Request) -> Response:
-        return JSONResponse(_shape(view.security()))
+def routes(view: View) -> list[Endpoint]:
+    async def status(request: Request) -> SecurityReport:
+        return _shape(view.security())
 
-    return [Route("/v1/security/status", status, methods=["GET"])]
+    return [
+        Endpoint(
+            "GET /v1/security/status",
+            status,
+            "Get the certificates, TLS mode and authorizer that this broker uses",
+        ),
+    ]
 
 
-def _shape(status: SecurityStatus) -> Json:
+def _shape(status: SecurityStatus) -> SecurityReport:
     """Return the JSON response. Each version of a file is listed once, even if several ports use
     it.
     """

@@ -1,19 +1,17 @@
 """Converts the data of `view` to the JSON objects of Redpanda's Admin API.
 
-Fields that have no meaning in Quorate have a neutral value, since clients expect them. Quorate also
-adds some fields (`cluster_id`, `term`).
+Redpanda's clients expect some fields that do not apply to Quorate. These fields have a constant
+value, such as 0 or false. Quorate also adds some fields (`cluster_id`, `term`).
 """
 
 from __future__ import annotations
 
-import dataclasses
 import datetime
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
-import msgspec
-
 from quorate_broker import config
+from quorate_broker.admin import responses
 from quorate_broker.admin.flanking_registry import FlankingNode
 from quorate_broker.admin.view import (
     BrokerInfo,
@@ -58,7 +56,7 @@ def nodes_down(overview: Overview) -> list[int]:
     return [member.node_id for member in overview.members if not member.is_alive]
 
 
-def health_overview(overview: Overview) -> Json:
+def health_overview(overview: Overview) -> responses.HealthOverview:
     """Return the response to GET /v1/cluster/health_overview."""
     reasons = unhealthy_reasons(overview)
     leaderless = overview.unavailable_partitions
@@ -88,7 +86,7 @@ def _disk_is_full(member: BrokerInfo) -> bool:
     )
 
 
-def maintenance(status: MaintenanceStatus | None) -> Json:
+def maintenance(status: MaintenanceStatus | None) -> responses.Maintenance:
     """Return the response to GET /v1/maintenance, which is also a broker's `maintenance_status`.
 
     `status` is None if the broker is not in maintenance mode.
@@ -105,7 +103,7 @@ def maintenance(status: MaintenanceStatus | None) -> Json:
     }
 
 
-def broker(member: BrokerInfo, status: MaintenanceStatus | None = None) -> Json:
+def broker(member: BrokerInfo, status: MaintenanceStatus | None = None) -> responses.Broker:
     """Returns one element of GET /v1/brokers."""
     return {
         "node_id": member.node_id,
@@ -131,19 +129,21 @@ Statuses = Mapping[int, MaintenanceStatus]
 """The status of each broker in maintenance mode, by node id."""
 
 
-def brokers(overview: Overview, statuses: Statuses = MappingProxyType({})) -> list[Json]:
+def brokers(
+    overview: Overview, statuses: Statuses = MappingProxyType({})
+) -> list[responses.Broker]:
     return [broker(member, statuses.get(member.node_id)) for member in overview.members]
 
 
-def cluster_view(overview: Overview, statuses: Statuses) -> Json:
+def cluster_view(overview: Overview, statuses: Statuses) -> responses.ClusterView:
     return {"version": overview.version, "brokers": brokers(overview, statuses)}
 
 
-def broker_uuids(overview: Overview) -> list[Json]:
+def broker_uuids(overview: Overview) -> list[responses.BrokerUuid]:
     return [{"node_id": member.node_id, "uuid": member.incarnation} for member in overview.members]
 
 
-def partition(state: PartitionState) -> Json:
+def partition(state: PartitionState) -> responses.Partition:
     """Return the response to GET /v1/partitions/{ns}/{topic}/{p}."""
     return {
         "ns": state.namespace,
@@ -159,7 +159,7 @@ def partition(state: PartitionState) -> Json:
     }
 
 
-def cluster_partition(state: PartitionState) -> Json:
+def cluster_partition(state: PartitionState) -> responses.ClusterPartition:
     """Returns one element of GET /v1/cluster/partitions."""
     return {
         "ns": state.namespace,
@@ -171,7 +171,7 @@ def cluster_partition(state: PartitionState) -> Json:
     }
 
 
-def partition_summary(states: Sequence[PartitionState]) -> Json:
+def partition_summary(states: Sequence[PartitionState]) -> responses.PartitionSummary:
     """Return the response to GET /v1/partitions/local_summary."""
     return {
         "count": len(states),
@@ -182,7 +182,9 @@ def partition_summary(states: Sequence[PartitionState]) -> Json:
     }
 
 
-def decommission(status: Decommission, moving: Mapping[tuple[str, int], Moving]) -> Json:
+def decommission(
+    status: Decommission, moving: Mapping[tuple[str, int], Moving]
+) -> responses.Decommission:
     """Return the response to GET /v1/brokers/{id}/decommission. Moving partitions come first.
 
     `moving` is keyed by topic and partition. Redpanda's tool rpk shows the progress as
@@ -205,7 +207,7 @@ def decommission(status: Decommission, moving: Mapping[tuple[str, int], Moving])
     }
 
 
-def _decommission_entry(one: Leaving, moving: Moving | None) -> Json:
+def _decommission_entry(one: Leaving, moving: Moving | None) -> responses.DecommissionedPartition:
     size, moved = (moving.size_bytes, moving.moved_bytes) if moving else (one.size_bytes, 0)
     return {
         "ns": one.namespace,
@@ -218,7 +220,7 @@ def _decommission_entry(one: Leaving, moving: Moving | None) -> Json:
     }
 
 
-def reconfiguration(one: Moving) -> Json:
+def reconfiguration(one: Moving) -> responses.Reconfiguration:
     """Returns one element of GET /v1/partitions/reconfigurations."""
     return {
         "ns": "kafka",
@@ -233,12 +235,12 @@ def reconfiguration(one: Moving) -> Json:
     }
 
 
-def _replicas(node_ids: Sequence[int]) -> list[Json]:
+def _replicas(node_ids: Sequence[int]) -> list[responses.ReplicaLocation]:
     """Lists replicas in Redpanda's format, where the core is always 0."""
     return [{"node_id": node_id, "core": 0} for node_id in node_ids]
 
 
-def flanking(node: FlankingNode) -> Json:
+def flanking(node: FlankingNode) -> responses.FlankingNode:
     """Returns one element of GET /v1/flanking."""
     return {
         "node_id": node.node_id,
@@ -250,8 +252,8 @@ def flanking(node: FlankingNode) -> Json:
     }
 
 
-def watch(overview: Overview) -> Json:
-    """GET /v1/watch: the state of the cluster, with its version."""
+def watch(overview: Overview) -> responses.ClusterState:
+    """Return the response to GET /v1/watch: the state of the cluster, with its version."""
     led = overview.controller_id != NO_LEADER
     reasons = unhealthy_reasons(overview)
     return {
@@ -272,7 +274,15 @@ def watch(overview: Overview) -> Json:
                 "feature_level": member.feature_level,
                 "config": _config_status(member),
                 "behind": member.behind,
-                "dropped": [dataclasses.asdict(one) for one in member.dropped],
+                "dropped": [
+                    {
+                        "topic": one.topic,
+                        "partition": one.partition,
+                        "first_offset": one.first_offset,
+                        "last_offset": one.last_offset,
+                    }
+                    for one in member.dropped
+                ],
             }
             for member in overview.members
         ],
@@ -292,9 +302,18 @@ def watch(overview: Overview) -> Json:
     }
 
 
-def _config_status(member: BrokerInfo) -> Json | None:
+def _config_status(member: BrokerInfo) -> responses.AppliedSettings | None:
     """Return the status of a broker's settings, or None before its first report."""
-    return None if member.standing is None else msgspec.structs.asdict(member.standing)
+    applied = member.standing
+    if applied is None:
+        return None
+    return {
+        "version": applied.version,
+        "restart": applied.restart,
+        "invalid": list(applied.invalid),
+        "unknown": list(applied.unknown),
+        "own": list(applied.own),
+    }
 
 
 def node_config(settings: config.Settings) -> Json:

@@ -1,14 +1,11 @@
 """Lists and changes topics in batches, for tools such as the Kubernetes operator.
 
-    GET  /v1/topics     every topic with its id, its partitions and its config overrides
-    POST /v1/topics     {"delete": [...], "create": [...], "add_partitions": [...],
-                         "alter_configs": [...]}
+A request first deletes topics, then creates topics, adds partitions, and changes settings.
 
-Redpanda has no such paths. The changes are made in the order shown, and each topic succeeds or
-fails independently. The response lists the failures, with Kafka's error name and whether the error
-is retriable. The four operations work like the corresponding Kafka requests, but are idempotent: a
-topic that is already in the requested state is not a failure. Read next: `cluster.topics`, which
-has the rules.
+Redpanda has no such paths. Each change succeeds or fails independently. The response lists the
+failures, with Kafka's error name and whether the error is retriable. The four operations work like
+the corresponding Kafka requests, but are idempotent: a topic that is already in the requested state
+is not a failure. Read next: `cluster.topics`, which has the rules.
 """
 
 from __future__ import annotations
@@ -16,16 +13,14 @@ from __future__ import annotations
 import uuid
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeVar
+from typing import TypedDict, TypeVar
 
 import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
-from quorate_broker.admin import requests
-from quorate_broker.admin.shapes import Json
+from quorate_broker.admin import requests, responses
+from quorate_broker.admin.openapi import Endpoint, Integer
 from quorate_broker.admin.view import ClusterView
 from quorate_broker.api.error_messages import message_of
 from quorate_broker.api.topics import topic_names
@@ -43,8 +38,8 @@ class Create(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A topic to create. The value -1 selects the cluster's default."""
 
     name: str
-    partitions: int = -1
-    replication_factor: int = -1
+    partitions: Integer = -1
+    replication_factor: Integer = -1
     config: dict[str, str] = {}
 
 
@@ -52,7 +47,7 @@ class AddPartitions(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A topic that gets more partitions. `partitions` is the new total."""
 
     name: str
-    partitions: int
+    partitions: Integer
 
 
 class AlterConfigs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -71,7 +66,7 @@ class Delete(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     id: uuid.UUID
 
 
-class Changes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class TopicChanges(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Body of POST /v1/topics."""
 
     delete: tuple[Delete, ...] = ()
@@ -86,12 +81,29 @@ C = TypeVar("C", Create, AddPartitions, AlterConfigs, Delete)
 P = TypeVar("P")
 
 
-def routes(view: ClusterView) -> list[Route]:
-    async def list_topics(request: Request) -> Response:
-        return JSONResponse([_shape(one) for one in view.image.topics.values()])
+class TopicSummary(TypedDict):
+    name: str
+    id: str
+    partitions: int
+    replication_factor: int
+    internal: bool
+    config: dict[str, str]
 
-    async def change(request: Request) -> Response:
-        asked: Changes = await requests.decode_body(request, Changes, MAX_BODY_BYTES)
+
+class TopicError(responses.ChangeError):
+    change: str
+
+
+class TopicErrors(TypedDict):
+    errors: list[TopicError]
+
+
+def routes(view: ClusterView) -> list[Endpoint]:
+    async def list_topics(request: Request) -> list[TopicSummary]:
+        return [_shape(one) for one in view.image.topics.values()]
+
+    async def change(request: Request) -> TopicErrors:
+        asked: TopicChanges = await requests.decode_body(request, TopicChanges, MAX_BODY_BYTES)
         _check_count(asked)
         errors = [
             *await _run(view, "delete", asked.delete, lambda one: str(one.id), _delete),
@@ -101,15 +113,15 @@ def routes(view: ClusterView) -> list[Route]:
             ),
             *await _run(view, "alter_configs", asked.alter_configs, _config_change, _alter_configs),
         ]
-        return JSONResponse({"errors": errors})
+        return {"errors": errors}
 
     return [
-        Route("/v1/topics", list_topics, methods=["GET"]),
-        Route("/v1/topics", change, methods=["POST"]),
+        Endpoint("GET /v1/topics", list_topics, "List the topics with their non-default settings"),
+        Endpoint("POST /v1/topics", change, "Create, change and delete topics", body=TopicChanges),
     ]
 
 
-def _shape(topic: Topic) -> Json:
+def _shape(topic: Topic) -> TopicSummary:
     return {
         "name": topic.name,
         "id": str(topic.id),
@@ -120,7 +132,7 @@ def _shape(topic: Topic) -> Json:
     }
 
 
-def _check_count(asked: Changes) -> None:
+def _check_count(asked: TopicChanges) -> None:
     several: tuple[Sequence[Change], ...] = (
         asked.delete,
         asked.create,
@@ -142,9 +154,9 @@ async def _run(
     asked: Sequence[C],
     prepare: Callable[[C], P],
     command: Callable[[Iterable[P]], TopicCommand],
-) -> list[Json]:
+) -> list[TopicError]:
     """Make the changes of one kind, and return those that failed."""
-    errors: list[Json] = []
+    errors: list[TopicError] = []
     ready: list[tuple[C, P]] = []
     for one in asked:
         try:
@@ -185,7 +197,7 @@ def _is_done(change: Change, code: ErrorCode, topic: Topic | None) -> bool:
     return False
 
 
-def _error(kind: str, name: str, error: KafkaError) -> Json:
+def _error(kind: str, name: str, error: KafkaError) -> TopicError:
     return {
         "change": kind,
         "name": name,

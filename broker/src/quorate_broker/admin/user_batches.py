@@ -1,11 +1,8 @@
 """Lists and changes users in batches, for tools such as the Kubernetes operator.
 
-    GET  /v1/users     every user that has a credential, an ACL or a quota of its own
-    POST /v1/users     {"users": [{"name": ..., "credentials": [...], "acls": [...], "quotas": {}}]}
-
-Redpanda has no such paths. A field that is present replaces all of the user's credentials, ACLs or
-quotas, and an absent field changes nothing. Each user is changed atomically and independently of
-the others. The response lists the failures, as in `topics`.
+Redpanda has no such paths. The fields `credentials`, `acls` and `quotas` each replace the user's
+previous values. If a field is omitted, its values stay unchanged. Each user is changed atomically
+and independently of the others. The response lists the failures, as in `topics`.
 
 Passwords are never sent, only the SCRAM credentials derived from them. GET shows only a
 credential's mechanism, salt and iteration count, which are not secret. Read next: `cluster.users`,
@@ -15,15 +12,15 @@ which has the rules.
 from __future__ import annotations
 
 import enum
-from typing import TypeVar
+from typing import TypedDict, TypeVar
 
 import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
+from starlette.responses import Response
 
-from quorate_broker.admin import access, requests
+from quorate_broker.admin import access, requests, responses
+from quorate_broker.admin.openapi import Endpoint
 from quorate_broker.admin.users import Credential, View, to_verifiers
 from quorate_broker.admin.view import UserState
 from quorate_broker.api.error_messages import message_of
@@ -76,19 +73,23 @@ class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     quotas: dict[str, float] | None = None
 
 
-class Changes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class UserChanges(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The body of POST /v1/users."""
 
     users: tuple[Change, ...]
 
 
-def routes(view: View) -> list[Route]:
-    async def list_users(request: Request) -> Response:
+class UserErrors(TypedDict):
+    errors: list[responses.ChangeError]
+
+
+def routes(view: View) -> list[Endpoint]:
+    async def list_users(request: Request) -> list[ShownUser] | Response:
         shown = [_show(one) for one in view.users.states()]
         return Response(msgspec.json.encode(shown), media_type="application/json")
 
-    async def change(request: Request) -> Response:
-        asked: Changes = await requests.decode_body(request, Changes, MAX_BODY_BYTES)
+    async def change(request: Request) -> UserErrors:
+        asked: UserChanges = await requests.decode_body(request, UserChanges, MAX_BODY_BYTES)
         if len(asked.users) > MAX_USERS:
             message = f"{len(asked.users)} users in one request: send at most {MAX_USERS}"
             raise HTTPException(400, message)
@@ -103,23 +104,28 @@ def routes(view: View) -> list[Route]:
         for changed, result in zip(changes, results, strict=True):
             if result.code:
                 errors[changed.name] = KafkaError(ErrorCode(result.code), result.message)
-        return JSONResponse(
-            {
-                "errors": [
-                    {
-                        "name": name,
-                        "error": error.code.name,
-                        "message": message_of(error),
-                        "retriable": error.code.retriable,
-                    }
-                    for name, error in errors.items()
-                ]
-            }
-        )
+        return {
+            "errors": [
+                {
+                    "name": name,
+                    "error": error.code.name,
+                    "message": message_of(error),
+                    "retriable": error.code.retriable,
+                }
+                for name, error in errors.items()
+            ]
+        }
 
     return [
-        Route("/v1/users", list_users, methods=["GET"]),
-        Route("/v1/users", change, methods=["POST"]),
+        Endpoint(
+            "GET /v1/users", list_users, "List the users that have credentials, ACLs or quotas"
+        ),
+        Endpoint(
+            "POST /v1/users",
+            change,
+            "Change the credentials, ACLs and quotas of users",
+            body=UserChanges,
+        ),
     ]
 
 

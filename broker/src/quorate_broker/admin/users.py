@@ -1,14 +1,9 @@
-"""Users and their passwords, with Redpanda's paths and JSON formats.
+"""Creates, changes and deletes SCRAM users, with Redpanda's paths and JSON formats.
 
-    GET    /v1/security/users         ["name", ...]
-    POST   /v1/security/users         {"username": name, "password": text, "algorithm": mechanism}
-    PUT    /v1/security/users/NAME    {"password": text, "algorithm": mechanism}
-    DELETE /v1/security/users/NAME
-
-Without `algorithm` the user gets a credential for each SCRAM mechanism. Requests are idempotent:
-creating an existing user with the same password succeeds, and so does deleting a user that does not
-exist. A tool that derives the SCRAM credentials itself sends `credentials` instead of a password,
-so that the brokers never see the password. Read next: `node.security.users`.
+If a request has no `algorithm`, the user gets a credential for each SCRAM mechanism. Requests are
+idempotent: creating an existing user with the same password succeeds, and so does deleting a user
+that does not exist. A tool that derives the SCRAM credentials itself sends `credentials` instead of
+a password, so that the brokers never see the password. Read next: `node.security.users`.
 """
 
 from __future__ import annotations
@@ -19,10 +14,9 @@ from typing import Protocol
 import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
 from quorate_broker.admin import access, requests
+from quorate_broker.admin.openapi import Endpoint, Integer
 from quorate_broker.admin.view import Users
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.verifiers import BY_SASL_NAME, ScramMechanism, Verifier
@@ -33,7 +27,7 @@ class Credential(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     algorithm: str
     salt: bytes
-    iterations: int
+    iterations: Integer
     stored_key: bytes
     server_key: bytes
 
@@ -67,14 +61,18 @@ class View(Protocol):
         ...
 
 
-def routes(view: View) -> list[Route]:
+def routes(view: View) -> list[Endpoint]:
     handlers = _Handlers(view)
-    path = "/v1/security/users"
     return [
-        Route(path, handlers.list_names, methods=["GET"]),
-        Route(path, handlers.create, methods=["POST"]),
-        Route(path + "/{user}", handlers.change, methods=["PUT"]),
-        Route(path + "/{user}", handlers.delete, methods=["DELETE"]),
+        Endpoint("GET /v1/security/users", handlers.list_names, "List the names of the users"),
+        Endpoint("POST /v1/security/users", handlers.create, "Create a user", body=NewUser),
+        Endpoint(
+            "PUT /v1/security/users/{user}",
+            handlers.change,
+            "Change a user's password",
+            body=Secret,
+        ),
+        Endpoint("DELETE /v1/security/users/{user}", handlers.delete, "Delete a user"),
     ]
 
 
@@ -82,33 +80,32 @@ class _Handlers:
     def __init__(self, view: View) -> None:
         self._view = view
 
-    async def list_names(self, request: Request) -> Response:
-        return JSONResponse(self._view.users.names)
+    async def list_names(self, request: Request) -> list[str]:
+        return self._view.users.names
 
-    async def create(self, request: Request) -> Response:
+    async def create(self, request: Request) -> None:
         body: NewUser = await requests.decode_body(request, NewUser)
         if body.username in self._view.users.names:
             if not await self._view.users.has(body.username, body.password, _verifiers(body)):
                 raise KafkaError(
                     ErrorCode.DUPLICATE_RESOURCE, f"user {body.username!r} exists already"
                 )
-            return Response(status_code=200)
-        return await self._set(request, body.username, body)
+            return
+        await self._set(request, body.username, body)
 
-    async def change(self, request: Request) -> Response:
+    async def change(self, request: Request) -> None:
         user = requests.name_at_end(request)
         body: Secret = await requests.decode_body(request, Secret)
         if user not in self._view.users.names:
             raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"there is no user {user!r}")
-        return await self._set(request, user, body)
+        await self._set(request, user, body)
 
-    async def delete(self, request: Request) -> Response:
+    async def delete(self, request: Request) -> None:
         await self._view.users.delete(
             access.client_of(request.scope), requests.name_at_end(request)
         )
-        return Response(status_code=200)
 
-    async def _set(self, request: Request, user: str, body: Secret) -> Response:
+    async def _set(self, request: Request, user: str, body: Secret) -> None:
         client = access.client_of(request.scope)
         if (verifiers := _verifiers(body)) is not None:
             await self._view.users.set_credentials(client, user, verifiers)
@@ -117,7 +114,6 @@ class _Handlers:
             await self._view.users.set_password(client, user, body.password, chosen)
         else:
             raise HTTPException(400, "password is missing")
-        return Response(status_code=200)
 
 
 def _mechanism(algorithm: str) -> ScramMechanism:

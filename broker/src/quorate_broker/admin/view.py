@@ -67,7 +67,8 @@ class AppliedSettings(msgspec.Struct, frozen=True, array_like=True):
     """The version of the cluster-wide settings that a broker has applied, and the settings that it
     could not apply.
 
-    Brokers gossip this status. `own` lists the settings that are set for this broker alone.
+    Brokers send this status to each other. `own` lists the settings that are set for this broker
+    alone.
     """
 
     version: int = 0
@@ -164,7 +165,7 @@ class MaintenanceStatus:
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
 class Moving:
-    """A partition whose replicas are being moved, or will be."""
+    """A partition with a running or planned reassignment."""
 
     topic: str
     partition: int
@@ -237,10 +238,11 @@ class Overview:
     """The version of the default settings. A cluster keeps the defaults that it was created
     with."""
     topics_version: int = 0
-    """A process-local number that changes when a topic is created or deleted, gets more partitions,
-    or is reconfigured."""
+    """A counter of this broker process that changes when a topic is created or deleted, gets more
+    partitions, or is reconfigured."""
     users_version: int = 0
-    """A process-local number that changes with credentials, ACLs and quotas."""
+    """A counter of this broker process that changes whenever a credential, an ACL or a quota
+    changes."""
 
 
 class PartitionLag(msgspec.Struct, frozen=True):
@@ -299,7 +301,7 @@ class ConsumerGroupCounters:
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
 class Counters:
-    """Counters of this process since its start."""
+    """The counters and gauges of this broker process."""
 
     uptime_seconds: float
     cpu_seconds: float
@@ -327,7 +329,8 @@ class Counters:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class DataPathReport:
-    """Counters of the Rust extension. "Lent" logs and connections are those that it serves."""
+    """Counters of the Rust extension. A log or connection is "lent" while the extension serves it
+    instead of the Python code."""
 
     lent_logs: int
     shared_heartbeat_logs: int
@@ -350,7 +353,8 @@ class TransactionReport:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class TlsPort:
-    """A port with TLS. `area` and `detail` are named as in Redpanda's metrics."""
+    """A port with TLS. `area` and `detail` are the labels of its certificate metrics, as in
+    Redpanda."""
 
     area: str
     detail: str
@@ -438,8 +442,9 @@ class ClusterView(Protocol):
     async def controller(self, command: Command[R]) -> R:
         """Run a command on the metadata leader, and return its reply.
 
-        Raises KafkaError with the leader's refusal, NOT_CONTROLLER while this broker is starting,
-        and REQUEST_TIMED_OUT if there is no leader.
+        Raises KafkaError with the leader's error code if the leader rejects the command. The code
+        is NOT_CONTROLLER while this broker is starting, and REQUEST_TIMED_OUT if there is no
+        leader.
         """
         ...
 

@@ -16,7 +16,12 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, unread_records
-from quorate_broker.node.coordinators import marker_requests, share_states, transactions
+from quorate_broker.node.coordinators import (
+    marker_requests,
+    open_transactions,
+    share_states,
+    transactions,
+)
 from quorate_broker.node.maintenance import dropped_records, read_offsets
 from quorate_broker.node.membership import flanking_nodes, formation, joining, reassignment_progress
 from quorate_broker.node.metadata import controller, metadata_propagation, metadata_quorum
@@ -38,6 +43,7 @@ SYNCHRONOUS_HANDLERS = {
 SERVED_WITH_CONTEXT = {
     marker_requests.METHOD: marker_requests.serve,
     transactions.METHOD: transactions.serve,
+    open_transactions.METHOD: open_transactions.serve,
     read_offsets.METHOD: read_offsets.serve,
     share_states.METHOD: share_states.serve,
 }

@@ -18,7 +18,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from quorate_broker import config
+from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
     BrokerInfo,
@@ -44,6 +46,7 @@ from quorate_broker.node import scan_interval
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation
 from quorate_broker.node.context import NodeContext
+from quorate_broker.node.coordinators import open_transactions
 from quorate_broker.node.maintenance.dropped_records import DROP_OLDEST
 from quorate_broker.node.membership import (
     decommission_status,
@@ -270,6 +273,26 @@ class NodeView:
         parts = self._require_parts()
         assert self._context is not None
         return await group_explanation.explain(parts, self._context, group_id)
+
+    async def list_transactions(self) -> list[OpenTransaction]:
+        parts = self._require_parts()
+        assert self._context is not None
+        return await open_transactions.of_cluster(parts, self._context)
+
+    async def partition_transactions(self, topic: str, index: int) -> list[PartitionTransaction]:
+        parts = self._require_parts()
+        assert self._context is not None
+        return await open_transactions.of_partition(parts, self._context, topic, index)
+
+    def controller_status(self) -> ControllerStatus:
+        controller = self._require_parts().controller
+        state = controller.partition.state
+        return {
+            "start_offset": state.start_offset,
+            "last_applied_offset": controller.applied_offset.next_offset - 1,
+            "committed_index": state.high_watermark - 1,
+            "dirty_offset": state.next_offset - 1,
+        }
 
     def decommission_status(self, node_id: int) -> Decommission | None:
         return decommission_status.status(self._require_parts(), node_id)

@@ -5,7 +5,7 @@ certificate, or ANONYMOUS if it has no certificate. A port rejects ANONYMOUS if 
 set. Every request is checked, even a request for an unknown path. Only readiness probes are exempt,
 since the kubelet has no credentials. If the cluster has never had a user and accepts no tokens,
 credentials are ignored, because there is nothing to check them against. Read next: `admin.access`,
-which checks permissions; `security.passwords`.
+which checks permissions, and `security.passwords`.
 """
 
 from __future__ import annotations
@@ -56,7 +56,8 @@ class SignIn:
     """Called with the client's address and the reason."""
     failure_delay_ms: Callable[[], int]
     certificate_refusal: str = ""
-    """If not empty, the reason why a client certificate is not accepted as an identity."""
+    """The reason why this port does not accept client certificates for authentication. It is empty
+    if the port accepts them."""
 
 
 class Authenticate:
@@ -134,7 +135,7 @@ def _challenge_token(scope: Scope) -> str:
 
 
 def _decode(header: bytes) -> CheckPassword | CheckToken:
-    """The password or token to check. Raises AuthenticationFailed."""
+    """Return the password or token in an Authorization header. Raises AuthenticationFailed."""
     scheme, _, encoded = header.partition(b" ")
     if scheme.lower() == b"bearer":
         return oauth.bearer(header.decode("latin-1"))

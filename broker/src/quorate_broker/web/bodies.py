@@ -1,4 +1,4 @@
-"""Reads the body of a request, limited in size and time, and decompresses it.
+"""Reads and decompresses the body of a request, with a size limit and a timeout.
 
 The size limit applies before and after decompression: a body is decompressed piece by piece and is
 refused as soon as it exceeds the limit. Errors are HTTPExceptions, which each API formats in its
@@ -32,10 +32,11 @@ async def read_into(
     seconds: float,
     count: Callable[[int], None] = _ignore_size,
 ) -> None:
-    """Append the request's body to `body`. `count` gets the size of each piece, and may raise.
+    """Append the request's body to `body`. `count` is called with the size of each piece, and may
+    raise an exception to reject the request.
 
-    Raises HTTPException: 400 (the body is truncated or does not match its Content-Encoding), 408,
-    413, 415.
+    Raises HTTPException: 400 (the body is truncated or does not match its Content-Encoding), 408
+    (timeout), 413 (too large) or 415 (unsupported Content-Encoding).
     """
     unpacker = _unpacker(request.headers.get("content-encoding", ""))
     length = request.headers.get("content-length", "")
@@ -88,7 +89,7 @@ def _too_long(max_bytes: int) -> HTTPException:
 
 
 def _unpacker(content_encoding: str) -> Unpacker | None:
-    """The decompressor for a Content-Encoding; None if the body is not compressed."""
+    """Return the decompressor for a Content-Encoding, or None if the body is not compressed."""
     coding = content_encoding.strip().lower()
     if coding in ("", "identity"):
         return None

@@ -64,7 +64,7 @@ def repeated_name(text: bytes, anywhere: bool = True) -> str | None:
     found: list[str] = []
 
     def note(pairs: list[tuple[str, object]]) -> None:
-        """Called for each object, the outermost one last."""
+        """Record the repeated keys of one object. The parser passes the outermost object last."""
         if not anywhere:
             found.clear()
         names = [name for name, _ in pairs]

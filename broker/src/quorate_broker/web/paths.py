@@ -1,4 +1,4 @@
-"""Builds an app that serves every equivalent spelling of a path, and never redirects.
+"""Builds a Starlette app that ignores extra slashes around a path instead of redirecting.
 
 A client that posts to `/topics/T/` and does not follow redirects would mistake a redirect for
 success. The app therefore ignores a trailing slash, and repeated leading slashes (from a base URL

@@ -98,7 +98,7 @@ class HttpServer:
             one.close()
 
     def close(self) -> None:
-        """Accept no new connections, answer long polls, let other requests finish."""
+        """Stop accepting connections, and answer long polls. Other requests may finish."""
         closing = getattr(self._app.state, "closing", None)
         if isinstance(closing, asyncio.Event):
             closing.set()
@@ -109,7 +109,7 @@ class HttpServer:
 async def serving(
     app: Starlette, host: str, port: int, tls: TlsServer | None = None
 ) -> AsyncIterator[HttpServer]:
-    """An `HttpServer` that runs inside the block. Raises OSError if the port cannot be bound."""
+    """Run an `HttpServer` during the block. Raises OSError if the port cannot be bound."""
     server = HttpServer(app, host, port, tls)
     server.bind()
     try:

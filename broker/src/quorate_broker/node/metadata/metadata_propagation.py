@@ -39,11 +39,11 @@ class AppliedOffset:
     """The offset up to which this broker has applied the metadata log."""
 
     def __init__(self) -> None:
-        self._offset = 0
+        self.next_offset = 0
         self._advanced = asyncio.Event()
 
     def advance(self, offset: int) -> None:
-        self._offset = offset
+        self.next_offset = offset
         self._advanced.set()
         self._advanced.clear()
 
@@ -52,6 +52,6 @@ class AppliedOffset:
         wanted = msgspec.msgpack.decode(body, type=int)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(TIMEOUT_MS / 1000):
-                while self._offset < wanted:
+                while self.next_offset < wanted:
                     await self._advanced.wait()
         return b""

@@ -17,7 +17,9 @@ import httpx
 
 from quorate_broker import config
 from quorate_broker.admin import app
+from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     AppliedSettings,
     BrokerInfo,
@@ -148,6 +150,20 @@ class FakeView:
 
     def overview(self) -> Overview:
         return self.now
+
+    def controller_status(self) -> ControllerStatus:
+        return {
+            "start_offset": 0,
+            "last_applied_offset": 7,
+            "committed_index": 8,
+            "dirty_offset": 9,
+        }
+
+    async def list_transactions(self) -> list[OpenTransaction]:
+        return []
+
+    async def partition_transactions(self, topic: str, index: int) -> list[PartitionTransaction]:
+        return []
 
     def security(self) -> SecurityStatus:
         return self.security_status

@@ -1,0 +1,125 @@
+"""schemathesis generates valid and invalid requests from the document that a real broker serves.
+
+Every response must match the document, and none may be a server error. For a longer search, set
+QUORATE_OPENAPI_EXAMPLES.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any
+
+import confluent_kafka
+import httpx
+import hypothesis
+import pytest
+from hypothesis import strategies as st
+
+from quorate_testkit.broker.processes import Cluster, cluster
+
+pytestmark = pytest.mark.process
+
+EXAMPLES = int(os.environ.get("QUORATE_OPENAPI_EXAMPLES", "6"))
+"""Requests per operation. An operation with a body gets four times as many."""
+CHECKS = (
+    "not_a_server_error",
+    "status_code_conformance",
+    "content_type_conformance",
+    "response_schema_conformance",
+)
+
+
+def fill(broker: Cluster) -> None:
+    """Creates something for each list, because an empty list matches every schema."""
+    topics = [{"name": name, "partitions": 1} for name in ("orders", "old")]
+    assert broker.change(1, "/v1/topics", {"create": topics}) == (200, {"errors": []})
+    (old,) = (one["id"] for one in broker.get(1, "/v1/topics") if one["name"] == "old")
+    broker.change(1, "/v1/topics", {"delete": [{"name": "old", "id": old}]})
+    user = {"username": "alice", "password": "a long one"}
+    httpx.post(f"{broker.url(1)}/v1/security/users", json=user, timeout=60).raise_for_status()
+    servers = {"bootstrap.servers": broker.bootstrap}
+    consumer = confluent_kafka.Consumer({**servers, "group.id": "billing"})
+    consumer.commit(offsets=[confluent_kafka.TopicPartition("orders", 0, 0)], asynchronous=False)
+    consumer.close()
+    producer = confluent_kafka.Producer({**servers, "transactional.id": "checkout"})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("orders", b"x")
+    assert producer.flush(60) == 0
+
+
+def existing_objects(broker: Cluster) -> dict[str, dict[str, object]]:
+    """Path parameters that name existing objects, by the path segment after /v1."""
+    partition = {"ns": "kafka", "topic": "orders", "p": 0}
+    return {
+        "brokers": {"id": 1},
+        "cluster": partition,
+        "config": {"name": "quorate_broker.admin"},
+        "deleted_topics": {"id": broker.get(1, "/v1/deleted_topics")[0]["id"]},
+        "features": {"name": "share_groups"},
+        "flanking": {"id": 101},
+        "groups": {"group": "billing"},
+        "partitions": partition,
+        "raft": {"group": 0},
+        "security": {"user": "alice"},
+    }
+
+
+def exercise(operation: Any, existing: dict[str, dict[str, object]]) -> set[int]:
+    """Sends generated requests, validates the responses, and returns their statuses."""
+    import schemathesis
+
+    statuses = set()
+    checks = [getattr(schemathesis.checks, name) for name in CHECKS]
+    cases = operation.as_strategy()
+    if operation.body:
+        cases |= operation.as_strategy(generation_mode=schemathesis.GenerationMode.NEGATIVE)
+
+    @hypothesis.seed(1)
+    @hypothesis.settings(
+        max_examples=EXAMPLES * (4 if operation.body else 1),
+        database=None,
+        deadline=None,
+        phases=[hypothesis.Phase.generate],
+        suppress_health_check=list(hypothesis.HealthCheck),
+    )
+    @hypothesis.given(cases, st.booleans())
+    def send(case: Any, keeps_generated_path: bool) -> None:
+        if case.path_parameters and not keeps_generated_path:
+            known = existing.get(operation.path.split("/")[2], {})
+            case.path_parameters = {k: known.get(k, v) for k, v in case.path_parameters.items()}
+        if operation.label == "GET /v1/watch":
+            case.query = {**case.query, "timeout_ms": 0}
+        if operation.label == "PUT /v1/cluster_config":  # a setting could name another host
+            case.query = {"dry_run": "true"}
+        statuses.add(case.call_and_validate(checks=checks, timeout=60).status_code)
+
+    send()
+    return statuses
+
+
+def test_a_broker_responds_as_its_document_describes(
+    tmp_path: Path, subtests: pytest.Subtests
+) -> None:
+    import schemathesis  # only this test pays for the import
+
+    few = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
+    with cluster(tmp_path, 1, settings=few) as broker:
+        fill(broker)
+        existing = existing_objects(broker)
+        schema = schemathesis.openapi.from_url(f"{broker.url(1)}/v1/openapi.json")
+        schema.validate()
+        operations = [
+            schema[path][method]
+            for path, methods in schema.raw_schema["paths"].items()
+            for method in methods
+        ]
+        for operation in sorted(operations, key=lambda one: one.method.upper() != "GET"):
+            with subtests.test(operation.label):
+                statuses = exercise(operation, existing)
+                # The only broker of a cluster cannot be decommissioned.
+                if operation.method.upper() == "GET" and "decommission" not in operation.path:
+                    assert 200 in statuses
+            assert broker.exit_code(1) is None, f"{operation.label} stopped the broker"
+        assert "Traceback" not in broker.log(1)
