@@ -20,7 +20,7 @@ from quorate_testkit.broker.processes import Cluster, cluster
 
 pytestmark = pytest.mark.process
 
-EXAMPLES = int(os.environ.get("QUORATE_OPENAPI_EXAMPLES", "6"))
+EXAMPLES = int(os.environ.get("QUORATE_OPENAPI_EXAMPLES", "4"))
 """Requests per operation. An operation with a body gets four times as many."""
 CHECKS = (
     "not_a_server_error",

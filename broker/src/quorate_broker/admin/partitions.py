@@ -161,4 +161,8 @@ class _Handlers:
         wanted = target if "target" in request.query_params else None
         if wanted is not None and wanted not in state.replicas:
             raise HTTPException(400, f"broker {wanted} has no replica of {state.path}")
+        if wanted is None and len(state.replicas) == 1:
+            raise HTTPException(
+                400, f"{state.path} has only one replica: add a replica to move its leadership"
+            )
         await self._view.transfer_leadership(state.group_id, wanted)
