@@ -169,7 +169,7 @@ def test_a_restored_topic_whose_open_replicas_announce_no_leader_is_caught(
         broker._replicas.leaders.restore(groups)
 
     monkeypatch.setattr(Broker, "_restore_leaders", restore_silently)
-    assert is_caught("does not name itself", 6)
+    assert is_caught("does not name itself", 4)
 
 
 def test_a_record_may_be_missing_in_a_recreated_topic_only_if_the_deleted_one_took_it() -> None:

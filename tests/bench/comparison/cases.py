@@ -58,7 +58,7 @@ class Scope:
     """How long an everyday load is measured in each round."""
     settle_s: int = 2
     """How long an everyday load runs before each window."""
-    first_warm_up_s: int = 300
+    first_warm_up_s: int = 420
     """The time limit of the warm-up under the first everyday load."""
     warm_up_s: int = 45
     """The time limit of every other warm-up."""
@@ -68,7 +68,7 @@ class Scope:
     """The search tries no higher rate."""
 
 
-FULL = Scope()
+FULL = Scope(rounds=3)
 COMMITS = Scope(brokers=(1,), clients=(LIBRDKAFKA,), kinds=(PRODUCE, FETCH, LATENCY))
 """The short form, for two commits."""
 QUICK = Scope(

@@ -64,7 +64,8 @@ class Quorate:
         source: pathlib.Path | None = None,
         more_settings: Sequence[str] = (),
     ) -> None:
-        settings = [f"message.max.bytes={LARGEST_BATCH}", *more_settings]
+        no_delay = "group.initial.rebalance.delay.ms=0"  # as on Kafka's brokers in these tests
+        settings = [f"message.max.bytes={LARGEST_BATCH}", no_delay, *more_settings]
         if source is None:  # another version may not have this setting
             settings.append("topic.delete.retention.ms=0")
         self._folder = folder
