@@ -568,6 +568,26 @@ def test_a_copy_that_was_misread_does_not_take_the_place_of_the_original(bench: 
     assert bench.entries() == [first, second]
 
 
+def test_several_faulty_reads_in_a_row_do_not_cut_what_was_synced(bench: Bench) -> None:
+    first = bench.append()
+    bench.checkpoint()
+    second = bench.append()
+    bench.sync()
+    bench.disk.crash()
+    pread, masks = bench.disk.pread, iter(range(1, 256))
+
+    def wrong(handle: int, size: int, at: int) -> bytes:
+        damaged = second[:-1] + bytes([second[-1] ^ next(masks)])
+        return bytes(pread(handle, size, at)).replace(second, damaged)
+
+    bench.disk.pread = wrong
+    with pytest.raises(OSError, match="reads differ"):
+        bench.open()
+    bench.disk.pread = pread
+    bench.open()
+    assert bench.entries() == [first, second]
+
+
 def test_corruption_below_the_checkpoint_is_reported_when_the_tail_is_copied(bench: Bench) -> None:
     """An exception would prevent the log from being opened at every start."""
     bench.begin_term(1)

@@ -36,7 +36,12 @@ from quorate_broker.log import statefile
 from quorate_broker.log.batched_sync import Steps, replace_file_steps
 from quorate_broker.log.disk import FULL, Disk, Unsynced
 from quorate_broker.log.errors import CorruptLogError
-from quorate_broker.log.recovery.scan import data_end, inspect_rest, valid_entries
+from quorate_broker.log.recovery.scan import (
+    data_end,
+    inspect_rest,
+    is_invalid_on_disk,
+    valid_entries,
+)
 from quorate_broker.log.segments.control_state import ControlState
 from quorate_broker.log.segments.files import (
     COPY,
@@ -272,7 +277,7 @@ class _Recovery:
                 self.scanned_batches += 1
         rest = inspect_rest(self.disk, handle, source.end, end, layout.next_offset)
         if rest.torn_bytes:
-            self._confirm_invalid(source, end)
+            self._confirm_invalid(source)
         is_torn = rest.valid_at is None or (rest.is_hole and in_line and not later)
         if not is_torn:
             raise CorruptLogError(
@@ -283,11 +288,11 @@ class _Recovery:
             self.events.add(RecoveryEvent.HOLE_CUT)
         self.torn_bytes += rest.torn_bytes
 
-    def _confirm_invalid(self, source: _Source, end: int) -> None:
+    def _confirm_invalid(self, source: _Source) -> None:
         """Reads the invalid bytes again, so that a faulty read does not truncate valid data."""
         layout = self.layout
         place = BatchLocation(layout.next_offset, layout.next_index, source.end)
-        if any(valid_entries(self.disk, source.handle, place, layout.terms.last, end)):
+        if not is_invalid_on_disk(self.disk, source.handle, place, layout.terms.last):
             name = f"{self.path}/{segment_name(source.base_offset)}"
             raise OSError(errno.EIO, f"reads differ at {source.end}", name)
 

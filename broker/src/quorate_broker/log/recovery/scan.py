@@ -74,23 +74,38 @@ def valid_entries(
             yield SegmentEntry(place, header, data)
             place, term = follow(place, header), header.leader_epoch
             at += header.size
-        if at == 0:
-            found = _large_entry(disk, handle, place, term)
+        if at == 0:  # the entry may be larger than the chunk
+            found = _parse_entry(_read_entry(disk, handle, place.position), place, term)
             if found is None:
                 return
             yield found
             place, term = follow(place, found.header), found.header.leader_epoch
 
 
-def _large_entry(disk: Disk, handle: int, place: BatchLocation, term: int) -> SegmentEntry | None:
-    """Reads the entry at `place`, which was too large for one regular read."""
-    header = _header(memoryview(disk.pread(handle, HEADER_SIZE, place.position)), 0)
-    if header is None or place.position + header.size > disk.size(handle):
+def is_invalid_on_disk(disk: Disk, handle: int, place: BatchLocation, term: int) -> bool:
+    """Whether two reads of the entry at `place` return the same invalid bytes.
+
+    Two invalid results alone prove nothing, because both reads could have been faulty.
+    """
+    first, second = (_read_entry(disk, handle, place.position) for _ in range(2))
+    return first == second and _parse_entry(first, place, term) is None
+
+
+def _read_entry(disk: Disk, handle: int, position: int) -> bytes:
+    """Reads one entry of any size. If the entry's header is invalid, returns only the header."""
+    front = disk.pread(handle, HEADER_SIZE, position)
+    header = _header(memoryview(front), 0)
+    if header is None or position + header.size > disk.size(handle):
+        return front
+    return disk.pread(handle, header.size, position)
+
+
+def _parse_entry(content: bytes, place: BatchLocation, term: int) -> SegmentEntry | None:
+    data = memoryview(content)
+    header = _header(data, 0)
+    if header is None or header.size != len(data) or header.leader_epoch < term:
         return None
-    data = memoryview(disk.pread(handle, header.size, place.position))
-    if header.leader_epoch < term or not _is_in_sequence(place, header, data):
-        return None
-    return SegmentEntry(place, header, data)
+    return SegmentEntry(place, header, data) if _is_in_sequence(place, header, data) else None
 
 
 def _header(chunk: memoryview, at: int) -> BatchHeader | None:
