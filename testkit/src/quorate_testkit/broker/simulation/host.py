@@ -581,6 +581,8 @@ class Host:
         if process is None or process.is_failed:
             return
         log = process.log
+        if self.is_rotten:
+            log.drop_cached(log.synced_index)  # cached entries would hide the corruption
         try:
             for _ in entries(log, log.first_index):
                 pass

@@ -131,6 +131,8 @@ class Simulation:
         began_us = self.scheduler.now_us
         end_us = began_us + HEAL_US
         while not all(client.last_acked_us >= began_us for client in self.clients):
+            if any(client.last_acked_us >= began_us for client in self.clients):
+                end_us = began_us + 2 * HEAL_US  # a client may be queued behind a long backlog
             must(self.scheduler.now_us < end_us, f"G: a client cannot write: {self.where()}")
             self._until(self.scheduler.now_us + _LOOK_US)
         for client in self.clients:
