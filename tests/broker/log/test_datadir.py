@@ -133,6 +133,23 @@ def test_a_directory_that_is_moved_whole_is_no_copy(folder: Path) -> None:
     data.close()
 
 
+@pytest.mark.parametrize("phase", ["empty", "prepared"])
+@pytest.mark.parametrize("has_votes", [True, False])
+def test_a_copy_from_before_the_broker_joined_gets_another_incarnation(
+    folder: Path, phase: str, has_votes: bool
+) -> None:
+    """The original may have voted and acknowledged records since the copy was made."""
+    original = formed(folder)
+    original.save(replace(original.node, phase=phase))
+    original.close()
+    in_another_place(folder)
+    if not has_votes:
+        shutil.rmtree(folder / "raft")
+    data = DataDir.open(OsDisk(), str(folder), 1, "another")
+    assert data.node.incarnation == "another"
+    data.close()
+
+
 def test_the_identity_never_changes(folder: Path) -> None:
     data = DataDir.open(OsDisk(), str(folder), 1, "i")
     with pytest.raises(AssertionError):

@@ -55,6 +55,7 @@ _GROUPS = "groups"
 _RETIRED = "retired"
 _DELETING = "deleting"
 JOURNAL = "raft/state.log"
+_EMPTY_PHASE = "empty"
 _FORMED_PHASE = "formed"
 """The phase in which a node has a vote journal and may have voted."""
 
@@ -67,7 +68,7 @@ class NodeFile:
     node_id: int
     incarnation: str
     cluster_id: str = ""
-    phase: str = "empty"
+    phase: str = _EMPTY_PHASE
     genesis: dict[str, Any] | None = None
     birthmark: str = field(default="", compare=False)
     """The identity of the node.json file when it was written; see `Disk.file_identity`."""
@@ -122,6 +123,9 @@ class DataDir:
             copied = None
             if not disk.exists(f"{path}/{JOURNAL}"):
                 node = _without_votes(disk, path, node, incarnation)
+            elif _is_copy(disk, path, node) and node.phase == _EMPTY_PHASE:
+                # The original may have joined a cluster and voted after this copy was made.
+                node = replace(node, incarnation=incarnation)
             elif _is_copy(disk, path, node):
                 node, copied = NodeFile(node_id, incarnation), node
             if copied is None:
@@ -289,11 +293,9 @@ def _replay_appends(disk: Disk, path: str, node: NodeFile) -> NodeFile:
 
 
 def _is_copy(disk: Disk, path: str, node: NodeFile) -> bool:
-    """Whether the directory is a copy. That matters only after the node has joined a cluster,
-    because until then the node has neither voted nor acknowledged entries.
-    """
+    """Whether the directory is a copy, such as a restored snapshot of the volume."""
     found = disk.file_identity(f"{path}/{_NODE}")
-    return node.phase == _FORMED_PHASE and "" != found != node.birthmark != ""
+    return "" != found != node.birthmark != ""
 
 
 def _write(disk: Disk, path: str, node: NodeFile) -> NodeFile:
@@ -318,7 +320,7 @@ def _without_votes(disk: Disk, path: str, node: NodeFile, incarnation: str) -> N
             f"{path} holds groups but no {JOURNAL}: its votes are lost, so it cannot take part in "
             "elections; start this node with an empty directory"
         )
-    if node.phase != _FORMED_PHASE:
+    if node.phase != _FORMED_PHASE and not _is_copy(disk, path, node):
         return node
     return NodeFile(node.node_id, incarnation, node.cluster_id)
 

@@ -14,6 +14,7 @@ import pytest
 from quorate_broker.clock import SystemClock
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers import handshake, rpc, rpc_requests
+from quorate_broker.net.peers.handshake import LocalPeer
 from quorate_broker.net.peers.mesh import Mesh
 from quorate_broker.net.peers.rpc import Frame, FrameReader, Kind, RaftHead
 from quorate_broker.raft.messages import Heartbeat, Message, Peer, Vote
@@ -153,13 +154,19 @@ def test_a_connection_is_closed_when_its_incarnation_is_retired() -> None:
 
 def test_incarnations_retired_by_another_cluster_are_ignored() -> None:
     """Two clusters may have had the same brokers once, in a test bed's copies of disks."""
+    one = LocalPeer(Peer(1, "disk-1"), "boot", "one cluster")
+    two = LocalPeer(Peer(2, "disk-2"), "boot", "another cluster", frozenset({one.me}))
+    assert not two.welcome(one.hello("control"), None).retired
+
+
+def test_a_broker_that_never_finished_joining_learns_that_it_is_retired() -> None:
+    """It would otherwise ask to join with the retired incarnation forever."""
 
     async def test(one: Broker, two: Broker) -> None:
         one.mesh.cluster_id = ""
         two.mesh.retire(frozenset({one.me}))
         one.knows(two)
-        assert await one.notes.connected.get() == two.me
-        assert one.notes.retired.empty()
+        assert await one.notes.retired.get() == two.me
 
     run(test)
 

@@ -142,7 +142,7 @@ class PeerDialer:
     def _check(self, remote: PeerState, welcome: Welcome) -> None:
         """Check the peer's WELCOME. Raises PeerLost if either end refuses the other."""
         peer = Peer(welcome.node_id, welcome.incarnation)
-        if welcome.retired and welcome.cluster_id == self._local.cluster_id != "":
+        if welcome.retired and self._local.cluster_id in ("", welcome.cluster_id):
             self._handler.on_retired(peer)
         if welcome.refused is not None:
             raise PeerLost(welcome.refused)

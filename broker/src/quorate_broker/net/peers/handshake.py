@@ -116,7 +116,8 @@ class LocalPeer:
         return None
 
     def _is_retired(self, hello: Hello) -> bool:
-        same = hello.cluster_id != "" and hello.cluster_id == self.cluster_id
+        # A broker that stopped while it was joining does not know the cluster id.
+        same = hello.cluster_id in ("", self.cluster_id)
         return same and Peer(hello.node_id, hello.incarnation) in self.retired
 
 
