@@ -56,7 +56,7 @@ class Scope:
     """The rounds of an everyday load. Its highest rate is searched only once."""
     window_s: int = 8
     """How long an everyday load is measured in each round."""
-    settle_s: int = 2
+    settle_s: int = 3
     """How long an everyday load runs before each window."""
     first_warm_up_s: int = 420
     """The time limit of the warm-up under the first everyday load."""

@@ -65,13 +65,13 @@ class Run:
                 folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorate-bench-"))
                 system = stack.enter_context(self._created(name, brokers))
                 harnesses[name] = LoadHarness(system, brokers, pathlib.Path(folder))
-            warmed: dict[str, str] = {}
+            warmed: dict[str, set[tuple[str, str]]] = {}
             for turn in turns:
                 _, case, name = turn
                 warm_up_s = self._scope.warm_up_s if name in warmed else self._scope.first_warm_up_s
-                if warmed.get(name) == case.load:
+                if (case.load, case.client) in warmed.setdefault(name, set()):
                     warm_up_s = 0
-                warmed[name] = case.load
+                warmed[name].add((case.load, case.client))
                 for harness in harnesses.values():  # no system keeps the topics of an earlier load
                     harness.create_topics(self._load_of(case))
                 measure = functools.partial(self._measure_load, harnesses[name], warm_up_s)

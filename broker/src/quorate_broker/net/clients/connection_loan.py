@@ -147,8 +147,11 @@ class ConnectionLoan:
         answered, self._requests_before_return = self._requests_before_return, None
         if type(request) is ProduceRequest:
             self._transactional_id = request.transactional_id
+            known = len(self._topics)
             for data in request.topic_data:
                 self._find_topic(data.name, data.topic_id)
+            if len(self._topics) > known:  # the last loan may have ended only for this topic
+                self._end_backoff()
             self._add(ApiKey.PRODUCE, call, 1 + size // REQUEST_BYTES)
         elif type(request) is FetchRequest and self._count_fetch(call, request, answered):
             return self._is_due
@@ -165,13 +168,16 @@ class ConnectionLoan:
         moved = self._record_offsets(request)
         adds_partition = len(self._offsets) > known
         if adds_partition and answered:  # the last loan was short for a harmless reason
-            self._paused_until_ms, self._needed = NEVER_MS, LEAST_REQUESTS
+            self._end_backoff()
         self._add(ApiKey.FETCH, call, 2 * moved)
         if answered is None:
             return True
         request.max_wait_ms = max(0, request.max_wait_ms - self._waited_ms)
         opens_session = request.session_epoch == FIRST_EPOCH and not self._declines_sessions
         return answered > 0 and (adds_partition or opens_session)
+
+    def _end_backoff(self) -> None:
+        self._paused_until_ms, self._needed = NEVER_MS, LEAST_REQUESTS
 
     def _add(self, api_key: int, call: Call, weight: int) -> None:
         before = self._requests if api_key == self._api_key else 0
