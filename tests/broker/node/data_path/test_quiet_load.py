@@ -229,3 +229,16 @@ def test_a_record_in_any_of_many_quiet_partitions_ends_a_wait(tmp_path):
         assert broker.traffic.native_fetched_bytes > 0
 
     run(tmp_path, test, partitions=8)
+
+
+def test_only_the_first_record_for_each_further_topic_goes_to_python(tmp_path):
+    async def test(broker, first):
+        topics = [await broker.create_topic(f"more-{number}", 1) for number in range(8)]
+        for topic in topics:
+            await BusyProducer(broker, await broker.connect(), topic).become_lent()
+        for topic in topics:
+            producer = BusyProducer(broker, first.client, topic)
+            assert await produce_natively(producer) is None
+            assert await produce_natively(producer) is not None
+
+    run(tmp_path, test)
