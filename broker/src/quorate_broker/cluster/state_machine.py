@@ -77,17 +77,17 @@ class ClusterStateMachine:
 
     def __init__(
         self,
-        find_by_topics: Defaults,
+        topic_defaults: Defaults,
         new_topic_id: Callable[[], uuid.UUID],
         is_up: Callable[[int], bool] = always_up,
         knows: int = records.FEATURE_LEVEL,
     ) -> None:
         self.image = Image(knows)
-        self._topics = Topics(self.image, find_by_topics, new_topic_id, is_up)
+        self._topics = Topics(self.image, topic_defaults, new_topic_id, is_up)
 
-    def configure(self, find_by_topics: Defaults) -> None:
+    def configure(self, topic_defaults: Defaults) -> None:
         """Sets the defaults for topics that are created from now on."""
-        self._topics.defaults = find_by_topics
+        self._topics.defaults = topic_defaults
 
     def default_replication_factor(self) -> int:
         return self._topics.default_replication_factor()

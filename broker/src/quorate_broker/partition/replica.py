@@ -373,7 +373,7 @@ class Replica:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         peer = None if target is None else self._peer(target)
         if (target is not None and peer is None) or not self._raft.transfer(peer, now_ms):
-            raise KafkaError(ErrorCode.REPLICA_NOT_AVAILABLE, "no such follower to lead")
+            raise KafkaError(ErrorCode.REPLICA_NOT_AVAILABLE, "no follower can take over now")
 
     @recalls_if(_uses_node)
     def peer_lost(self, node_id: int, now_ms: int) -> None:

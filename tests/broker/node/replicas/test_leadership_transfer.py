@@ -128,7 +128,7 @@ class Starting(Moving):
 
     def transfer_leadership(self, target: int | None) -> None:
         if self._clock.now_ms < self._answers_ms:
-            raise KafkaError(ErrorCode.REPLICA_NOT_AVAILABLE, "no such follower to lead")
+            raise KafkaError(ErrorCode.REPLICA_NOT_AVAILABLE, "no follower can take over now")
         super().transfer_leadership(target)
 
     @property

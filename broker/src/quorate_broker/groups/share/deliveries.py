@@ -128,22 +128,22 @@ class Deliveries:
     def __init__(self, start: int, text: str = "") -> None:
         """Decodes the text that `encode` wrote; raises ValueError."""
         self.start = start
-        self._stretches: list[OffsetRange] = []
+        self._ranges: list[OffsetRange] = []
         at = start
         for part in text.split():
             found = _PART.fullmatch(part)
             if found is None:
                 raise ValueError(f"invalid delivery state: {part[:100]!r}")
             state, size, count = State(found[1]), int(found[2]), int(found[3])
-            self._stretches.append(OffsetRange(at, at + size - 1, state, count))
+            self._ranges.append(OffsetRange(at, at + size - 1, state, count))
             at += size
-        self._batches = [Span(one.first, one.last) for one in self._stretches]
+        self._batches = [Span(one.first, one.last) for one in self._ranges]
         """The in-flight batches, which cover all offsets up to `end`. `encode` omits them."""
 
     def encode(self) -> str:
         """Encode the state for the next leader. Acquired records are encoded as available."""
         parts = []
-        known = self._stretches
+        known = self._ranges
         if known and known[-1].count == 0:  # omit trailing records that were never delivered
             known = known[:-1]
         for one in known:
@@ -154,17 +154,17 @@ class Deliveries:
     @property
     def end(self) -> int:
         """The first offset that was never delivered."""
-        return self._stretches[-1].last + 1 if self._stretches else self.start
+        return self._ranges[-1].last + 1 if self._ranges else self.start
 
     @property
     def done(self) -> int:
         """The number of offsets after `start` that are acknowledged or archived."""
-        return sum(one.last - one.first + 1 for one in self._stretches if one.state in _DONE)
+        return sum(one.last - one.first + 1 for one in self._ranges if one.state in _DONE)
 
     @property
     def next_deadline_ms(self) -> int | None:
         """The time at which the next record lock expires."""
-        locked = (one.deadline_ms for one in self._stretches if one.state is State.ACQUIRED)
+        locked = (one.deadline_ms for one in self._ranges if one.state is State.ACQUIRED)
         return min(locked, default=None)
 
     def next_offset(self, rules: Rules) -> int | None:
@@ -172,7 +172,7 @@ class Deliveries:
 
         The result is None while too many records are in flight.
         """
-        for one in self._stretches:
+        for one in self._ranges:
             if one.state is State.AVAILABLE:
                 return one.first
         return self.end if self.end - self.start < rules.max_locks else None
@@ -180,7 +180,7 @@ class Deliveries:
     def reach(self, demand: AcquireRequest, rules: Rules) -> int:
         """The offset up to which the log has to be read for `acquire`."""
         left = self._limit(demand, rules)
-        for one in self._stretches:
+        for one in self._ranges:
             if one.state is State.AVAILABLE:
                 if left <= one.last - one.first + 1:
                     last = one.first + left - 1
@@ -224,7 +224,7 @@ class Deliveries:
         first, wanted = self.end, self.end + most - 1
         last = next((one.last for one in read if one.last >= wanted), read[-1].last)
         last = min(last, wanted + MAX_OVERSHOOT)
-        self._stretches.append(OffsetRange(first, last, State.AVAILABLE, 0))
+        self._ranges.append(OffsetRange(first, last, State.AVAILABLE, 0))
         begins = [first]
         for one in () if demand.is_strict else read:
             if begins[-1] + max(1, demand.batch_size) <= one.first <= last:
@@ -252,7 +252,7 @@ class Deliveries:
         self._merge_and_advance()
 
     def _check_owner(self, member: str, first: int, last: int) -> None:
-        if self._stretches and last >= self.end:
+        if self._ranges and last >= self.end:
             raise KafkaError(
                 ErrorCode.INVALID_REQUEST,
                 f"offset {last} is acknowledged, but the last delivered offset is {self.end - 1}",
@@ -268,7 +268,7 @@ class Deliveries:
     def release(self, member: str, rules: Rules) -> bool:
         """Release the records of a member that has left; their delivery counts are kept. Returns
         whether the member had any records."""
-        held = [one for one in self._stretches if one.member == member]
+        held = [one for one in self._ranges if one.member == member]
         for one in held:
             self._put(_released(one, rules))
         self._merge_and_advance()
@@ -277,9 +277,7 @@ class Deliveries:
     def expire(self, rules: Rules, now_ms: int) -> bool:
         """Release the records whose lock has expired. Returns whether there were any."""
         late = [
-            one
-            for one in self._stretches
-            if one.state is State.ACQUIRED and one.deadline_ms <= now_ms
+            one for one in self._ranges if one.state is State.ACQUIRED and one.deadline_ms <= now_ms
         ]
         for one in late:
             self._put(_released(one, rules))
@@ -291,10 +289,8 @@ class Deliveries:
         """Advance `start` to the new log start offset."""
         if offset <= self.start:
             return
-        self._stretches = [
-            replace(one, first=max(one.first, offset))
-            for one in self._stretches
-            if one.last >= offset
+        self._ranges = [
+            replace(one, first=max(one.first, offset)) for one in self._ranges if one.last >= offset
         ]
         self.start = offset
         self._merge_and_advance()
@@ -304,10 +300,10 @@ class Deliveries:
     def _within(self, first: int, last: int) -> list[OffsetRange]:
         """Return the ranges that overlap the offsets `first` to `last`, clipped to these
         offsets."""
-        begin = max(0, bisect_right(self._stretches, first, key=_FIRST) - 1)
+        begin = max(0, bisect_right(self._ranges, first, key=_FIRST) - 1)
         found = []
-        for at in range(begin, len(self._stretches)):
-            one = self._stretches[at]
+        for at in range(begin, len(self._ranges)):
+            one = self._ranges[at]
             if one.first > last:
                 break
             if one.last >= first:
@@ -316,26 +312,26 @@ class Deliveries:
 
     def _put(self, new: OffsetRange) -> None:
         """Set the state of the offsets in `new`, which must lie within one existing range."""
-        at = bisect_right(self._stretches, new.first, key=_FIRST) - 1
-        old = self._stretches[at]
+        at = bisect_right(self._ranges, new.first, key=_FIRST) - 1
+        old = self._ranges[at]
         parts = [new]
         if old.first < new.first:
             parts.insert(0, replace(old, last=new.first - 1))
         if new.last < old.last:
             parts.append(replace(old, first=new.last + 1))
-        self._stretches[at : at + 1] = parts
+        self._ranges[at : at + 1] = parts
 
     def _merge_and_advance(self) -> None:
         """Merge adjacent ranges with the same state, and advance `start` past finished records."""
         joined: list[OffsetRange] = []
-        for one in self._stretches:
+        for one in self._ranges:
             if not joined and one.state in _DONE:
                 self.start = one.last + 1
             elif joined and replace(joined[-1], first=one.first, last=one.last) == one:
                 joined[-1] = replace(joined[-1], last=one.last)
             else:
                 joined.append(one)
-        self._stretches = joined
+        self._ranges = joined
         del self._batches[: bisect_left(self._batches, self.start, key=_LAST)]
 
 
