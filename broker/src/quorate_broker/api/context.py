@@ -84,8 +84,8 @@ class CloseAfterResponse(Generic[Response_co]):
 
     response: Response_co
     grace_ms: int = 0
-    """The time that the client has to read the response and close the connection. Some clients drop
-    a response that arrives together with the end of the connection."""
+    """The time that the client has to read the response and close the connection. Some clients
+    discard a response if the broker closes the connection right after sending it."""
 
 
 Immediate: TypeAlias = R | CloseAfterResponse[R] | Pending[R]
@@ -165,7 +165,7 @@ class PartitionState(Protocol):
         ...
 
     def end_offset_of_epoch(self, epoch: int) -> tuple[int, int]:
-        """Return the greatest known epoch <= `epoch` and its end offset, or (-1, -1) if none."""
+        """Return the latest known leader epoch up to `epoch` and its end offset, or (-1, -1)."""
         ...
 
     def epoch_at(self, offset: int) -> int:
@@ -358,7 +358,7 @@ class ShareStates(Protocol):
     """
 
     async def send(self, command: StateCommand) -> ShareState:
-        """Send a command to the coordinator, on any broker; return its reply. Raises KafkaError."""
+        """Return the local or remote coordinator's reply to a command. Raises KafkaError."""
         ...
 
 

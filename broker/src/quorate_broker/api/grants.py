@@ -108,9 +108,9 @@ class Source(NamedTuple):
     """The aborted transactions that end at or after the offset `aborted_since`, or None if there
     are too many."""
     loan: int | None
-    """The id of the loan under which the extension currently writes this log, or None if Python
-    writes the log. During a loan, the extension uses its own high watermark and last stable offset,
-    which are newer than the values here."""
+    """Python can lend a log to the extension, which then writes it. This is the id of the current
+    loan, or None if Python writes the log. During a loan, the extension uses its own high watermark
+    and last stable offset, which are newer than the values here."""
     cursor: Cursor | None
 
 

@@ -38,8 +38,8 @@ def check_count(known: int, more: int) -> None:
 
 
 def delete(known: AclIndex, command: commands.DeleteAcls) -> Decision:
-    """Deletes the ACLs that the filters match. As in Kafka, an ACL that matches two filters is in
-    both results."""
+    """Deletes the ACLs that the filters match. As in Kafka, an ACL that matches two filters is
+    reported for both."""
     deleted = select(known, command)
     gone = tuple(dict.fromkeys(acl for each in deleted for acl in each))
     return ([records.AclsDeleted(gone)] if gone else []), commands.AclsResult(deleted)

@@ -1,8 +1,9 @@
 """Tracks the clients that push metrics to this broker, and keeps the latest push of each.
 
-A client requests its subscription and then pushes metrics to one broker at a time, at the interval
-that the subscription specifies. The broker removes a client after three intervals without a push.
-The rules for when a client may request its subscription or push metrics are the same as in Kafka.
+A client first requests its subscription, which specifies the metrics to push and the push interval.
+The client pushes to one broker at a time. The broker removes a client after three intervals without
+a push. The rules for when a client may request its subscription or push metrics are the same as in
+Kafka.
 Next: `api.client_metrics.telemetry`, which handles the requests, and `admin.client_metrics`.
 """
 

@@ -54,7 +54,7 @@ def read(data: bytes) -> tuple[Sample, ...]:
             if len(found) > MAX_SAMPLES:
                 raise TooManySamples
     except (struct.error, UnicodeDecodeError, IndexError) as error:
-        raise MalformedMetrics(f"not OpenTelemetry's metrics: {error}") from error
+        raise MalformedMetrics(f"invalid OTLP metrics: {error}") from error
     return tuple(found)
 
 
@@ -139,7 +139,7 @@ def _messages(message: memoryview, field: int) -> Iterator[memoryview]:
 
 def _message(value: Value) -> memoryview:
     if isinstance(value, int):
-        raise MalformedMetrics("not OpenTelemetry's metrics: expected a message, found a number")
+        raise MalformedMetrics("invalid OTLP metrics: expected a message, found a number")
     return value
 
 
@@ -162,9 +162,9 @@ def _fields(message: memoryview) -> Fields:
         elif kind in _SIZES:
             size = _SIZES[kind]
         else:
-            raise MalformedMetrics(f"not OpenTelemetry's metrics: unknown field type {kind}")
+            raise MalformedMetrics(f"invalid OTLP metrics: unknown field type {kind}")
         if size > len(message) - at:
-            raise MalformedMetrics("not OpenTelemetry's metrics: cut short")
+            raise MalformedMetrics("invalid OTLP metrics: a field is truncated")
         yield tag >> 3, message[at : at + size]
         at += size
 
@@ -177,4 +177,4 @@ def _varint(message: memoryview, at: int) -> tuple[int, int]:
         number |= (byte & 0x7F) << (7 * position)
         if byte < 0x80:
             return number & ((1 << 64) - 1), at + position + 1
-    raise MalformedMetrics("not OpenTelemetry's metrics: a number is too long")
+    raise MalformedMetrics("invalid OTLP metrics: a number is too long")

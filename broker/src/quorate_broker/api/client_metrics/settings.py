@@ -1,7 +1,8 @@
 """The settings of a client metrics subscription, under Kafka's names (KIP-714).
 
-A client that matches all selectors in `match` must push the metrics whose names begin with one of
-the prefixes in `metrics`. Next: `subscriptions`, which determines what a client must push.
+The setting `match` selects the clients: a client must match all of its selectors. The setting
+`metrics` lists the name prefixes of the metrics that these clients must push. Next:
+`subscriptions`, which determines what a client must push.
 """
 
 from __future__ import annotations

@@ -70,7 +70,7 @@ def is_cut_off(context: BrokersContext, image: Image) -> bool:
 
 
 def controller(context: BrokersContext, reachable_ids: frozenset[int]) -> int:
-    """Return the id of the broker to report as the controller, which receives admin requests.
+    """Return the broker id to report as the controller. Clients send admin requests there.
 
     The result is the metadata leader if clients can reach it. Otherwise the result is this broker,
     because any broker can forward admin requests. While there is no metadata leader, the result is

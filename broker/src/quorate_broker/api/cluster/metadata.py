@@ -8,8 +8,9 @@ LEADER_NOT_AVAILABLE, and clients retry.
 
 A network partition may isolate the only broker that a client is connected to. The client would keep
 sending its requests to that broker, even after the other brokers have elected new leaders. To
-prevent that, a broker that cannot reach a majority closes the connection after any response that
-contains no partition leader.
+prevent that, an isolated broker closes the connection after any response that names no partition
+leader, so that the client tries another broker. A broker counts as isolated if it cannot reach a
+majority of the brokers.
 
 Next: `create_topics`.
 """

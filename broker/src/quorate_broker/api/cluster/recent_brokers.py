@@ -3,8 +3,8 @@
 librdkafka 2.11 and later drops a broker that is missing from a Metadata response. If that broker
 was the coordinator of a group, `send_offsets_to_transaction` then waits for the broker forever. If
 the broker stays in the list, the client fails to connect to it and looks up the coordinator again
-after one second. Other clients get only the live brokers, as they do from Kafka, because their
-admin functions query every listed broker and fail if one does not respond.
+after one second. Other clients get only the live brokers, as in Kafka. Their admin functions query
+every listed broker, and would fail if one were down.
 Next: `api.cluster.brokers`.
 """
 

@@ -52,7 +52,7 @@ async def handle(
     ignored = features.without_effect({one.name: one.level for one in updates if one.level})
     if ignored and not request.validate_only:
         log.warning(
-            "%s: accepted without effect, since this cluster does not have these features of Kafka",
+            "The update was accepted, but has no effect for these unsupported Kafka features: %s",
             ", ".join(ignored),
         )
     return messages.UpdateFeaturesResponse(

@@ -197,7 +197,7 @@ def _cluster_synonyms(dynamic_config: config.DynamicConfig, name: str) -> Iterat
 def _broker_synonyms(
     dynamic_config: config.DynamicConfig, row: config.Setting
 ) -> Iterator[Synonym]:
-    """Lists the synonyms of a setting, in the order of precedence of `config.dynamic_config`."""
+    """List a setting's synonyms in order of precedence (see `config.dynamic_config`)."""
     stored, name = dynamic_config.cluster, row.name
     if name == _RETENTION_MS and not {name, _RETENTION_HOURS}.isdisjoint(stored.all_brokers):
         source = Source.ALL_BROKERS  # log.retention.hours applies if log.retention.ms is not set

@@ -10,10 +10,10 @@ client that receives session id 0 has no session and sends full fetches again.
     epoch n of a session       -> the session's partitions, updated by the request
     another epoch, unknown id  -> an error, after which the client starts a new session
 
-Sessions are evicted as in Kafka. A session can be evicted if it has been unused for two minutes. A
-session that is older than two minutes can also be evicted by a new session with more partitions. In
-addition to Kafka's limit on sessions, there is a limit on cached partitions, because each partition
-uses memory. Next: `fetch`.
+Sessions are evicted as in Kafka. A session can be evicted if it has been unused for two minutes.
+Two minutes after its creation, even an active session can be evicted to make room for one with more
+partitions. In addition to Kafka's limit on sessions, there is a limit on cached partitions, because
+each partition uses memory. Next: `fetch`.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ after which any session can be evicted."""
 TOPIC_IDS_SINCE_VERSION = 13
 
 _NONE, FIRST_EPOCH, _LAST = -1, 0, (1 << 31) - 1
-"""Special epochs: no session, a new session, and the last epoch before the epoch wraps around to
+"""The special session epochs: "no session", "new session" and the maximum, which is followed by
 1."""
 
 Key = tuple[str | uuid.UUID, int]

@@ -8,9 +8,10 @@ The timestamp -5 requests the last offset in tiered storage, and -6 requests the
 is not uploaded yet. Both return -1 (unknown), as in Kafka without tiered storage. A partition that
 occurs twice in a request is rejected, as in Kafka.
 
-A stale leader could return an end offset that misses records acknowledged by the new leader. Unlike
-in Kafka, the leader therefore first confirms its leadership with a majority (Raft dissertation
-6.4). Source: KIP-79, KIP-734, KIP-405, KIP-1005, KIP-1023. Next: `context.PartitionView`.
+A stale leader could return an end offset that misses records acknowledged by the new leader. The
+leader therefore first confirms its leadership with a majority (Raft dissertation 6.4). Kafka does
+not make this check. Source: KIP-79, KIP-734, KIP-405, KIP-1005, KIP-1023. Next:
+`context.PartitionView`.
 """
 
 from __future__ import annotations

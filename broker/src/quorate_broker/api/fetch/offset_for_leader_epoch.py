@@ -2,10 +2,10 @@
 
 A consumer requests the end offset of the leader epoch from which it last read. An end offset below
 the consumer's position means that the log was truncated. The consumer then resets its position,
-often to the start of the log. If the requested epoch is newer than this leader's own epoch, the
-leader therefore confirms its leadership with a majority of the replicas before it responds. Without
-this check, a stale leader would make consumers reset their position after they have read from the
-new leader.
+often to the start of the log. A request for an epoch newer than this leader's own may mean that
+another leader has been elected. In that case, this leader confirms its leadership with a majority
+of the replicas before it responds. Without this check, a stale leader would make consumers reset
+their position after they have read from the new leader.
 
 Source: KIP-320. Next: `context.PartitionView.end_offset_of_epoch`.
 """

@@ -1,8 +1,8 @@
 """OffsetFetch (9): a group's committed offsets. From version 8 on, it can query several groups.
 
 A request without topics returns all committed offsets. A partition without a committed offset has
-offset -1 and no error. With `require_stable`, a partition with a pending offset in an open
-transaction gets UNSTABLE_OFFSET_COMMIT, and clients retry.
+offset -1 and no error. With `require_stable`, a partition gets UNSTABLE_OFFSET_COMMIT while an open
+transaction has a pending offset for it. Clients retry this error.
 
 Offsets of a deleted topic are not returned for a new topic of the same name, because the group
 would otherwise skip records of the new topic. Next: `offset_delete`.

@@ -5,7 +5,8 @@
 Most batches are appended immediately. An expensive validation (of compressed records) runs in a
 thread, and later batches for the same partition wait until that validation ends. This keeps batches
 in their order of arrival, which pipelining and idempotent producers depend on. The total size of
-the waiting batches is limited. A batch that exceeds the limit is rejected with a retriable error.
+the waiting batches is limited. A batch that would take the total above the limit is rejected with a
+retriable error.
 Next: `partition.admission`, which validates, then `partition.partition`, which appends.
 """
 

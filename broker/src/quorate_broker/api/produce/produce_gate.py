@@ -23,7 +23,7 @@ class ProduceGate:
         self.is_closed = True
 
     def open(self) -> None:
-        """Resume all waiting connections. A connection waits again if the gate has closed again."""
+        """Open the gate, and resume the waiting connections. Each one rechecks the gate."""
         self.is_closed = False
         waiting, self._waiting = self._waiting, []
         for resume in waiting:

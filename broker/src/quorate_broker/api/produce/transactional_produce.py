@@ -1,7 +1,7 @@
 """Transactional batches in Produce (0): verifies a partition before its first batch is appended.
 
-A partition must be in the producer's open transaction before its first batch is appended. Clients
-of transaction version 2 (Produce v12) let the broker add the partition; older clients add the
+A partition must be added to a transaction before the transaction can write to it. Clients of
+transaction version 2 (Produce v12) let the broker add the partition; older clients add the
 partition themselves, and the broker asks the coordinator to verify that they did. The connection's
 next Produce request starts only after the coordinator has replied, so that a producer's batches
 keep their order.

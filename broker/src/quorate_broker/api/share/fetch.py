@@ -72,7 +72,7 @@ def _find_session(
     sessions, epoch = context.share_sessions, request.share_session_epoch
     if epoch == FIRST:
         if any(one.acknowledgement_batches for topic in request.topics for one in topic.partitions):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "a new session has nothing to acknowledge")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "a new session cannot acknowledge records")
         session = sessions.begin(group_id, member_id, call.connection, context.clock.monotonic_ms())
     else:
         session = sessions.find(group_id, member_id, epoch, context.clock.monotonic_ms())

@@ -4,10 +4,10 @@ A session begins with epoch 0 and a list of all its partitions. Each later reque
 epoch and lists only the changes. Epoch -1 or the end of the connection closes the session, and the
 member's acquired records become available again.
 
-An administrator may reset or delete a group while it has no members. Brokers are not notified, so a
-broker checks the group's state with the coordinator when a member starts a session. The broker also
-checks when a member has sent no request for `PAUSE_MS`, because the member may have been removed
-from the group in that time. Next: `fetch`.
+An administrator may reset or delete a group while it has no members. The partition leaders are not
+notified of this, so each broker checks the group's state with the coordinator when a member starts
+a session. The broker also checks when a member has sent no request for `PAUSE_MS`, because the
+member may have been removed from the group in that time. Next: `fetch`.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ MAX_SESSIONS = 2_000
 """The equivalent of Kafka's `group.share.max.share.sessions`."""
 IDLE_MS = 300_000
 """The idle time after which a session may be evicted to make room for a new session. This removes
-sessions that their clients did not close. A client that is still running has to start a new
-session."""
+sessions that their clients did not close. If the client of an evicted session is still running, it
+has to start a new session."""
 MAX_PARTITIONS = 20_000
 """The limit on the partitions of all sessions together."""
 PAUSE_MS = 5_000

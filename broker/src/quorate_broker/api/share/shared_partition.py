@@ -2,8 +2,9 @@
 
 The share-partition loads its state from the group coordinator and delivers records to members. The
 coordinator persists each acknowledgement before the client gets its response. A new leader
-continues from the persisted state, and redelivers the records that were still acquired. Other
-changes, such as an expired lock, are written soon after they happen. Next: `sessions`.
+continues from the persisted state, and redelivers the records that members had acquired but not
+acknowledged. Other changes, such as an expired lock, are written soon after they happen. Next:
+`sessions`.
 """
 
 from __future__ import annotations
@@ -301,7 +302,7 @@ class SharedPartition:
 
 
 def _cut(whole: Acquired, skipped: Sequence[reading.Batch]) -> Iterator[tuple[Acquired, bool]]:
-    """Split `whole` at the skipped batches. Yields each range, and whether it is skipped."""
+    """Split the offset range `whole` at the skipped batches; yield (range, is_skipped) pairs."""
     at = whole.first
     for one in skipped:
         first, last = max(whole.first, one.first), min(whole.last, one.last)

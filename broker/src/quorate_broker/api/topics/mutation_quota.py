@@ -19,7 +19,7 @@ class MutationQuota:
     """Applies the client's mutation quota to one request."""
 
     def __init__(self, context: QuotaContext, call: Call, refuses_since: int) -> None:
-        """Requests from version `refuses_since` on can be rejected for exceeding the quota."""
+        """`refuses_since` is the first request version that is rejected when over the quota."""
         self._rates = context.quota_manager.mutations
         self._clock = context.clock
         self._client = call.client.principal.name, call.client_id or ""

@@ -4,8 +4,8 @@ Like OffsetCommit, this request goes to the group coordinator. The coordinator f
 its partition of `__consumer_offsets` is part of the transaction, so that the partition gets the
 transaction's marker. Up to version 4 the client has added the partition (AddOffsetsToTxn); from
 version 5 on this handler adds it (KIP-890). Up to version 4, a request that was delayed in the
-network could overwrite newer offsets. The broker closes the connection on which a delayed request
-arrives (see `producer_connections`). Next: `end_txn`.
+network could overwrite newer offsets. To prevent this, the broker closes the connection instead of
+applying the delayed request (see `producer_connections`). Next: `end_txn`.
 """
 
 from __future__ import annotations
@@ -99,9 +99,9 @@ def _refuse_late(context: TransactionContext, call: Call, producer: ProducerIdAn
 def _code_for(error: KafkaError, version: int) -> ErrorCode:
     """Translate an error of the transaction coordinator to a code that producers handle well.
 
-    Retriable errors become COORDINATOR_LOAD_IN_PROGRESS, so that the producer simply retries. Other
-    coordinator errors would make the producer look up the group coordinator again, although that
-    coordinator has not moved.
+    Retriable errors become COORDINATOR_LOAD_IN_PROGRESS, so that the producer simply retries. A
+    code such as NOT_COORDINATOR would make the producer look up the group coordinator again,
+    although that coordinator has not moved.
 
     INVALID_TXN_STATE is fatal for producers. It becomes TRANSACTION_ABORTABLE if the request
     version allows, so that the producer only aborts the transaction.
