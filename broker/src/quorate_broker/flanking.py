@@ -146,7 +146,7 @@ class FlankingNode:
         """Create the authenticator of HTTP clients, or return None if the brokers have no SASL.
 
         Without SASL, credentials cannot be checked. `config.loading.unused_security` rejects a
-        configuration that requires credentials anyway.
+        configuration that requires credentials but has no SASL.
         """
         if not self.settings.client_uses_sasl:
             return None

@@ -1,4 +1,4 @@
-"""Validates changes to cluster-wide and per-broker settings, which `config.dynamic_config` applies.
+"""Validates changes to cluster-wide and per-broker settings. `config.dynamic_config` applies them.
 
 Settings are stored as the strings that users wrote. The metadata leader (Kafka's controller)
 validates all settings of a command together before it writes any of them. If one setting is

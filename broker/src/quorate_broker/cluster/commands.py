@@ -34,7 +34,7 @@ class TopicResults(msgspec.Struct, frozen=True, tag="topic-results"):
 
 
 class SettingsResult(msgspec.Struct, frozen=True, tag="settings-result"):
-    """The current version of the settings, and the problem with each invalid setting by name."""
+    """The current version of the settings. `problems` maps each invalid setting to its error."""
 
     version: int
     problems: dict[str, str] = {}
@@ -188,8 +188,9 @@ class RemoveBroker(msgspec.Struct, Command[Done], frozen=True, tag="remove-broke
 
 
 class RetireLostDisks(msgspec.Struct, Command[Done], frozen=True, tag="give-up-disks"):
-    """Declare the disks of these members permanently lost, so that they are rejected if they
-    return. The brokers remain members and can join with new disks. The command is idempotent."""
+    """Declare the disks of these members permanently lost, so that the cluster rejects the disks if
+    they return. The brokers remain members and can join with new disks. The command is
+    idempotent."""
 
     members: tuple[Member, ...]
 
@@ -232,7 +233,8 @@ class DeleteTopics(msgspec.Struct, Command[TopicResults], frozen=True, tag="dele
     names: tuple[str, ...] = ()
     ids: tuple[str, ...] = ()
     deleted_ms: int = 0
-    """The wall-clock time of a restorable deletion, or 0 to delete the files immediately."""
+    """The wall-clock time of the deletion. If 0, the files are deleted immediately, and the topics
+    cannot be restored."""
 
 
 class RestoreTopic(msgspec.Struct, Command[TopicResults], frozen=True, tag="restore-topic"):
@@ -362,7 +364,8 @@ class ChangeSettings(msgspec.Struct, Command[SettingsResult], frozen=True, tag="
     """Whether every setting that is not in `put` is reset."""
     validate_only: bool = False
     seed: bool = False
-    """Whether these are the initial settings from a file, which are ignored if settings exist."""
+    """Whether these are the initial settings from a file. They are ignored if the cluster has ever
+    stored settings."""
     append: dict[str, str] = {}
     subtract: dict[str, str] = {}
     """The elements to remove from list settings; `append` has the elements to add."""

@@ -1,8 +1,8 @@
 """Stores the users' SCRAM credentials, and validates changes to them (KIP-554).
 
 Only verifiers are stored, which are the keys needed to check a password. Salted passwords do not
-leave the broker that received them. A user name must be unchanged by SASLprep normalization,
-because some clients apply SASLprep and others do not.
+leave the broker that received them. Some clients normalize user names with SASLprep and others do
+not, so a name is rejected if SASLprep would change it.
 
 There are two mechanisms, SCRAM-SHA-256 and SCRAM-SHA-512. A broker that receives a cleartext
 password derives a credential for each, and marks the two credentials as paired. Kafka's API,
@@ -136,7 +136,7 @@ def to_record(user: str, verifier: Verifier) -> records.CredentialSet:
 def alter(
     present: Credentials, command: commands.AlterCredentials
 ) -> tuple[list[records.MetadataRecord], commands.CredentialResults]:
-    """Set and delete credentials; one result for each change, in that order."""
+    """Set and delete credentials. The reply has one result per change, in order."""
     if len(command.changes) > MAX_CHANGES:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"more than {MAX_CHANGES} changes")
     written: list[records.MetadataRecord] = []
@@ -161,8 +161,8 @@ def alter(
 def _find_paired(present: Credentials, change: records.CredentialRecord) -> ScramMechanism | None:
     """Return the mechanism whose paired credential this change must also delete, or None.
 
-    Deleting the SCRAM-SHA-256 credential is an exception. That change only disables the weaker
-    mechanism, so the SCRAM-SHA-512 credential stays.
+    Deleting the SCRAM-SHA-256 credential only disables the weaker mechanism, so the SCRAM-SHA-512
+    credential stays.
     """
     mechanism = ScramMechanism(change.mechanism)
     if isinstance(change, records.CredentialDeleted) and mechanism is ScramMechanism.SHA_256:

@@ -137,7 +137,7 @@ def _replace_missing(image: Image, info: PartitionInfo, load: Counter[int]) -> t
 
 
 def purge(image: Image, command: commands.PurgeTopics) -> Decision:
-    """Purge the requested deleted topics. Other ids are ignored, so the command is idempotent."""
+    """Purge deleted topics. Ids that match no deleted topic are ignored, so a retry is safe."""
     asked = dict.fromkeys(map(uuid.UUID, command.topic_ids))
     written = [records.TopicPurged(str(one)) for one in asked if one in image.deleted_topics]
     return list(written), commands.Done()

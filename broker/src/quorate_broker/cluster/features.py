@@ -30,7 +30,8 @@ GROUP_VERSION = "group.version"
 SHARE_VERSION = "share.version"
 """Level 1 enables share groups (KIP-932)."""
 TRANSACTION_VERSION = "transaction.version"
-"""At level 2, each transaction has its own epoch, and brokers add its partitions (KIP-890)."""
+"""At level 2, each transaction has its own epoch, and brokers add partitions to the transaction on
+the producer's behalf (KIP-890)."""
 KAFKA_4_3 = 30
 """Kafka's level number for `4.3-IV0`."""
 

@@ -28,9 +28,9 @@ metadata log as a learner (a non-voting replica).
 
 The state `copied` means that a member's data directory is a copy, for example one restored from a
 backup. The copy lacks the votes and records that the member acknowledged after the copy was made.
-The member therefore joins in the same way as a new broker. The member continues with its copy only
-if the original disks are not a majority. This is the case in a cluster of one or two brokers, or if
-at least half of the disks are copies.
+The member therefore joins in the same way as a new broker. If the original disks are not a
+majority, however, the member continues with its copy. This happens in a cluster of one or two
+brokers, or if at least half of the disks are copies.
 """
 
 from __future__ import annotations
@@ -61,8 +61,8 @@ class Genesis(msgspec.Struct, frozen=True):
 class SeedState(msgspec.Struct, frozen=True):
     """The state that one seed reports. `seeds` are the node ids of its seed list.
 
-    `resumed` means that, since its last start, the seed has continued from a copied data directory
-    (`TakeOver`). The other seeds still count this seed's disk as a copy.
+    `resumed` means that the seed has taken over a copied data directory (`TakeOver`) and has not
+    restarted since. The other seeds still count this seed's disk as a copy.
     """
 
     node_id: int

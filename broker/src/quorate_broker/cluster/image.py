@@ -132,7 +132,7 @@ class Image:
         self.client_metrics: Mapping[str, Mapping[str, str]] = {}
         """The subscriptions to client metrics. Each change produces a new object."""
         self.defaults = defaults.LATEST
-        """The version of the default settings with which the cluster was formed."""
+        """The version of the default settings. It is fixed when the cluster is formed."""
         self.members: tuple[Member, ...] = ()
         """All admitted brokers in order of id, including those that have not registered yet."""
         self.retired: dict[str, int] = {}
@@ -422,7 +422,7 @@ class Image:
 
     @staticmethod
     def decode(content: bytes) -> Image:
-        """Decode a new image. Raises ValueError if `encode` did not write `content`."""
+        """Decode a new image. Raises ValueError if `content` is not a valid snapshot."""
         image = Image()
         image.restore(content)
         return image

@@ -14,8 +14,8 @@ its incarnation is retired and can never join again. The reason is that the old 
 acknowledged votes and records that the new disk does not have.
 
 No broker may join with the id of a decommissioned broker until that id is recommissioned. Otherwise
-a decommissioned broker that restarts just before it is shut down would rejoin and get replicas, and
-those replicas would be lost at the shutdown.
+a decommissioned broker could restart, rejoin and get new replicas. Those replicas would be lost
+when the broker is finally shut down.
 
 The metadata does not track which brokers are up. The sender of `AdmitBroker` therefore reports
 whether another broker with the same id is still connected. Read next: `image`, which applies the

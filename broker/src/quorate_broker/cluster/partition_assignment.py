@@ -5,9 +5,9 @@
 The metadata stores only the target, not the intermediate steps. The partition's Raft group carries
 out the change: it first adds the new replicas as non-voting learners, and then changes the set of
 voters. The group's leader reports when the change is complete. Until then, every broker that may be
-a member of the group keeps its replica. If a reassignment was cancelled or replaced halfway, the
-brokers of its target (`former`) also keep their replicas, because the Raft group may already have
-added them. Read next: `image`.
+a member of the group keeps its replica. This includes the target brokers of a cancelled or replaced
+reassignment (`former`), because the Raft group may already have added those brokers. Read next:
+`image`.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class PartitionInfo:
 
     @property
     def replicas(self) -> tuple[int, ...]:
-        """The node ids as Kafka shows them: the preferred leader first, leaving replicas last."""
+        """The node ids in Kafka's order: preferred leader first, replicas being removed last."""
         if self.target is None:
             return tuple([one.node_id for one in self.voters])
         return tuple(dict.fromkeys(one.node_id for one in (*self.target, *self.voters)))

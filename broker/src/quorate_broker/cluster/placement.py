@@ -4,7 +4,7 @@ Placement is round robin over the members, and starts at a position that depends
 existing partitions, so that leaders and replicas are spread evenly. Racks take priority: as long as
 a rack has no replica of the partition, the next replica goes there. The functions are pure and
 deterministic. As in Kafka, racks are used only if every broker has a rack, because incomplete rack
-information would spread the replicas less evenly than none.
+information would make the placement less even.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ NO_RACKS: Racks = {}
 
 
 def map_racks(brokers: Iterable[BrokerRegistration]) -> Racks:
-    """Returns the racks by node id, or an empty mapping unless every broker has a rack."""
+    """Returns the racks by node id, or an empty mapping if any broker has no rack."""
     known = {one.node_id: one.rack for one in brokers}
     return {node_id: rack for node_id, rack in known.items() if rack} if all(known.values()) else {}
 
@@ -60,8 +60,8 @@ def choose_broker(
 ) -> int:
     """Choose one of the brokers in `able` for a new replica of a partition.
 
-    `others` are the brokers that hold the partition's other replicas. The rack with the fewest of
-    those replicas is preferred, and within that rack the least loaded broker.
+    `others` are the brokers that hold the partition's other replicas. The function picks the least
+    loaded broker in the rack that has the fewest of those replicas.
     """
     used = Counter(racks.get(node_id, "") for node_id in others)
     return min(able, key=lambda one: (used[racks.get(one, "")], load[one], one))

@@ -48,7 +48,7 @@ class ReplicaState(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def has_anything(self) -> bool:
-        """Whether a group could be recovered from this replica. Its log may be empty."""
+        """Whether a group could be recovered from this replica, possibly with an empty log."""
         return self.is_readable and (self.last_index >= 0 or self.votes)
 
 

@@ -172,8 +172,8 @@ def _order_candidates(
 ) -> Iterator[dict[str, deque[MoveCandidate]]]:
     """Orders the candidates for a move to the broker `taker`.
 
-    Preferred leaders come first if `taker` leads fewer partitions than the average, and last
-    otherwise. Within that order, the most loaded brokers come first.
+    If `taker` leads fewer partitions than the average, preferred leaders come before the other
+    replicas. Otherwise they come after. In both groups, the most loaded brokers come first.
     """
     most = load.first if leads else load.held
     keys = sorted(offers, key=lambda key: (key[0] != leads, -most[key[1]], key[1]))

@@ -1,7 +1,7 @@
 """The records of the metadata log.
 
-Each record is a tagged msgpack map. It is self-describing, so a newer broker may add fields, which
-older brokers skip, and an unknown record type is recognized by its name.
+Each record is a tagged msgpack map. A newer broker may add fields, which older brokers skip. The
+tag names the record type, so a broker can detect a type that it does not know.
 
 Each record type belongs to a feature level, and `FEATURE_LEVEL` is the highest level that this
 version supports. A cluster writes a record only if every broker supports the record's level. Each
@@ -72,7 +72,7 @@ FEATURES = {
 def known(held_at: int) -> int:
     """Return the highest feature level that this broker supports.
 
-    A `held_at` other than 0 is an upper limit on the result.
+    `held_at` is an upper limit on the result; 0 means no limit.
     """
     return min(held_at or FEATURE_LEVEL, FEATURE_LEVEL)
 
@@ -117,8 +117,8 @@ class ClusterFormed(msgspec.Struct, frozen=True, tag="cluster-formed"):
     voters: tuple[Member, ...]
     feature_level: int
     defaults: int = 1
-    """The version of the default settings that the cluster keeps permanently
-    (`config.definitions.defaults`)."""
+    """The version of the default settings (`config.definitions.defaults`). The cluster keeps this
+    version permanently."""
 
 
 class BrokerRegistered(msgspec.Struct, frozen=True, tag="broker-registered"):
@@ -157,8 +157,8 @@ class PartitionsAdded(msgspec.Struct, frozen=True, tag="partitions-added"):
 class TopicDeleted(msgspec.Struct, frozen=True, tag="topic-deleted"):
     """A topic was deleted. Its id is never reused.
 
-    `deleted_ms` is the wall-clock time of a restorable deletion, or 0 if the files are deleted
-    immediately.
+    `deleted_ms` is the wall-clock time of the deletion. If it is 0, the files are deleted
+    immediately, and the topic cannot be restored.
     """
 
     topic_id: str
@@ -292,7 +292,7 @@ class AclsDeleted(msgspec.Struct, frozen=True, tag="acls-deleted"):
 class ClientQuotasChanged(msgspec.Struct, frozen=True, tag="client-quotas-changed"):
     """All quotas of one entity, under Kafka's names. If `limits` is empty, the quotas are removed.
 
-    An empty string in a part of the entity stands for the default (see `quotas.quotas`).
+    An empty `user`, `client_id` or `ip` stands for the default entity (see `quotas.quotas`).
     """
 
     user: str | None = None
@@ -326,8 +326,8 @@ class CredentialDeleted(msgspec.Struct, frozen=True, tag="credential-deleted"):
 
     `user_deleted` means that the whole user was deleted, so brokers close the user's connections.
     In that case the record is written even if the user had no credential for `mechanism`.
-    `user_deleted` is a field instead of a separate record type, because older broker versions
-    ignore unknown fields and no higher feature level is therefore needed.
+    `user_deleted` is a field instead of a separate record type. Older brokers ignore unknown
+    fields, so the field needs no higher feature level.
     """
 
     user: str

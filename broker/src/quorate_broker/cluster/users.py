@@ -4,14 +4,14 @@
     ACLs          the ACLs of the principal User:NAME
     quotas        the quotas of the entity with this user and no client id
 
-A change replaces each of these three parts that it includes, and leaves the other parts unchanged.
+A change may include any of these three parts. Included parts are replaced; the others are kept.
 If any part is invalid, the result for that user is an error, and nothing changes for that user.
 Unchanged values write no records, so a command may be retried.
 
 A user whose three parts are all set to empty is deleted, and its connections are closed. The
 deletion record is written even if nothing is stored for the user, because a user who authenticates
 with a certificate or token may still have open connections. Read next: `credentials`,
-`client_quotas` and `acls`, whose rules apply.
+`client_quotas` and `acls`, which validate the three parts.
 """
 
 from __future__ import annotations

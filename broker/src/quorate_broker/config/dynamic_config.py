@@ -12,10 +12,10 @@ Settings of scope NODE are never read from the cluster metadata. Otherwise, anyo
 the cluster's settings could add themselves to `super.users`. A few NODE settings, such as
 `super.users`, are reloaded when the file changes.
 
-The cluster's settings are stored by name, as the text that users wrote (`Texts`). A broker may not
-recognize a name or a value that a different version has stored. The broker then reports the setting
-(`unknown`, `invalid`) and uses the default. A setting that needs a restart keeps the value that the
-process started with, and is listed in `pending_restart`. Code that keeps a copy of a value
+The cluster's settings are stored by name, as the text that users wrote (`Texts`). A broker might
+not recognize a name or a value that a different version has stored. The broker then reports the
+setting (`unknown`, `invalid`) and uses the default. A setting that needs a restart keeps the value
+that the process started with, and is listed in `pending_restart`. Code that keeps a copy of a value
 registers a callback with `on_change`. Read next: `node/settings/config_publisher`, which registers
 all callbacks.
 """
@@ -93,8 +93,7 @@ class DynamicConfig:
             self._change(cluster)
 
     def reread(self, file: Settings) -> None:
-        """Apply the node-scoped settings that need no restart, after the configuration file has
-        changed."""
+        """From a changed configuration file, apply the NODE settings that need no restart."""
         values = {attribute: getattr(file, attribute) for attribute in _REREAD}
         self.file = dataclasses.replace(self.file, **values)
         self._change(self.cluster)
@@ -129,7 +128,7 @@ class DynamicConfig:
             self._callbacks.setdefault(name, []).append(callback)
 
     def on_any_change(self, callback: Callable[[], None]) -> None:
-        """Call `callback` whenever settings may have changed, after the `on_change` callbacks."""
+        """Call `callback` whenever settings may have changed. `on_change` callbacks run first."""
         self._any_callbacks.append(callback)
 
     def default_of(self, row: Setting) -> object:

@@ -22,7 +22,8 @@ class GroupSetting:
 
     default: Setting
     minimum: Setting | None = None
-    """The broker setting for the minimum. If None, the limits of `default` apply."""
+    """The broker setting for the minimum. If None, the group setting has the same allowed range as
+    the broker setting that supplies its default."""
     maximum: Setting | None = None
 
 
@@ -136,5 +137,5 @@ def _find_limit(name: str, row: GroupSetting, value: int, cluster: Mapping[str, 
 
 
 def normalize(name: str, text: str) -> str:
-    """Returns a valid value in the form in which it is stored."""
+    """Converts a validated value to its stored form."""
     return text.strip() if name in GROUP_CHOICES else str(int(text))

@@ -198,7 +198,7 @@ def find_missing(names: frozenset[str]) -> Iterator[str]:
 
 
 def explain_unknown(name: str) -> str:
-    """Return the error message for an unknown field, without the field's name at its start."""
+    """Return the text that follows an unknown field's name in the error message."""
     near = difflib.get_close_matches(name, list(FIELDS), n=1, cutoff=0.6)
     hint = f"did you mean {near[0]}?" if near else f"fields: {', '.join(FIELDS)}"
     return f"is unknown; {hint}"

@@ -27,7 +27,7 @@ _single_ports = itertools.cycle(random.SystemRandom().sample(_SINGLE_PORTS, len(
 
 @contextlib.contextmanager
 def reserved_options(nodes: int, flanking: int = 0) -> Iterator[plan.Options]:
-    """Options of `quorate-broker dev` with ports that stay reserved within the block."""
+    """Yield options for `quorate-broker dev`. Their ports stay reserved during the `with` block."""
     width = nodes + flanking
     count = PORTS_PER_NODE * width
     source = random.Random(os.urandom(8))

@@ -54,7 +54,8 @@ class Options:
     host: str = HOST
     """Bind address of the listeners for clients; the RPC listeners always use 127.0.0.1."""
     advertise: str = ""
-    """The advertised host, or host:port of node 1. If it is empty, the bind address is used."""
+    """The advertised `host` or `host:port`, where the port is node 1's port. If empty, the bind
+    address is used."""
     data: pathlib.Path | None = None
     restart: bool = False
     overrides: tuple[str, ...] = ()

@@ -52,7 +52,8 @@ def describe(pid: int) -> str:
 
 
 def _stat(pid: int) -> list[str]:
-    """Return the fields of /proc/PID/stat after the process name, which may contain spaces."""
+    """Return the fields that follow the process name in /proc/PID/stat. The name may have
+    spaces."""
     return (_PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()
 
 

@@ -136,7 +136,7 @@ class CommittedOffset(NamedTuple):
     topic_id: uuid.UUID = ZERO_UUID
     """The id of the topic that had this name at the time of the commit; zero if unknown."""
     is_stable: bool = True
-    """False if the offset is omitted because an open transaction may still replace it."""
+    """False if the coordinator withheld the offset, which an open transaction may still replace."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -84,7 +84,7 @@ class Coordinator:
         self.offsets_of_deleted = DeletedTopicOffsets(cluster, self.offsets)
         self._in_transactions = TransactionalOffsets()
         self._deleted: frozenset[uuid.UUID] = frozenset()
-        """The deleted topics whose offsets the next retention check deletes."""
+        """The ids of deleted topics. The next retention check removes their offsets."""
         self.timers = Timers()
         self.classic = classic.ClassicGroups(settings, self.timers, self.offsets, new_member_id)
         self.consumer = consumer.ConsumerGroups(settings, self.timers, cluster, new_member_id)

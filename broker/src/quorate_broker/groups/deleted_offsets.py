@@ -8,7 +8,7 @@ Moving the offsets to another key lets the same groups consume a new topic with 
 group cannot renew these offsets by committing them again, so they are exempt from expiry.
 
 In the key, ID is the topic id, and VERSION is the metadata version at which the offsets were moved.
-A coordinator whose metadata is older than VERSION may not know of the deletion yet, so it leaves
+A coordinator whose metadata is older than VERSION might not know of the deletion yet, so it leaves
 these offsets unchanged. The state changes only when records are replayed. Next: `offsets`.
 """
 

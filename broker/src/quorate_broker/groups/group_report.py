@@ -43,8 +43,8 @@ class ListPositions(GroupCommand["list[tuple[str, list[Position]]]"]):
     """List the committed offsets of all groups, as pairs of a group id and its positions."""
 
     limit: int
-    """The number of committed offsets after which no further group is listed. The last group is
-    still listed with all of its offsets."""
+    """The listing stops once it has this many offsets. The last group is always listed in full, so
+    the reply can exceed the limit."""
 
 
 class Position(NamedTuple):

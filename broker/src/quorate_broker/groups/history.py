@@ -68,7 +68,7 @@ class Idle(NamedTuple):
     partition: int = -1
     offset: int = -1
     is_certain: bool = False
-    """Whether it is certain that the member should have read these records. Without a committed
+    """Whether the member was definitely expected to read the unread records. Without a committed
     offset, a member reads older records only if it has `auto.offset.reset=earliest`, and the broker
     does not know that setting."""
 
@@ -198,7 +198,7 @@ class GroupHistories:
         )
 
     def _measure_idle(self, event: MemberLeft, wall_ms: int) -> Idle:
-        """Measure the member's idle time, and find its partition that has been stalled longest."""
+        """Measure the member's idle time, and find which of its partitions has stalled longest."""
         kept = self._offsets.of(event.group_id)
         polled_ms = self.polled_ms(event.group_id, event.member.member_id)
         last_ms, waiting = polled_ms, []

@@ -134,7 +134,8 @@ def offset_record(key: OffsetKey, value: OffsetValue | None) -> batch.Record:
 
 
 def group_record(group_id: str, value: GroupValue | None) -> batch.Record:
-    """Return the record of a group's last completed generation, or a tombstone for None."""
+    """Return the record of a group's last completed generation, or a tombstone if `value` is
+    None."""
     return batch.Record(
         key=group_records.encode_key(group_records.GroupMetadataKey(group=group_id)),
         value=None if value is None else _group_bytes(value),
@@ -164,7 +165,7 @@ def parse(record: batch.Record) -> Entry | None:
 
 
 def check_length(name: str, code: ErrorCode) -> None:
-    """Raise KafkaError if the id is too long to store. Requests allow longer ids than records."""
+    """Raise KafkaError if the id is too long to store. Ids in requests can exceed that limit."""
     if len(name) * 4 > MAX_STRING_BYTES and len(name.encode()) > MAX_STRING_BYTES:
         raise KafkaError(code, f"id longer than {MAX_STRING_BYTES} bytes")
 

@@ -17,8 +17,8 @@ class Kind(enum.IntEnum):
     """The kinds of deadlines."""
 
     SESSION = 0
-    """The session timeout of a member of a classic group. For a client that has only received its
-    member id so far, this is the timeout for joining with that id."""
+    """The session timeout of a member of a classic group. A client that was just given a member id
+    must also join within this timeout."""
     JOIN = 1
     """The rebalance timeout for members to join."""
     SYNC = 2

@@ -55,7 +55,7 @@ _BINARY = {name.upper(): unicode for name, (_, unicode) in _POSIX.items()} | {
     "WHITESPACE": r"\p{White_Space}",
     "WORD": _WORD,
 }
-"""The binary properties, by the name that follows `Is`. The name is case-insensitive."""
+"""The binary Unicode properties, by their case-insensitive name without the prefix `Is`."""
 _OTHERS = {
     "ASCII": r"\x00-\x7f",
     "L1": r"\x00-\xff",

@@ -105,8 +105,8 @@ def nearest(name: str, names: Iterable[str]) -> str:
 
 
 def nearest_setting(key: str) -> str:
-    """Return the setting that was probably meant, or "". The names that Kafka and Redpanda use are
-    recognized."""
+    """Return the setting that was probably meant, or "". `key` may also be Kafka's or Redpanda's
+    name for the setting."""
     plain = re.sub(r"[_-]", ".", key.lower())
     others = {row.alias: row.name for row in SETTINGS.values()}
     others |= {row.topic_name: row.name for row in SETTINGS.values()} | OTHER_NAMES

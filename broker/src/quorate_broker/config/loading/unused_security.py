@@ -1,7 +1,7 @@
 """Finds security settings that have no effect.
 
-Such settings could make an administrator believe that an unprotected node is secure. Three checks
-prevent the node from starting:
+Such settings could make an administrator believe that an unprotected node is secure. The node
+refuses to start if one of these three checks finds a problem:
 
 - `find_unenforced` finds requirements that the node cannot enforce, such as client certificates on
   a port without TLS.

@@ -1,4 +1,4 @@
-"""Validates a single value and reports every error in it with its line.
+"""Validates a single value, and reports each error with a line number.
 
 `Setting.check` stops at the first error; a list of seeds or listeners may have several errors, on
 different lines. Read next: `load`.

@@ -3,10 +3,9 @@
 The methods of `Group` only keep its fields consistent with each other; `rebalance` decides on
 replies and timeouts. States change according to `states.TRANSITIONS`.
 
-A group is written to the log only while it is Stable or Empty (see `Group.value`). Waiting
-requests, member ids that clients have not used yet, and an unfinished rebalance are therefore lost
-when another broker becomes coordinator. A ticket is the number that identifies a request until its
-reply is sent.
+A group is written to the log only while it is Stable or Empty (see `Group.value`). A change of
+coordinator therefore loses waiting requests, unused member ids and any unfinished rebalance. A
+ticket is the number that identifies a request until its reply is sent.
 """
 
 from __future__ import annotations
@@ -346,7 +345,7 @@ class Group:
 
     @property
     def all_joined(self) -> bool:
-        """Whether all members have joined, and no client still has to join with its new id."""
+        """Whether all members have joined, including clients that were just given a member id."""
         return len(self.joining) == len(self.members) and not self.pending
 
     @property

@@ -190,7 +190,7 @@ class ClassicGroups:
 
 
 def check_join(command: commands.JoinGroup, settings: GroupSettings) -> None:
-    """Raises KafkaError if the JoinGroup request has values that are invalid for any group."""
+    """Raises KafkaError if the JoinGroup request has values that no group would accept."""
     shortest, longest = (
         settings.min_session_timeout_ms,
         settings.max_session_timeout_ms,

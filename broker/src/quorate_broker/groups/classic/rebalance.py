@@ -11,8 +11,9 @@
 The rules are those of Kafka's coordinator: rebalance timeouts (KIP-62), the initial delay
 (KIP-134), static members (KIP-345), required member ids (KIP-394), protocol checks (KIP-559) and
 skipped assignments (KIP-814). There are two differences. When a member repeats a request that is
-still waiting, the earlier request gets REBALANCE_IN_PROGRESS. When a pending member (a client that
-has received a member id but has not joined with it) leaves, a Stable group does not rebalance.
+still waiting, the earlier request gets REBALANCE_IN_PROGRESS. A Stable group does not rebalance
+when a pending member leaves. (A pending member has received a member id, but has not joined with
+it.)
 
 A ticket is the number that identifies a request until its reply is sent. Errors are raised as
 `KafkaError` before anything has changed. Next: `coordinator`.

@@ -127,7 +127,7 @@ def _place_on_least_loaded(
 
 
 def _balance(subscriptions: Subscriptions, owned: dict[str, set[Partition]]) -> None:
-    """Move partitions one at a time to subscribers that own at least two fewer partitions.
+    """Move a partition whenever its owner has at least two partitions more than another subscriber.
 
     The loop terminates because each move makes the members' partition counts more even.
     """

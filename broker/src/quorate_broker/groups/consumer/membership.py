@@ -35,7 +35,7 @@ from quorate_broker.groups.timers import Key, Kind, Timers
 from quorate_broker.groups.topics import ClusterTopics
 
 MOVING_MS = 10_000
-"""How long members get a shorter heartbeat interval after their group has changed. The value is
+"""After a group changes, its members use a shorter heartbeat interval for this long. The value is
 twice the default heartbeat interval, so every member learns of the change within this time."""
 MOVING_INTERVAL_MS = 1_000
 
@@ -201,7 +201,8 @@ class Membership:
     def _group_setting(
         self, group: ConsumerGroup, name: str, default: int, limits: tuple[int, int]
     ) -> int:
-        """Return the group's override of a setting, clamped to `limits`, or else `default`."""
+        """Return the group's override of a setting, clamped to `limits`. If there is no override,
+        return `default`."""
         own = self.cluster.group_configs.get(group.group_id, {}).get(name)
         return default if own is None else min(max(int(own), limits[0]), limits[1])
 

@@ -22,7 +22,7 @@ from quorate_broker.groups.outcome_builder import OutcomeBuilder
 from quorate_broker.groups.topics import ClusterTopics
 
 REGEX_INTERVAL_MS = 10_000
-"""The minimum time between two evaluations of a group's regular expressions when topics change. The
+"""Topic changes cause a group's regular expressions to be evaluated at most once per interval. The
 value is the same as in Kafka."""
 REGEX_REFRESH_MS = 600_000
 """The interval at which regular expressions are evaluated again even if no topic has changed. The

@@ -25,7 +25,7 @@ from quorate_broker.groups.consumer.regex_syntax import ALPHABET, WORD, Assertio
 MAX_LENGTH = 10_000
 """The maximum number of characters in one expression."""
 MAX_COMPARISONS = 1_000_000
-"""The maximum of (expression length * alphabet size), which limits the cost of parsing."""
+"""The limit on the expression's length times the alphabet's size. It bounds the cost of parsing."""
 MAX_STEPS = 10_000
 """The maximum number of steps in the automaton; `(a{100}){10}` has 1,000."""
 MAX_CACHED = 10_000

@@ -10,8 +10,8 @@ Every offset in between has a state; adjacent offsets with the same state form a
 
 Records that were first delivered together form an in-flight batch and are redelivered together, as
 in Kafka. Once a batch has used half of its delivery attempts, it is delivered in smaller and
-smaller parts. This prevents one failing record from causing the other records in its batch to be
-archived. Times are monotonic. Next: `api.share.shared_partition`, which calls this module.
+smaller parts. Otherwise one failing record would cause its whole batch to be archived. Times are
+monotonic. Next: `api.share.shared_partition`, which calls this module.
 """
 
 from __future__ import annotations
