@@ -1,7 +1,7 @@
 """Former names of loggers, which `log.loggers` still accepts.
 
 A new logger is named after its module. Settings and log queries depend on logger names, so a module
-that is moved keeps its old logger name. The module then passes the old name to `logging.getLogger`
+that is moved keeps its old logger name. It does so by passing the old name to `logging.getLogger`
 as a literal.
 """
 

@@ -72,7 +72,7 @@ class TemporaryLevels:
 
     @contextlib.contextmanager
     def suspended(self) -> Iterator[None]:
-        """Restore the configured levels during the block, which may change those levels."""
+        """Lift the overrides during a `with` block, so that it can change the configured levels."""
         temporary = _swap_levels(self._configured)
         try:
             yield

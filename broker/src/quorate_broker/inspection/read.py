@@ -254,8 +254,7 @@ class _Folder:
         return found
 
     def _live_base_offsets(self, known: Checkpoint | None, bases: set[int]) -> set[int]:
-        """Return the base offsets of the log's segments, except segments that are about to be
-        deleted."""
+        """Return the base offsets of the log's segments that are not about to be deleted."""
         if known is None:
             return bases
         claimed = {facts.base_offset for facts in known.segments}

@@ -50,7 +50,7 @@ class SegmentFacts:
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """The state of a log whose entries before `next_index` are all synced."""
+    """The state of a log. All its entries before `next_index` are synced."""
 
     start_offset: int
     base_index: int
@@ -81,7 +81,7 @@ _decoder = msgspec.msgpack.Decoder(Checkpoint)
 
 
 def from_layout(layout: Layout, extra_index: int, extra: bytes) -> Checkpoint:
-    """Returns a checkpoint of the whole layout, which is valid once all entries are synced."""
+    """Returns a checkpoint of the whole log. Write it only after all entries are synced."""
     return Checkpoint(
         start_offset=layout.start_offset,
         base_index=layout.terms.base_index,

@@ -9,8 +9,8 @@
     retired/                         quarantined data: never used again, and never deleted
 
 A new data directory gets a random id, its *incarnation*. Raft identifies a member by node id and
-incarnation, so a broker that has lost its data returns as a new member. The broker gets a new
-incarnation even if node.json has survived.
+incarnation, so a broker that has lost its data returns as a new member. This applies even if
+node.json has survived the loss.
 
 A copy of a directory, such as a restored backup, also gets a new incarnation, because it may lack
 recent votes and records. To detect a copy, node.json stores its own inode number and generation in
@@ -98,7 +98,7 @@ class DataDir:
 
     @classmethod
     def open(cls, disk: Disk, path: str, node_id: int, incarnation: str) -> DataDir:
-        """Take LOCK and read node.json. In an empty directory, create it with this incarnation.
+        """Take LOCK and read node.json. If the directory is empty, create node.json first.
 
         Raises OSError, or DataDirError if:
 
@@ -232,14 +232,14 @@ class DataDir:
         return target
 
     def set_aside(self) -> str:
-        """Put everything under retired/: the next `open` finds an empty directory. Blocking."""
+        """Move all data to retired/, so that the next `open` starts with no data. Blocking."""
         return self._move_to_retired(self.copied or self.node)
 
     def _move_to_retired(self, owner: NodeFile) -> str:
         """Move all data to a new folder under retired/, and return that folder.
 
-        node.json is moved last, so that a crash leaves the directory with its old identity. The
-        cluster then rejects the broker again, and the broker moves the remaining files.
+        node.json is moved last, so that a crash leaves the directory with its old identity. After
+        the restart, the cluster rejects that identity, so the broker moves the remaining files.
         """
         target = self._unused_retired_path(f"node-{owner.node_id}.{owner.incarnation}")
         self._disk.mkdirs(target)

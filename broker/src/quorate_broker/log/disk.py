@@ -433,7 +433,7 @@ def sync_each(disk: Disk, unsynced: Sequence[Unsynced]) -> None:
 
 
 def close_quietly(disk: Disk, handle: int) -> None:
-    """Close a file and ignore errors, because its relevant data is already synced."""
+    """Close a file and ignore errors, because all data that must be kept is already synced."""
     with contextlib.suppress(OSError):
         disk.close(handle)
 

@@ -56,7 +56,7 @@ class EntryCache:
 
     @property
     def pending_entries(self) -> int:
-        """The number of entries that were not yet handed to a job."""
+        """The number of entries that have not been passed to a disk write job yet."""
         return len(self._entries) - self._handed
 
     def append(self, entry: Entry) -> None:
@@ -163,7 +163,7 @@ class EntryCache:
         self._evict(self._written(index))
 
     def _written(self, index: int) -> int:
-        """Returns how many of the oldest entries, up to `index`, were handed to a job."""
+        """Counts the cached entries up to `index` that were passed to a disk write job."""
         return min(self._handed, bisect_right(self._last_indexes, index))
 
     def _evict(self, count: int) -> None:

@@ -314,7 +314,7 @@ class Flusher:
         self._cut = cut
 
     def _encode_after_truncation(self, segment: Segment) -> tuple[IndexWrite, bytes]:
-        """Returns the index and the checkpoint of the log directly after a truncation."""
+        """Returns the segment index and the checkpoint that describe the truncated log."""
         assert segment.index is not None, "the active segment's index is in memory"
         index = IndexWrite(segment, 0, segment.index.encode(0, len(segment.index)))
         known = self._build_checkpoint()

@@ -5,7 +5,7 @@ and the event loop applies its result with `Log.job_done`. A log runs one job at
 modifies only the job, and reads only those fields of a `Segment` that cannot change meanwhile. A
 job has these steps:
 
-1. Write the state machine's snapshot, because later steps may delete the entries that it replaces.
+1. Write the state machine's snapshot first. Later steps may delete the entries that it covers.
 2. Reset (empty the log): write a checkpoint that lists no segments, then delete the segments. If
    the broker crashes in between, recovery deletes them.
 3. Truncation: write a checkpoint that covers only what will remain, delete the later segments
@@ -133,7 +133,7 @@ class Job:
     done: bool = False
 
     def run(self) -> None:
-        """Run the steps in the module docstring. An OSError stops the log permanently."""
+        """Run the steps listed in the module docstring. An OSError stops the log permanently."""
         assert not self.done, "a job runs once"
         assert self.error is None, "a failed job never runs again"
         try:

@@ -1,7 +1,8 @@
-"""Defines the positions that a `Log` passes to the native extension when it lends its end.
+"""The file positions that the native extension needs to read a `Log` and append to it.
 
-During such a *loan*, the extension writes and syncs the active segment. The loan ends when Python
-takes the log back (a *recall*). Until then, Python knows only the first part of the log:
+Python can *lend* a log to the extension. During this *loan*, the extension writes and syncs the
+active segment. The loan ends when Python takes the log back (a *recall*). Until then, Python knows
+only the first part of the log:
 
     | entries that Python knows | entries that the extension has not reported yet |
 

@@ -1,8 +1,8 @@
 """One replica's log. It holds record batches, and Raft's internal entries, which clients never see.
 
 Appends and truncations take effect in memory immediately, and all readers see them. A job in a disk
-thread updates the files afterwards. Only reads of old data can block the event loop. The methods
-divide the work as follows:
+thread updates the files afterwards. The event loop can block only when it reads old data. The
+methods divide the work as follows:
 
     append, truncate_after, checkpoint     change the state in memory
     advance_start, reset, swap, put_state  change the state in memory; each is atomic on disk
@@ -221,7 +221,7 @@ class Log(LogView):
 
     @property
     def checkpoint_index(self) -> int:
-        """The index that `checkpoint_extra` describes; first_index - 1 when there is none."""
+        """The index of the saved replica state, or `first_index - 1` if no state is saved."""
         return max(self._flusher.extra_index, self.first_index - 1)
 
     @property
@@ -391,10 +391,10 @@ class Log(LogView):
     # -------------------------------------------------------------------------------------- lending
 
     def offer_loan(self) -> LogEnd | None:
-        """Returns the log's end for a new loan, or None if the log cannot be lent now.
+        """Returns the log's end, or None if the native extension cannot take over appends now.
 
-        A log with unfinished work cannot be lent. The exception is a running job that only appends
-        to the open active segment.
+        The extension can take over while a job only appends to the open active segment. Any other
+        unfinished work must end first.
         """
         layout = self._layout
         if self.pending_entries or self._lent_write_runs:
@@ -461,7 +461,7 @@ class Log(LogView):
         return -1 if handle is None else handle
 
     def record_allocated(self, size: int) -> None:
-        """Records that the extension has extended the active segment's file to `size` bytes."""
+        """Records that the extension has grown the active segment's file to `size` bytes."""
         self._layout.active.allocated = max(size, self.allocated_bytes)
 
     def append_summary(self, summary: Summary) -> None:

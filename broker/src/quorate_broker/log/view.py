@@ -337,8 +337,8 @@ class LogView:
     ) -> Iterator[SegmentEntry]:
         """Reads and verifies a segment's entries, starting with the entry that holds `index`.
 
-        The disk is read in chunks of about `max_bytes`. `taken` is the caller's list of results,
-        and no further chunk is read once it is not empty.
+        The disk is read in chunks of about `max_bytes`. The caller collects its results in the list
+        `taken`. Once that list has a result, no further chunk is read.
         """
         size = max_bytes + self._layout.index_interval
         try:

@@ -32,7 +32,7 @@ class DnsReadiness:
         self._clock = clock
         self._resolves = finds
         self._alive_since: dict[int, int] = {}
-        """The time since which each broker has been alive, by node id."""
+        """When each live broker became reachable, by node id."""
         self._resolved: set[int] = set()
 
     def is_resolvable(self, node_id: int) -> bool:
@@ -48,7 +48,7 @@ class DnsReadiness:
             await asyncio.sleep(CHECK_INTERVAL_S)
 
     async def refresh(self, image: Image) -> None:
-        """Look up the names of the live brokers that have not resolved yet."""
+        """Look up each live broker's name, unless that name has already resolved."""
         now_ms = self._clock.monotonic_ms()
         alive = [node_id for node_id in image.brokers if self._peers.alive(node_id)]
         self._alive_since = {node_id: self._alive_since.get(node_id, now_ms) for node_id in alive}

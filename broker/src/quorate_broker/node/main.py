@@ -455,7 +455,7 @@ class Node:
         if self.broker is not None:
             self.broker.parts.replica_manager.receive(sender, group, message)
         elif len(self._early) < EARLY_MESSAGES:
-            # Another seed broker has finished forming the cluster before this broker. Keep its
+            # Another seed broker has already finished forming the cluster. Keep its
             # message until the metadata replica is open.
             self._early.append((sender, group, message))
 

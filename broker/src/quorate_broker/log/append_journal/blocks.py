@@ -2,7 +2,7 @@
 
 All numbers are big-endian. Field sizes in bytes are in parentheses.
 
-    file     appends/<number>-<token>.journal: preallocated; blocks from position 0 on
+    file     appends/<number>-<token>.journal: preallocated; the first block is at position 0
     block    CRC-32C of the rest (4), size (4), token (8), sequence number (8), records; then zeros
     record   length of the name (2), length of the data (4), position (8), name, data
 

@@ -1,7 +1,7 @@
 """Manages the files of the append journal while the broker runs.
 
-The append journal is a write-ahead log that all partitions share. A small write is synced in the
-journal, so its segment file can be synced later.
+The append journal is a write-ahead log that all partitions share. A small write to a segment is
+also written to the journal and synced there, so the segment can be synced later.
 
 The writer (the native extension) alternates between two files. When one file is full, a single sync
 of the file system makes its records durable in their segments, and the file can be reused. While
@@ -78,8 +78,7 @@ class JournalWriter(Protocol):
 
 
 class AppendJournal(DiskLayer):
-    """Wraps the disk of the data directory `root`. It only forwards calls until `start` is
-    called."""
+    """Wraps the disk of the data directory `root`. Journaling begins with `start`."""
 
     def __init__(self, inner: Disk, root: str, on_failure: Callable[[OSError], None]) -> None:
         """`on_failure` must stop the broker. It can be called from any thread."""
@@ -103,7 +102,7 @@ class AppendJournal(DiskLayer):
 
     @property
     def has_full_file(self) -> bool:
-        """Whether `reuse_full_files` is due."""
+        """Whether a file is full, so that `reuse_full_files` should be called."""
         writer = self._writer
         return writer is not None and writer.count_usable_journal_files() < FILES
 

@@ -28,11 +28,11 @@ class Contents:
     segments: dict[str, list[Record]] = field(default_factory=dict)
     """The records to replay, by the path of their segment."""
     damage: str | None = None
-    """A description of the damage, if any. Any log may then lack acknowledged records."""
+    """A description of the damage, or None. After damage, any log may lack acknowledged records."""
 
 
 def read_journal(disk: Disk, root: str) -> Contents:
-    """Reads the journal of the data directory `root`, which may have none. Raises OSError."""
+    """Reads the journal of the data directory `root`, if there is one. Raises OSError."""
     contents, folder = Contents(), f"{root}/{blocks.FOLDER}"
     expected: int | None = None
     for name in disk.listdir(folder) if disk.exists(folder) else ():

@@ -202,7 +202,7 @@ class Cleaning:
         return transactions
 
     def _map(self, transactions: Transactions) -> KeyMap:
-        """Builds the key map of the dirty part, from `clean_to` on, until the map is full."""
+        """Adds keys to a new key map until it is full, starting at the offset `clean_to`."""
         keys = KeyMap(self._policy.map_keys, self._clean_to)
         for segment, end in self._region:
             if end <= self._clean_to:

@@ -5,7 +5,7 @@
 Compaction removes records that are superseded by a newer record with the same key. It also removes
 aborted records, records before the log start offset, and records without a key.
 
-A tombstone (a record without a value) takes two compaction runs, or *cleanings*, to remove
+Removing a tombstone (a record without a value) takes two compaction runs, or *cleanings*
 (KIP-534). The first cleaning removes the key's older records, and stamps the batch with a delete
 horizon that is `delete.retention.ms` in the future. A cleaning after that time removes the
 tombstone, on two conditions:

@@ -187,7 +187,7 @@ class KeyMap:
         return not self._newest or len(self._newest) + header.count <= self._capacity
 
     def note(self, base_offset: int, records: Sequence[Record]) -> None:
-        """Adds the next visible records of the log."""
+        """Adds the keys of the next committed or non-transactional records."""
         for record in records:
             if record.key is not None:
                 self._newest[_short(record.key)] = base_offset + record.offset_delta

@@ -87,7 +87,7 @@ class BallastDisk(DiskLayer):
         self._unreported_bytes = size
 
     def count_written(self, size: int) -> None:
-        """Counts written bytes, including writes that bypass this disk."""
+        """Counts written bytes, including writes that bypass this wrapper."""
         self._unreported_bytes -= size
         if self._unreported_bytes <= 0:
             self._unreported_bytes = _UNLIMITED

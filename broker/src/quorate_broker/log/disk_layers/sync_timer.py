@@ -19,7 +19,7 @@ SLOW_MS = 1_000
 
 @dataclass(frozen=True, slots=True)
 class SlowSync:
-    """The path and duration of the slowest of `count` slow syncs."""
+    """The number of slow syncs, and the path and duration of the slowest one."""
 
     path: str
     ms: int

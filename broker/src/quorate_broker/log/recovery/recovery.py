@@ -5,10 +5,10 @@
 2. From the checkpoint on, entries are scanned as long as they are complete and contiguous.
 3. If the scan stops at invalid bytes, the data after them decides what happens. If no valid batch
    follows, a crash interrupted the last write (a torn write), and the rest is truncated. If a valid
-   batch follows, synced data has changed, so the log is marked as corrupt and left untouched. The
-   exception is invalid data in the newest segment that includes an all-zero sector. Disks write
-   sectors in any order, so a crash can leave an unwritten sector before a valid batch. This case
-   also counts as a torn write.
+   batch follows, synced data has changed, so the log is marked as corrupt and left untouched.
+   However, the newest segment is not corrupt if its invalid bytes include an all-zero sector. Disks
+   write sectors in any order, so a crash can leave an unwritten sector before a valid batch. This
+   case also counts as a torn write.
 4. The tail is copied to a new segment file and synced, and the old file is truncated at the
    checkpoint. Syncing the old file would not be enough: after a failed sync, the page cache can
    hold data that the kernel will never write. If there is no space for a copy, the tail stays in
@@ -96,7 +96,7 @@ class Recovered:
 
 @dataclass(slots=True)
 class _Source:
-    """A file with data after the checkpoint. That data starts at `begin` and is valid to `end`."""
+    """A file with data after the checkpoint. The valid part runs from `begin` to `end`."""
 
     base_offset: int
     begin: int

@@ -58,9 +58,10 @@ def data_end(disk: Disk, handle: int, begin: int) -> int:
 def valid_entries(
     disk: Disk, handle: int, place: BatchLocation, term: int, end: int | None = None
 ) -> Iterator[SegmentEntry]:
-    """Yields entries from `place` on, until one is incomplete, out of order or has a lower term.
+    """Yields entries, starting at `place`, as long as they are complete and in order.
 
-    It yields no entry that begins at or after `end` (see `data_end`; default: the end of the file).
+    The scan also stops if the term decreases, or if an entry begins at or after `end` (see
+    `data_end`; default: the end of the file).
     """
     end = disk.size(handle) if end is None else end
     while place.position < end:

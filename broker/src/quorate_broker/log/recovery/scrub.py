@@ -143,7 +143,7 @@ class _Headers:
         self._crc = 0
 
     def note(self, found: SegmentEntry) -> str | None:
-        """Takes the next entry, and returns a description of any mismatch before it."""
+        """Checks the index up to the batch `found`. Returns an error message, or None."""
         what = None
         index = self._index
         if index is not None and self._due < len(index):
@@ -171,6 +171,4 @@ class _Headers:
     def _check(self, expected: int, position: int) -> str | None:
         if self._crc == expected:
             return None
-        return (
-            f"{self._segment.name}: the checksum over the headers before {position} does not match"
-        )
+        return f"{self._segment.name}: batch headers before byte {position} have a wrong checksum"

@@ -19,7 +19,7 @@ from quorate_broker.wire.batch import InternalEntry, InternalKind
 class ControlState:
     """The memberships and log start offsets in a log, each with the Raft index of its entry.
 
-    `base` is the membership before all retained entries. It is the group's initial membership, or
+    `base` is the membership in effect at the log's start. It is the group's initial membership, or
     comes from a snapshot or a deleted entry.
     """
 

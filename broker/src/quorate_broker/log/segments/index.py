@@ -67,7 +67,7 @@ class IndexEntry(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class IndexTail:
-    """The index's state for the batches after its last entry. The checkpoint stores it."""
+    """A summary of the batches after the last index entry. The checkpoint stores it."""
 
     header_crc: int = 0
     max_timestamp: int = NO_TIME  # the greatest timestamp in the whole segment
@@ -150,8 +150,8 @@ class SparseIndex:
         return self.entry(max(0, after - 1))
 
     def cut(self, position: int) -> BatchLocation | None:
-        """Truncate the index, starting with the last entry before `position`. Returns the place of
-        that entry.
+        """Remove the last index entry before `position`, and all later entries. Returns the place
+        that the first removed entry pointed to.
 
         The caller adds the batches between that place and `position` again, to restore the CRC and
         the timestamp.

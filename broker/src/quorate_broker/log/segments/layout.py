@@ -246,7 +246,7 @@ class Layout:
         self.segments[at : at + len(old)] = [new]
 
     def cut(self, index: int, position: int) -> list[Segment]:
-        """Truncates after `index`, which ends at `position`. Returns the dropped segments."""
+        """Truncates the log after `index`, at byte `position`. Returns the dropped segments."""
         keep = max(1, bisect_right(self.segments, index + 1, key=_BASE_INDEX))
         dropped = self.segments[keep:]
         del self.segments[keep:]
@@ -262,7 +262,7 @@ class Layout:
 
 
 def note(segment: Segment, place: BatchLocation, header: BatchHeader, head: Buffer) -> None:
-    """Add an entry to its segment's index. `head` begins with the entry's header bytes."""
+    """Record a batch in its segment's index. `head` begins with the batch's header."""
     assert segment.index is not None, "the active segment's index is in memory"
     with memoryview(head) as view, view[:HEADER_SIZE] as covered:
         segment.index.note(place, covered, batch.newest_ms(header, head))

@@ -78,7 +78,7 @@ def _greatest_in(log: IndexedLog, segment: Segment, end_offset: int) -> int:
 def _record_batches(
     log: IndexedLog, index: int, end_offset: int
 ) -> Iterator[tuple[BatchHeader, memoryview]]:
-    """Yields the batches of client records from `index` on that begin below `end_offset`."""
+    """Yields batches of client records, starting at `index` and stopping at `end_offset`."""
     for _, header, data in log.walk(index, _STEP):
         if header.base_offset >= end_offset:
             return

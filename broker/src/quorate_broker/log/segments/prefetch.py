@@ -1,9 +1,10 @@
 """Prefetch: a disk thread reads old data, so that the event loop does not wait for the disk.
 
-Entries that are not in the log's own cache are read on the event loop, from the kernel's page
-cache. The page cache may not have them, so a disk thread first reads the same bytes and discards
-them. If the thread has to load the segment's index, it hands that index to the event loop. If the
-log changes meanwhile, the prefetch was useless but harmless. Next: `view`.
+If entries are not in the log's own cache, the event loop reads them from the segment file. That
+read is fast only if the kernel's page cache has them. To load them into the page cache, a disk
+thread first reads the same bytes and discards them. If the thread has to load the segment's index,
+it hands that index to the event loop. If the log changes meanwhile, the prefetch was useless but
+harmless. Next: `view`.
 """
 
 from __future__ import annotations

@@ -72,7 +72,7 @@ def explain_invalid_entry(
 
 
 class SegmentReader:
-    """Reads entries of one written segment, in order, from an index entry on."""
+    """Reads the entries of one segment file in order."""
 
     def __init__(self, disk: Disk, segment: Segment, terms: TermTable) -> None:
         assert segment.handle is not None, "the segment must be open"
@@ -94,8 +94,8 @@ class SegmentReader:
         The read starts at the preceding entry of the sparse index. For entries before
         `wanted_from`, only the headers are read. All other entries are verified.
 
-        Each disk read fetches `read_bytes`. `taken` is the caller's list of results: once it is not
-        empty, the reader finishes the current chunk and stops. Raises CorruptLogError, or
+        Each disk read fetches `read_bytes`. The caller collects its results in the list `taken`.
+        Once that list has a result, the reader stops reading from disk. Raises CorruptLogError, or
         DamagedIndexError if only the index is damaged.
         """
         number = self._index.floor_of_index(wanted_from)
@@ -162,7 +162,7 @@ class SegmentReader:
 
     def _check_headers(self, crc: int, due: IndexEntry) -> None:
         if crc != due.header_crc:
-            raise self._corrupt(due.place, "the checksum over the headers before it does not match")
+            raise self._corrupt(due.place, "the preceding batch headers have a wrong checksum")
 
     def _corrupt(self, place: BatchLocation, reason: str) -> CorruptLogError:
         return CorruptLogError(f"{self._name} at {place.position}, offset {place.offset}: {reason}")

@@ -6,11 +6,10 @@ The handler of each request comes from `api.dispatch`. A request that cannot be 
 gets a slot in a queue, and responses are sent from the head of that queue. Requests start in order,
 a few in each turn (iteration) of the event loop (`request_scheduler`).
 
-As in Kafka, a connection handles one request at a time. Pipelining producers depend on one
-exception: a Produce request may start if all requests in progress are also Produce requests. The
-order of records is preserved, because each request appends its records when it starts. Requests
-that may not start yet stay in the receive buffer, and reading pauses when that buffer is full, so
-every queue is bounded.
+As in Kafka, a connection handles one request at a time. However, consecutive Produce requests may
+run concurrently, so that producers can pipeline them. The order of records is preserved, because
+each request appends its records when it starts. Requests that may not start yet stay in the receive
+buffer, and reading pauses when that buffer is full, so every queue is bounded.
 
 An invalid frame or request closes only its own connection. A producer's or consumer's connection
 can be *lent* to the native data path: the Rust extension then serves the socket until it hands the

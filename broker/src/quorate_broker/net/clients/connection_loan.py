@@ -122,8 +122,7 @@ class ConnectionLoan:
         self._is_due = False
         self._lent_ms = self._paused_until_ms = NEVER_MS
         self._waited_ms = 0
-        """If the data path returned the connection with an unanswered request, the time for which
-        that request has already waited."""
+        """How long a request had waited in the data path before it was returned unanswered."""
         self._topics: BoundedMap[uuid.UUID, None] = BoundedMap(MAX_TOPICS)
         self._offsets: Offsets = BoundedMap(MAX_PARTITIONS)
         self._requests_before_return: int | None = None
@@ -150,7 +149,7 @@ class ConnectionLoan:
             known = len(self._topics)
             for data in request.topic_data:
                 self._find_topic(data.name, data.topic_id)
-            if len(self._topics) > known:  # the last loan may have ended only for this topic
+            if len(self._topics) > known:  # the last loan may have ended just to add this topic
                 self._end_backoff()
             self._add(ApiKey.PRODUCE, call, 1 + size // REQUEST_BYTES)
         elif type(request) is FetchRequest and self._count_fetch(call, request, answered):

@@ -77,8 +77,8 @@ class PeerAcceptor:
         if connection is not None and connection.peer is not None:
             # A peer has a control connection and a bulk connection for appends. The loss of the
             # peer is reported when the control connection closes, and again if the bulk connection
-            # closes later. The second report is needed because an append that arrived in between
-            # can make a follower believe that its leader is still alive.
+            # closes later. An append may arrive between these two events. Without the second
+            # report, the follower would then believe that its leader is still alive.
             peer = connection.peer
             if any(other.is_of(peer, CONTROL) for other in self._registry.accepted.values()):
                 return  # the peer is still connected, or has reconnected

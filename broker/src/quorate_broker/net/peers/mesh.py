@@ -5,9 +5,9 @@ heartbeat. The `control` connection carries votes, heartbeats, requests and thei
 periodic status messages (gossip). The `bulk` connection carries appends with their record batches.
 
 A broker sends on the connections that it opened. A response comes back on the connection that
-carried the request. The same is true of the native data path's replies to appends. Both ends know
-each other's node id and incarnation, which is the random id of a broker's data directory. A Raft
-message is dropped if it was meant for a different incarnation of the broker.
+carried the request. The native data path also replies to an append on the connection that carried
+it. Both ends know each other's node id and incarnation, which is the random id of a broker's data
+directory. A Raft message is dropped if it was meant for a different incarnation of the broker.
 
 When a control connection is lost, the node is notified immediately, and the peer does not count as
 alive until there is new traffic. TCP may show a connection as open although the peer's machine or

@@ -93,7 +93,7 @@ class PeerTls:
         """Every mode except `disabled` needs `files`. For `is_native`, see `tls.TlsServer`."""
         self._is_native = is_native
         self.mode = mode
-        """The mode in effect. After a change of the setting, it may still be an earlier mode."""
+        """The mode in effect. It can lag behind a change of `rpc.ssl.mode`."""
         self._node_id = node_id
         self._errors = errors
         self._endpoint = tls.Endpoint(self._report, self._identify, self._report_broken)

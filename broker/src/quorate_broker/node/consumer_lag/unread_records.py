@@ -1,9 +1,9 @@
 """Asks partition leaders how many records follow an offset, and how long those records are
 retained.
 
-A query stays unanswered if the leader times out or runs a version without this request. The
-timestamp of an unread record may require a disk read, so it is looked up only on request. Next:
-`lag_monitor`.
+A query stays unanswered if the leader times out or its version does not support these queries.
+Finding an unread record's timestamp may require a disk read, so the leader does this only if the
+query asks for it. Next: `lag_monitor`.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ YEAR_3000_MS = 32_503_680_000_000
 
 
 class Query(NamedTuple):
-    """A query for the records of a partition from `offset` on."""
+    """A query about a partition's records at or after `offset`."""
 
     topic_id: str
     partition: int

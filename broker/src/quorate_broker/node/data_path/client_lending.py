@@ -1,9 +1,9 @@
 """Tracks the client connections that the native extension serves instead of Python.
 
 Such a connection is *lent* to the extension until Python revokes the *loan* or the extension
-returns the connection. A log is lent while the extension appends to it.
+returns the connection. A log can be lent too, which means that the extension appends to it.
 
-The extension serves a consumer from the state that its partitions had at the start of the loan. If
+When a consumer's connection is lent, the extension gets a copy of each partition's state. If
 that state changes, this module revokes the loan in the same event loop iteration. The state
 consists of the leader, the log start offset and the current loan of the log. If the log is not
 lent, the state also includes the high watermark and the last stable offset. Next:

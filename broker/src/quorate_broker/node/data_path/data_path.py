@@ -128,7 +128,7 @@ class DataPath:
         last write has ended."""
         self._loan_ids: dict[Partition, int] = {}
         self._writing_since_ms: dict[int, int] = {}
-        """The time since which each recalled loan has been waiting for its last write."""
+        """When each recalled loan began to wait for its last write."""
         self._loop = asyncio.get_running_loop()
         self._next_round: asyncio.TimerHandle | None = None
         self._loop.add_reader(self._path.fileno(), self._take_events)
@@ -233,7 +233,7 @@ class DataPath:
             partition.recall_loan()
 
     def _takes_acks_all(self, partition: Partition) -> bool:
-        """Whether acks=all writes are accepted, by the rule of `api.produce.batch_appender`."""
+        """Whether acks=all writes are accepted. `api.produce.batch_appender` uses the same rule."""
         parts = self._parts
         spec = parts.replica_manager.spec_of(partition)
         topic = None if spec is None else parts.controller.image.topics_by_id.get(spec.topic_id)

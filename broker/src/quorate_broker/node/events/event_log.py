@@ -24,7 +24,7 @@ EXAMPLES = 3
 
 
 class Kind(enum.Enum):
-    """The kinds of events. Each value is the text of the summary line and the log level."""
+    """The kinds of events. Each value is a pair: the summary line's text and its log level."""
 
     LEADER = "more partitions have a new leader", logging.INFO
     LEADER_LOST = "more partitions lost their leader", logging.WARNING

@@ -1,7 +1,7 @@
 """Logs elections, lost leaders, lost quorums and moved replicas.
 
     leader lost          a local follower's leader timed out, and an election begins
-    leader               a local replica became leader, or a remote replica did after a logged loss
+    leader               a local replica was elected, or another broker replaced a lost leader
     quorum lost          the leader steps down because no majority answers, or no leader is elected
     replicas changed     `membership.membership_reconciler` has moved a replica
 
@@ -37,7 +37,7 @@ class _LastState:
     serves: bool = False
     last_leader_id: int = NO_LEADER
     since_ms: int = 0
-    """The time since which the partition has had no leader."""
+    """When the partition became leaderless."""
     is_reported: bool = False
     """Whether the missing leader has been logged."""
 

@@ -107,7 +107,7 @@ class DiskSpaceMonitor:
         self._held_since_ms: int | None = None
         """The time at which free space fell below twice the reserve, or None if more is free."""
         self._expected_bytes = 0
-        """The free space that is expected when the next measurement is due."""
+        """The expected free space at the next measurement."""
         loop = asyncio.get_running_loop()
         disk.on_full = lambda: _call_soon(loop, self._on_disk_full)
         disk.on_written = lambda: _call_soon(loop, self._measure_soon)
