@@ -58,7 +58,7 @@ MANAGED_ELSEWHERE: Final = Gauge(
 )
 UNSEEN_NAMESPACES: Final = Gauge(
     "quorate_operator_unseen_namespaces",
-    "Number of watched namespaces that the operator cannot list",
+    "Number of watched namespaces whose resources the operator cannot list",
 )
 BROKER_ANSWERS: Final = Counter(
     "quorate_operator_broker_answers_total", "Watch requests to brokers, by result", ["result"]

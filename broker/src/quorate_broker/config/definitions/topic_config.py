@@ -313,7 +313,7 @@ _TOPIC_ONLY = (
         default=MAX_INT64,
         doc=(
             "Number of bytes that can accumulate in memory before the broker starts to sync them"
-            " to disk. Applies only if write.caching=true. The sync starts at 1 MiB at the latest,"
+            " to disk. Applies only if write.caching=true. The broker waits for at most 1 MiB,"
             " even if the value is higher"
         ),
         scope=Scope.TOPIC,
