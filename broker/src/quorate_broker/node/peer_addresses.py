@@ -5,9 +5,9 @@ metadata, outdated addresses could never be corrected: changing the metadata req
 the brokers to be connected.
 
 Brokers also announce their own addresses in their periodic status messages (gossip). An announced
-address is used if its broker is not in the local metadata yet. Otherwise this broker could never
-catch up with a metadata leader that has joined recently. To catch up, this broker must reply to the
-leader, and it can reply only on a connection that it has opened itself. Read next:
+address is used if its broker is not in the local metadata yet. This matters when the metadata
+leader has joined recently. This broker can catch up only if it replies to the leader. Replies use a
+connection that this broker opens, so it needs the leader's address first. Read next:
 `net.peers.peers`.
 """
 
@@ -32,8 +32,7 @@ class PeerAddresses:
         self._retired = 0
 
     def update(self, image: Image) -> None:
-        """Pass on the broker addresses in `image`, and the removed members that must be
-        rejected."""
+        """Update the broker addresses from `image`, and reject connections from removed members."""
         if len(image.retired) != self._retired:
             self._retired = len(image.retired)
             self._peers.retire(
@@ -49,7 +48,7 @@ class PeerAddresses:
             del self._sent[node_id]
 
     def add_from_gossip(self, node_id: int, address: tuple[str, int], image: Image) -> None:
-        """Records an address that another broker reported."""
+        """Record the address that a broker has announced for itself."""
         known = node_id in self._seeds or node_id in image.addresses
         if not known and self._sent.get(node_id) != address:
             self._from_gossip.add(node_id)

@@ -123,7 +123,7 @@ class PeerRequests:
     async def serve(self, method: str, body: bytes, bulk: memoryview) -> bytes:
         """Serve a request and return the response body. Raises KafkaError."""
         if method not in SERVED:
-            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, f"no method {method!r} between brokers")
+            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, f"unknown RPC method {method!r}")
         if method == formation.METHOD:
             return msgspec.msgpack.encode(self._formation.state)
         if self._parts is None or self._flanking_nodes is None or self._transfers is None:

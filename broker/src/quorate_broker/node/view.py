@@ -1,8 +1,8 @@
 """Implements `admin.app.AdminView`, the Admin API's interface to the broker.
 
-The overview (a summary of the cluster's state) is rebuilt after events, at most once per interval
-(`scan_interval`). Its version changes only when its contents change, and long polls wait for a new
-version. Read next: `admin.app`.
+The overview (a summary of the cluster's state) is rebuilt when something may have changed, at most
+once per interval (`scan_interval`). Its version changes only when its contents change, and long
+polls wait for a new version. Read next: `admin.app`.
 """
 
 from __future__ import annotations

@@ -2,11 +2,11 @@
 
 `admit` takes a client's bytes, the topic's rules and the current time, and returns the batch to
 append. It raises an error if the batch is invalid. The rules are those of Kafka's LogValidator:
-there must be one batch with a valid checksum and exactly as many complete records as its header
-says. Each record needs a timestamp within the topic's bounds, and a key if the topic is compacted.
-The header's maximum timestamp is always recomputed, because retention and searches by timestamp
-depend on it. `admit` also applies the topic's settings: it sets the timestamp for LogAppendTime,
-and recompresses the batch for a topic with its own `compression.type`.
+the bytes must hold exactly one batch, with a valid checksum. The number of complete records must
+match the count in its header. Each record needs a timestamp within the topic's bounds, and a key if
+the topic is compacted. The header's maximum timestamp is always recomputed, because retention and
+searches by timestamp depend on it. `admit` also applies the topic's settings: it sets the timestamp
+for LogAppendTime, and recompresses the batch for a topic with its own `compression.type`.
 
 This module uses no event loop and no thread. `api.produce.batch_appender` calls `admit`, and does
 so in a separate thread if the batch is expensive to check. Next: `wire.walker`.
@@ -30,9 +30,11 @@ from quorate_broker.wire.limits import LIMITS
 
 NO_TIMESTAMP = -1
 MAX_ERRORS = 1_000
-"""The maximum number of record errors in a response. Clients treat the whole batch as rejected."""
+"""The maximum number of record errors in a response. Clients treat the whole batch as rejected,
+however many errors are listed."""
 MAX_RENUMBERED = 100_000
-"""The maximum number of records in a batch whose offset deltas are renumbered."""
+"""A batch with non-consecutive offsets is renumbered if it has at most this many records, and
+rejected otherwise."""
 CHEAP_RECORDS, CHEAP_BYTES = 2_000, 64 * 1024
 """The limits for checking a batch on the event loop. `CHEAP_BYTES` applies only to batches that
 have to be decompressed or recompressed."""

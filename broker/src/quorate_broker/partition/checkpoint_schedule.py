@@ -68,5 +68,5 @@ class CheckpointSchedule:
         return is_long and now_ms >= self._last_ms + MIN_PAUSE_MS
 
     def restart(self, now_ms: int) -> None:
-        """Restarts the interval, because a checkpoint was due."""
+        """Starts the next checkpoint interval."""
         self._last_ms = now_ms

@@ -1,14 +1,15 @@
 """The state that a partition derives from its log: producer sequence numbers and transactions.
 
-    append -> record      truncate -> rollback      committed and on disk -> settle
+The replica calls `record` after an append, `rollback` after a truncation, and `settle` when entries
+are committed and on disk.
 
 The settled index is the last index that is committed and on disk. `snapshot` returns the state as
 of that index. This state is stored in every checkpoint of the log, because retention deletes the
 entries that the state was derived from. The state is also part of the snapshots for followers.
 
-The snapshot has two formats. Format 1 is a list of producers. It is the only format that broker
-versions without transaction support can read, and is written as long as there are no transactions.
-Format 2 begins with its format number.
+The snapshot has two formats. Format 1 is a list of producers. It is written as long as the
+partition has no transactions, because broker versions without transaction support can read only
+this format. Format 2 begins with its format number.
 """
 
 from __future__ import annotations
@@ -105,7 +106,7 @@ class DerivedState:
             self.transactions.record(header, base_offset, last_index)
 
     def describe_producers(self, offset_of: Callable[[int], int]) -> list[ProducerState]:
-        """Describes all producers. `offset_of` returns the last offset up to a log index."""
+        """Describes all producers. `offset_of` converts a log index to an offset."""
         found = []
         numbered = self.sequences.producers()
         for producer_id in numbered.keys() | self.transactions.producers.keys():

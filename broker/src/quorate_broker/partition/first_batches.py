@@ -1,8 +1,8 @@
 """Decides whether to accept the first batch of a producer that the partition does not know.
 
 A producer's first batch may have any sequence number, because the topic may have been recreated, or
-the producer may have expired. However, the producer may also have sent two batches, A and B, of
-which a broker has just rejected A. If the leader now accepted B as the first batch, the retry of A
+the producer may have expired. But suppose that the producer has sent batch A and then batch B, and
+that a broker has just rejected A. If the leader now accepted B as the first batch, the retry of A
 would arrive out of order.
 
 The leader cannot know whether a previous leader has rejected an earlier batch, so it relies on the
@@ -10,9 +10,9 @@ order of the client's retries. A client retries a batch only after it has retrie
 unacknowledged batches on the same connection. (The Java client retries only the earliest batch.
 librdkafka and franz-go wait for the old leader's responses before they switch to the new leader.
 Other clients have only one batch in flight.) So if a batch arrives for the second time, and no
-earlier batch arrived in between, it is the producer's earliest unacknowledged batch. The leader
-therefore rejects an unknown producer's batch once if its sequence number is not 0, and accepts the
-retry.
+earlier batch arrived in between, it is the producer's earliest unacknowledged batch. If an unknown
+producer does not start at sequence number 0, the leader therefore rejects the batch the first time
+and accepts the retry.
 
 Kafka accepts any first sequence number immediately (KIP-360), and so sometimes reorders batches.
 The drawback of Quorate's approach is that the producer's first batch is delayed by its retry
@@ -32,7 +32,7 @@ _MAX_BATCHES = 5
 _MAX_ATTEMPTS = 8
 """The number of consecutive attempts after which a batch is accepted despite `require_again`.
 Without this limit, one client that keeps sending oversized batches could block other producers
-forever."""
+forever, because each rejection calls `require_again`."""
 _SEQUENCES = 1 << 31
 
 

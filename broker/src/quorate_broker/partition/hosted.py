@@ -1,11 +1,11 @@
 """Runs state machines, such as the group coordinator, that store their state in a partition.
 
 `Host` runs a `StateMachine` while this node leads the partition. It replays the log to its end, and
-then handles commands one at a time. The records that a command produces are appended as one batch,
-and are applied before they are committed, so that the next command sees the current state. Replies
-wait until all entries appended so far are committed. When the node loses leadership, it drops the
-machine and fails all pending commands, and the next leader builds its own machine from the log.
-(Kafka's CoordinatorRuntime does the same.)
+then handles commands one at a time. The records that a command produces are appended as one batch.
+The state machine applies them without waiting for the commit, so that the next command sees the
+current state. Each reply waits until all entries appended before it are committed. When the node
+loses leadership, it drops the machine and fails all pending commands, and the next leader builds
+its own machine from the log. (Kafka's CoordinatorRuntime does the same.)
 
     follower --serving--> loading --log replayed--> active --leadership lost--> follower
                              ^                         |
@@ -110,9 +110,9 @@ class _Reader:
     def _begin(self) -> None:
         """Restore the log's snapshot if it is ahead of the records read so far.
 
-        A target that cannot restore snapshots is built from the remaining records, as Kafka's group
-        coordinators are built from a compacted log. For other targets, a missing record raises
-        _RecordDeleted.
+        If the target does not support snapshots, it is built from whatever records the log still
+        has, as Kafka's group coordinators are built from a compacted log. If it does support them,
+        a gap between the snapshot and the log start raises _RecordDeleted.
         """
         if not isinstance(self._target, SnapshotRestorer):
             self.next_offset = max(self.next_offset, self._partition.state.start_offset)
@@ -177,7 +177,7 @@ class Follower:
     def __init__(
         self, partition: Partition, target: RecordApplier, applied: Callable[[], None]
     ) -> None:
-        """Raises ValueError when the log's state cannot be read."""
+        """Raises ValueError when the log's snapshot cannot be read."""
         self._partition = partition
         self._target = target
         self._applied = applied
@@ -397,7 +397,7 @@ class Host:
     def _without_late_producer(self, outcome: Outcome) -> Outcome:
         """Rejects the records of a producer that was fenced or whose transaction has ended.
 
-        Such records would begin another transaction, which would never end.
+        Such records would open a hanging transaction.
         """
         if outcome.producer is None or not outcome.records:
             return outcome
@@ -512,7 +512,7 @@ class Host:
 
     def _reload(self) -> None:
         """Reloads the machine after a rejected append, if this node still leads. A timer calls this
-        method, because there may be no other event that triggers the reload."""
+        method, because otherwise nothing might trigger the reload."""
         self._timer = None
         self._changed()
 

@@ -9,12 +9,13 @@ This module does no I/O.
         +----- recall -----+     returns unreported entries, follower progress, open requests
 
 A log is lent at its first append, and stays lent while it is idle. The extension handles only the
-common cases: the first batch of a new producer, the next batch of a producer that this replica has
-already checked, or, on a follower, the next append request from the leader. For any other input,
-the replica recalls the loan immediately, and then handles the input in Python.
+common cases. On a leader, these are the first batch of a new producer, and the next batch of a
+producer that Python has already checked. On a follower, it handles the leader's next append
+request. For any other input, the replica recalls the loan immediately, and then handles the input
+in Python.
 
-The replica decides where a transaction begins and ends. It appends the transaction's first batch
-and commit marker through the extension. An abort marker recalls the loan. Next: `raft.lending`,
+Python decides where a transaction begins and ends. It appends the transaction's first batch and
+commit marker through the extension. An abort marker recalls the loan. Next: `raft.lending`,
 `log.lending`, `node.data_path.data_path`.
 """
 
@@ -47,7 +48,7 @@ if TYPE_CHECKING:
     from quorate_native import Appended, Report, Waiter
 
 WANTED_MS = 10_000
-"""For this time after its last append, a log qualifies for a loan. After a recall, most logs are
+"""How long after its last append a log still qualifies for a loan. After a recall, most logs are
 therefore lent again without waiting for another append."""
 SHORT_LOAN_MS = 1_000
 LEAST_PAUSE_MS, MOST_PAUSE_MS = 20, 5_000
@@ -83,7 +84,7 @@ class LoanOutputs:
 
 
 class Boundary(NamedTuple):
-    """The first batch or the marker of a transaction, which was appended during a loan."""
+    """A batch that began or ended a transaction during a loan."""
 
     epoch: int
     is_open: bool
@@ -225,8 +226,8 @@ class Lender:
         return None if self.loan is None else self.loan.boundaries.get(producer_id)
 
     def receive(self, sender: Peer, message: Message) -> Message | None:
-        """Passes a Raft message to the extension. Returns None if the extension has handled it
-        completely, and otherwise the message that Python's Raft code has to handle."""
+        """Passes a Raft message to the extension. Returns the message that Python's Raft code still
+        has to handle, or None if the extension has handled it completely."""
         loan = self.loan
         if loan is None:
             return message

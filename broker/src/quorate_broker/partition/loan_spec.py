@@ -72,12 +72,11 @@ class Limits(NamedTuple):
     lag_bytes: int
     """How many bytes the local disk or a follower may lag behind."""
     stall_ms: int
-    """A follower counts as lagging if it has not received an entry after `stall_ms`, which is
-    Raft's retry interval. The loan ends when an entry has waited four times `stall_ms` to be synced
-    or committed."""
+    """Raft's retry interval. A follower counts as lagging if an entry takes longer than this to
+    reach it. The loan ends if an entry takes four times as long to be synced or committed."""
     idle_ms: int
-    """The time without a new entry after which the loan ends, so that the idle Raft group can stop
-    its heartbeats. This limit does not apply to a group that uses `raft.shared_heartbeats`."""
+    """The loan ends after this long without a new entry, so that the idle Raft group can stop its
+    heartbeats. This limit does not apply to a group that uses `raft.shared_heartbeats`."""
 
 
 class NextBatch(NamedTuple):
@@ -157,7 +156,7 @@ def choose_lease_ms(raft: RaftSettings) -> int:
 
 
 def choose_contact_timeout_ms(raft: RaftSettings) -> int:
-    """Returns how long another broker may send nothing before it counts as unreachable.
+    """Returns how long after its last message another broker counts as unreachable.
 
     This time is shorter than the election timeout, so a follower notices an unreachable leader
     before an election is due.

@@ -77,9 +77,8 @@ class Partition:
         self._rounds = Waiters()
         self._round_due: list[Waiter] = []
         self._watchers: dict[Callable[[], None], bool] = {}
-        """The callbacks that run when the high watermark or the leader changes. Each callback maps
-        to a flag that says whether the native extension must report each commit immediately for
-        this callback."""
+        """The callbacks that run when the high watermark or the leader changes. Each value is the
+        `is_urgent` argument of `add_waiter`."""
         self._verifications = Verifications()
         self._known_term = replica.state.term
         self._in_sync: frozenset[int] = frozenset()
@@ -240,11 +239,11 @@ class Partition:
         self._ports.traffic.fetched_bytes += size
 
     def _read_records(self, offset: int, max_bytes: int, end: int) -> list[memoryview]:
-        """Reads batches, and skips those at the beginning that have no records.
+        """Reads batches, and skips any leading empty batches.
 
         Some clients make no progress if a response contains only batches that compaction has
-        emptied. A response therefore consists of empty batches only at the end of the log, where no
-        batch with records follows.
+        emptied. Leading empty batches are therefore returned only if no batch with records follows
+        them.
         """
         first = read = self.scan(offset, max_bytes, end)
         while read and batches.is_empty(read[0]):
@@ -255,7 +254,7 @@ class Partition:
         return read or first
 
     def prefetch(self, offset: int, max_bytes: int) -> asyncio.Future[None] | None:
-        """Have a disk thread read old data into memory. Returns None if `read` need not wait.
+        """Have a disk thread read old data into memory. Returns None if no prefetch is needed.
 
         The future also completes after a disk error. The next `read` then reports the error.
         """
@@ -441,8 +440,8 @@ class Partition:
     def close(self) -> None:
         """Stops the replica, and fails all waiting requests. The caller closes the log.
 
-        Pending writes are still started, because entries must not reach the disk unless their term
-        is also stored.
+        Pending writes are still started. Otherwise entries could reach the disk without their term
+        being stored.
         """
         if self._closed:
             return
@@ -645,7 +644,7 @@ class Partition:
             return
         self._reported_failure = error
         self._fail_waiters(_as_kafka(error))
-        self._loop.call_soon(self._notify_watchers)  # later, as a watcher may be the caller
+        self._loop.call_soon(self._notify_watchers)  # deferred: a watcher may be the caller
         self._ports.partition_failed(self, error)
         self.kick()
 
@@ -661,8 +660,9 @@ class Partition:
 def _as_kafka(error: BaseException) -> KafkaError:
     """Returns the error for writes to a failed replica.
 
-    If the disk is full, the client gets that reason, because there may be no other replica. After
-    any other error, another replica will become the leader.
+    A full disk is reported as a storage error, because there may be no other replica to take over.
+    Any other failure is reported as NOT_LEADER_OR_FOLLOWER, so that the client looks for the new
+    leader.
     """
     if isinstance(error, OSError) and error.errno in FULL:
         return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the broker's disk is full; try again")

@@ -45,10 +45,10 @@ class SequenceGapError(KafkaError):
     """The sequence number is too high, because earlier batches are still in flight or were just
     rejected.
 
-    The producer then retries all these batches automatically, once it gets the response for the
-    first batch. Returning OUT_OF_ORDER_SEQUENCE_NUMBER would do harm: librdkafka would bump its
-    epoch and renumber its retries to other partitions, which could then no longer recognize those
-    retries as duplicates.
+    If an earlier batch was rejected, the producer automatically retries it and all later batches.
+    Returning OUT_OF_ORDER_SEQUENCE_NUMBER would do harm: librdkafka would bump its epoch and
+    renumber its retries to other partitions, which could then no longer recognize those retries as
+    duplicates.
     """
 
 

@@ -13,8 +13,8 @@ from quorate_broker.log.log import Log
 from quorate_broker.log.segments.prefetch import Prefetch
 
 _MAX_READ = 16
-"""The maximum number of finished prefetches that are remembered. A prefetch stays unused if its
-follower has left or needs other entries."""
+"""The maximum number of finished prefetches that are remembered. The limit is needed because a
+prefetch is never used if its follower has left or needs other entries."""
 
 
 class ReadAhead:

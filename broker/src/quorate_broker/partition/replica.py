@@ -1,7 +1,7 @@
 """One replica of one partition: a Raft member, its log, and the state derived from the log.
 
-The replica does no I/O. `partition.partition` (asyncio) and the simulator (`testkit/`) are its
-drivers. Both call it in the same sequence:
+The replica does no I/O. A *driver* does the I/O for it: either `partition.partition` (asyncio) or
+the simulator (`testkit/`). Both call it in the same sequence:
 
     inputs      receive, tick, propose, hard_state_synced, job_done, fail, ...
     `drain`     send `messages`; journal `hard_state`, then call hard_state_synced;
@@ -289,8 +289,8 @@ class Replica:
 
     @keeps_loan
     def record_read(self, now_ms: int, is_from_disk: bool = False) -> None:
-        """Records that Python has read this log, so that the batches that the extension appends
-        next are cached for further reads."""
+        """Records that Python has read this log, so that the extension's next batches are cached
+        for further reads."""
         self._lender.record_read(now_ms, is_from_disk)
 
     def lent_write_done(self, error: OSError | None) -> None:
@@ -320,7 +320,8 @@ class Replica:
 
         Raises KafkaError: NOT_LEADER_OR_FOLLOWER, or OFFSET_OUT_OF_RANGE if `offset` is above the
         high watermark. Nothing is appended if the log already starts at `offset`, or if an earlier
-        entry already requests the move. The returned index then covers those earlier entries.
+        entry already requests the move. The returned index is then the commit index, or the index
+        of the last pending move.
         """
         self._check_corruption()
         raft = self._raft
@@ -411,8 +412,8 @@ class Replica:
     def start_read_index(self, now_ms: int) -> int:
         """On the leader, starts a round of heartbeats that confirms the leadership (ReadIndex).
 
-        The leadership is confirmed once `quorum_contact_ms` reaches the returned value, which never
-        happens on a follower. One round serves all reads that wait for it.
+        The leadership is confirmed once `quorum_contact_ms` reaches the returned value. On a
+        follower, it never does. One round serves all reads that wait for it.
         """
         return self._raft.start_read_index(now_ms)
 
@@ -558,8 +559,8 @@ class Replica:
             self._first_batches.refuse(header)
 
     def _find_duplicate(self, header: BatchHeader) -> Written | None:
-        """Returns the earlier batch that this batch duplicates, or None. Raises KafkaError if this
-        batch follows a rejected batch."""
+        """Returns the earlier batch that this batch duplicates, or None. Raises KafkaError if the
+        batch cannot be accepted, for example because it is out of order."""
         try:
             return self._derived.check(header)
         except UnknownProducerError:
@@ -626,7 +627,7 @@ def _find_corruption(log: Log, hard_state: HardState) -> str | None:
     if log.corrupt is not None:
         return log.corrupt
     if log.last_term > hard_state.term:
-        return f"entries of term {log.last_term}, but the journal ends at {hard_state.term}"
+        return f"the log has term {log.last_term}, but the vote journal has term {hard_state.term}"
     return None
 
 

@@ -171,7 +171,8 @@ class ReplicaState:
         """On the leader, the monotonic time at which a majority last confirmed the leadership.
 
         Another leader may have been elected since that time, because a follower that loses its
-        connection may vote immediately. A read that must not be stale uses `start_read_index`.
+        connection to the leader may immediately vote for another replica. A read that must not be
+        stale uses `start_read_index`.
         """
         return self._raft.quorum_contact_ms
 
@@ -217,7 +218,7 @@ class ReplicaState:
 
     @property
     def writing_loan(self) -> int | None:
-        """The id of a loan that has ended while its last write is still running, or None."""
+        """The id of an ended loan whose last write is still running, or None."""
         return self._lender.writing_loan
 
     @property

@@ -2,10 +2,10 @@
 hosted state machine.
 
 The leader sends a snapshot to a follower that needs entries which the leader has already deleted.
-The follower discards its log, and continues at the leader's first entry. The producer state and the
-state machine's state may be newer than that entry. The follower then receives entries that the
-snapshot already includes, and must not apply them twice: `producers.record` skips such batches, and
-a state machine's host skips the records that its state covers.
+The follower discards its log, and continues at the leader's first entry. The states in the snapshot
+may already reflect later entries. The follower still receives those entries, and must not apply
+them twice: `producers.record` skips such batches, and a state machine's host skips the records that
+its state covers.
 """
 
 from __future__ import annotations

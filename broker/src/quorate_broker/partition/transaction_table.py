@@ -80,15 +80,14 @@ class TransactionTable:
         transactions that are open, or whose marker may still be truncated.
         """
         self._ended: deque[tuple[int, int]] = deque()
-        """The marker's index and the first offset of each transaction in `_begun` that has
-        ended."""
+        """(marker index, first offset) for each ended transaction in `_begun`."""
         self._aborted: list[AbortedTransaction] = []
         self._undo: deque[tuple[int, int, TransactionalProducer | None]] = deque()
         self._covered_index = -1
         """The snapshot covers the entries up to this index, which may be ahead of the log."""
         self._covered_first: dict[int, int] = {}
-        """Maps a producer id to the first offset of its transaction that is open at the end of the
-        log. This map is needed only while the snapshot is ahead of the log."""
+        """For each producer id, the first offset of its open transaction according to the log. This
+        map is needed only while the snapshot is ahead of the log."""
 
     def begin(
         self, producers: Iterable[TransactionalProducer], aborted: Iterable[AbortedTransaction]
@@ -249,8 +248,8 @@ class TransactionTable:
     def _restore_aborted(self, producer_id: int, first: int, last: int, index: int) -> None:
         """Adds an aborted transaction that the snapshot lacks.
 
-        A replica drops an aborted transaction once compaction has removed its records, so its
-        snapshot does not list the transaction. This replica may later receive those records from
+        The leader that sent the snapshot drops an aborted transaction from its table once
+        compaction has removed the records. This replica may later receive those records from
         another leader that has not compacted them yet.
         """
         at = bisect_left(self._aborted, last, key=_LAST_OFFSET)

@@ -4,7 +4,8 @@ partition.
 The network may delay a batch until after its transaction has ended. That batch would begin another
 transaction, which would never end, and consumers in `read_committed` would stop there. So the
 leader first asks the coordinator whether the partition is in the producer's open transaction
-(KIP-890). A marker that is written meanwhile invalidates the coordinator's answer.
+(KIP-890). If a marker ends the transaction before the batch is appended, the coordinator's answer
+no longer counts.
 
     begin -> coordinator is asked -> `is_confirmed` -> first batch is appended -> marker: end
 """

@@ -1,4 +1,4 @@
-"""Decides when a topic with `write.caching=true` writes and syncs the entries in memory.
+"""Decides when a topic with `write.caching=true` writes its cached entries to disk and syncs them.
 
 Producers get their acknowledgement, and consumers see a record, once a majority of the replicas has
 the record in memory. Raft still commits only what a majority has synced, so elections,
@@ -37,8 +37,8 @@ class FlushDelay:
         """The time at which `is_due` has to be called again."""
         self._is_due = False
         self._most_entries = inflight_messages // 2
-        """The number of pending entries that triggers a sync. A leader stops sending to a follower
-        that has twice as many unsynced appends."""
+        """The number of pending entries that triggers a sync. It is half the number of unsynced
+        appends at which a leader stops sending to a follower."""
 
     def is_due(self, log: Log, now_ms: int) -> bool:
         """Whether the next write and sync may begin. The result stays True until `reset`."""

@@ -37,7 +37,7 @@ _SIZE = struct.Struct(">I")
 
 @dataclass(frozen=True, slots=True)
 class _Sent:
-    """A request that was sent and has no response yet."""
+    """An in-flight request."""
 
     correlation_id: int
     api_key: int

@@ -89,7 +89,7 @@ class RemotePort:
         return sorted(one.node_id for one in (await self._read_metadata([])).brokers)
 
     async def may_describe_cluster(self) -> bool:
-        """Whether the brokers allow the user to read the brokers' Admin API."""
+        """Whether the user has Describe on the cluster, which allows reading the Admin API."""
         request = describe_cluster.DescribeClusterRequest(
             include_cluster_authorized_operations=True
         )
@@ -128,7 +128,8 @@ class RemotePort:
         """Wait until the brokers' throttle time is over. The brokers would not read a request
         before then.
 
-        Raises Refusal 429 if the wait would exceed `MAX_WAIT_MS`, like the HTTP Proxy of a broker.
+        As on a broker, the request is refused with status 429 if the wait would exceed
+        `MAX_WAIT_MS`.
         """
         wait_ms = self._throttled_until_ms - self._clock.monotonic_ms()
         if wait_ms > MAX_WAIT_MS:

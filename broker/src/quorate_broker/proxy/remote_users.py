@@ -2,9 +2,9 @@
 user has separate connections to the brokers.
 
 The brokers check every credential: this node stores no users and has no permissions of its own.
-When the brokers reject a credential, the node rejects that credential locally for a short time, so
-that a client that retries does not keep the brokers busy. A user who is idle for a minute is
-removed, together with the password and the connections. Read next: `remote`.
+When the brokers reject a credential, the node caches the rejection for a short time, so that the
+client's retries do not keep the brokers busy. A user who is idle for a minute is removed, together
+with the password and the connections. Read next: `remote`.
 """
 
 from __future__ import annotations
@@ -58,8 +58,7 @@ class RemoteUsers:
         self._users: dict[bytes, RemotePort] = {}
         """The users, by a digest of their credential."""
         self._refused: BoundedMap[bytes, int] = BoundedMap(MAX_REFUSED)
-        """Maps the digest of a rejected credential to the time until which this node rejects it
-        without asking the brokers."""
+        """The expiry time of each cached rejection, by the digest of the credential."""
 
     async def check(self, step: Credential) -> RemoteIdentity:
         """Authenticate to the brokers as this user, unless a connection is already open.

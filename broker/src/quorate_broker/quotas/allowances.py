@@ -20,7 +20,7 @@ _MAX_ALLOWANCE = 1 << 60
 
 
 class ClientQuota(NamedTuple):
-    """The quota of one kind that applies to a client."""
+    """A quota that applies to a client. `key` is its name, such as `producer_byte_rate`."""
 
     key: str
     quota: Quota

@@ -4,7 +4,7 @@ Each created or deleted partition counts towards the quota `controller_mutation_
 was idle can make several changes in a burst. One request may exceed the quota, and later requests
 are then throttled until the client is within its quota again. Even a client with a very small quota
 can therefore create a topic with a thousand partitions. Read next: `api.topics.mutation_quota`,
-which refuses topics.
+which rejects topic changes while a client is over its quota.
 """
 
 from __future__ import annotations

@@ -9,9 +9,9 @@ names that have no quota of their own. The most specific quota applies:
     3  named user                          7                 named client id
     4  default user   named client id      8                 default client id
 
-Clients share a quota if the quota does not distinguish between them. In rows 3 and 6, all clients
-of one user share the quota. In rows 7 and 8, all clients with the same client id share the quota.
-Next: `rates`, which measures the usage.
+Several clients can share one quota. In rows 3 and 6, all clients of one user share the quota. In
+rows 7 and 8, all clients with the same client id share the quota. Next: `rates`, which measures the
+usage.
 """
 
 from __future__ import annotations

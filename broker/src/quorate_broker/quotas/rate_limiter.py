@@ -2,9 +2,9 @@
 
 The limiter uses the generic cell rate algorithm (GCRA). For each client, it stores the earliest
 time at which the client is within its quota again. Each connection or partition advances that time
-by 1 / rate seconds. An idle client can use up to `burst_ms` of unused quota in one burst. Quotas on
-bytes and request time use Kafka's sliding windows instead (`rates`). Read next: `connection_rates`
-and `mutation_rates`.
+by 1 / rate seconds. An idle client saves up its quota for at most `burst_ms`, and can spend it in
+one burst. Quotas on bytes and request time use Kafka's sliding windows instead (`rates`). Read
+next: `connection_rates` and `mutation_rates`.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ and the newest `quota.window.num` samples are counted:
     |··sample··|··sample··|· ... ·|·· now
     <---------- elapsed ----------->        rate = sum of all samples / elapsed
 
-The elapsed time is never counted as less than `quota.window.num` - 1 samples, so a client that was
+`elapsed` is always at least the length of (`quota.window.num` - 1) samples, so a client that was
 idle can use its unused quota in a burst. When the rate exceeds the limit, the client is throttled
 until the rate has fallen to the limit: sum / (elapsed + wait) = limit. Next: `quota_manager`, which
 has a rate for each client.

@@ -65,7 +65,7 @@ def plan(
 def _may_vote(
     voters: tuple[Peer, ...], newcomers: frozenset[Peer], is_ready: Callable[[Peer], bool]
 ) -> bool:
-    """Whether all new voters, and a majority of the future voters, have nearly caught up.
+    """Whether all added voters have nearly caught up, as well as a majority of `voters`.
 
     Without this check, the joint configuration might never commit.
     """

@@ -49,7 +49,7 @@ class Sharing:
     is_active: bool = False
     """Whether the group's own heartbeats have stopped."""
     agreed: set[Peer] = field(default_factory=set)
-    """On a leader, the followers whose last reply says that they expect no heartbeats."""
+    """On a leader, the followers that agreed to shared heartbeats in their last reply."""
     has_lagging_follower: bool = False
     """On a leader, whether the native extension's last report showed a lagging follower."""
 

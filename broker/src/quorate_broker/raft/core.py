@@ -115,8 +115,8 @@ class Raft:
         self._wake_for(message)
         _HANDLERS[type(message)](state, sender, message)  # type: ignore[operator]
         if isinstance(message, PreVote | Vote):
-            # Wake an idle follower only after the request is handled. An idle follower assumes that
-            # its leader is alive, and therefore rejects the vote.
+            # Wake an idle follower only after the request is handled. While it is still idle, it
+            # assumes that its leader is alive, and therefore rejects the vote.
             election.wake(state)
 
     def _wake_for(self, message: Message) -> None:
@@ -410,9 +410,10 @@ class Raft:
     def is_current(self) -> bool:
         """Whether this member has every entry that was committed before this member started.
 
-        An entry of the current term must be committed, which also commits all entries of older
-        terms. A follower must also have reached the commit index that it received from the leader.
-        It cannot rely on the commit index that it restored at startup, which may be outdated.
+        This requires a committed entry of the current term, because only then are all older entries
+        known to be committed. A follower must also have reached the commit index that it received
+        from the leader. It cannot rely on the commit index that it restored at startup, which may
+        be outdated.
         """
         state = self._state
         if state.leader is None or state.log.term_at(state.commit_index) != state.term:
@@ -426,8 +427,8 @@ class Raft:
         """The in-sync replicas: the leader, and the voters that were caught up within the last
         `lag_ms`. The set is empty on a follower.
 
-        A voter whose disk was replaced is left out. Such a voter is recognized because the target
-        membership lists the same node ID with a different incarnation (disk ID).
+        A voter whose disk was replaced is left out. The leader detects this when the target
+        membership lists the voter's node ID with a different incarnation (disk ID).
         """
         state = self._state
         if state.leading is None:

@@ -5,9 +5,9 @@
 - A member votes for one candidate per term, and only if the candidate's log is at least as up to
   date as its own, compared by (last term, last index). A vote is written to disk before it is sent.
   A candidate's vote for itself also counts only when it is on disk.
-- A leader grants no votes, and neither does a member that received a message from its leader within
-  `election_min_ms`. This period is the leader's *lease*. The lease does not apply to an election
-  that the leader has requested in order to transfer its leadership.
+- A leader grants no votes. A follower grants none for `election_min_ms` after each message from its
+  leader. This period is the leader's *lease*. The lease does not apply to an election that the
+  leader has requested in order to transfer its leadership.
 - A follower that loses its connection to the leader ends the lease and starts its pre-vote early.
   When a leader crashes, all followers do this at about the same time, which could split the vote
   and cost another election timeout. A member therefore abandons its own pre-vote when it receives
@@ -17,12 +17,12 @@
 - A replica that has lost its log is *recovering* until it has caught up again. It may lack entries
   that it once acknowledged, so it neither starts elections nor votes (Protocol-Aware Recovery,
   FAST'18).
-- A group of two voters is an exception, because it could never elect a leader without the
-  recovering voter. The recovering voter may vote for the other voter (its *partner*). This is safe
-  because the partner has every committed entry: in such a group, each commit needs both disks. Both
-  disks are also needed to commit a membership change to or from two voters (`changes`). If the
-  partner had lost its log too, it would not start an election. The exception ends when the
-  recovering replica receives a membership with other voters.
+- A group of two voters needs both votes to elect a leader. As an exception, a recovering voter may
+  therefore vote for the other voter (its *partner*). This is safe because the partner has every
+  committed entry: in such a group, each commit needs both disks. This includes the membership
+  changes that create or end a group of two voters (`changes`). If the partner had lost its log too,
+  it would not start an election. The exception ends when the recovering replica receives a
+  membership with other voters.
 - Every message from the leader restarts the election timer, even a rejected append. Otherwise a
   follower that lags far behind would start elections that it cannot win (Redpanda #30815).
 
@@ -134,9 +134,9 @@ def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
 def _precedes(state: State, candidate: Peer, message: PreVote) -> bool:
     """Whether `candidate` is a better candidate than this member.
 
-    The caller has checked that the candidate's log is at least as up to date, so a different log is
-    a better log. If the logs are equal, a hash breaks the tie, which spreads the leaders over the
-    brokers.
+    The caller has checked that the candidate's log is at least as up to date, so if the logs
+    differ, the candidate's log is better. If the logs are equal, a hash breaks the tie, which
+    spreads the leaders over the brokers.
     """
     if (message.last_term, message.last_index) != (state.log.last_term, state.log.last_index):
         return True

@@ -1,7 +1,7 @@
 """The follower's side of replication.
 
-- The follower appends entries if its log has the preceding entry, compared by (index, term). It
-  truncates conflicting entries first, and never below the commit index.
+- The follower appends entries if its log has the preceding entry, with the same index and term. It
+  truncates conflicting entries first, but never committed entries.
 - An acknowledgement reports the index up to which the log is on disk *and* equal to the leader's
   log. The follower sends one acknowledgement after each sync, for all appends that the sync covers.
   With write caching, the follower also replies immediately with the last index that it has in
@@ -201,16 +201,16 @@ def _append_entries(state: State, message: Append) -> int:
 def _must_accept(state: State, message: Append, end: int) -> bool:
     """Whether this entry must be accepted although the disk is full.
 
-    If all followers rejected an uncommitted entry, no later entry could commit. The group could
-    then neither activate a new leader nor delete segments, because both need a committed entry.
-    There are few uncommitted entries, so accepting them takes little space.
+    If all followers rejected an uncommitted entry, no later entry could commit. A new leader could
+    then not start serving, and no segment could be deleted, because both require committing a new
+    entry. There are few uncommitted entries, so accepting them takes little space.
     """
     return state.accepts_uncommitted and end > message.commit
 
 
 def _common_end(state: State, end: int, term: int) -> int:
-    """Return the last index of a leader's batch that this log already has. The batch has the given
-    `term` and ends at index `end`.
+    """Return the index up to which this log already contains a batch from the leader. The batch has
+    the given `term` and ends at index `end`.
 
     A log normally has all of a batch or none of it. However, compaction merges adjacent empty
     batches, and each replica compacts independently. This log may therefore have only the first

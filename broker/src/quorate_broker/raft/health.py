@@ -14,12 +14,13 @@ from quorate_broker.raft.progress import NEVER_MS
 
 MAX_FACTOR = 8
 TOLERATED_DELAY_MS = 50
-"""The event loop delay up to which the timeouts are not extended. An election takes about ten times
-the event loop delay."""
+"""Timeouts are extended once the event loop delay reaches this value. An election takes about ten
+times the event loop delay."""
 HOLD_MS = 2_000
-"""The factor is halved when no broker has needed it for this time."""
+"""The timeout factor is halved once no broker has needed its current value for this long."""
 ANNOUNCE_MS = 500
-"""The time that other brokers get to learn of a higher factor before heartbeats slow down."""
+"""After the timeout factor rises, heartbeats keep their interval for this long, so that the other
+brokers can extend their timeouts first."""
 
 
 class BrokerHealth:

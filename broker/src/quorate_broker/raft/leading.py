@@ -154,8 +154,8 @@ def quorum_contact_ms(state: State, leading: LeaderState) -> int:
     """Return the send time of the latest heartbeat that a majority has answered.
 
     A recent time does not prove that this member is still the leader, because a follower that loses
-    its connection may vote for another leader immediately. A linearizable read must therefore send
-    new heartbeats and wait for a majority to answer them (ReadIndex).
+    its connection to the leader may immediately vote for another member. A linearizable read must
+    therefore send new heartbeats and wait for a majority to answer them (ReadIndex).
     """
     return _quorum_value(
         state, leading, lambda follower: follower.acked_heartbeat_ms, leading.heartbeat_round_ms
@@ -215,10 +215,10 @@ def _send_next(
 def choose_throttle(
     state: State, leading: LeaderState, follower: Progress
 ) -> ReplicationThrottle | None:
-    """The rate limit for a follower that catches up; None for one that is in sync.
+    """Return the replication throttle for a lagging follower, or None if no limit applies.
 
-    The limit applies only while a majority is in sync, because commits otherwise wait for the
-    lagging followers.
+    The limit applies only while a majority is in sync. Otherwise commits depend on the lagging
+    followers, and throttling would delay the commits.
     """
     oldest_ms = state.now_ms - state.settings.lag_ms
     if follower.caught_up_ms >= oldest_ms:
@@ -298,8 +298,8 @@ def on_append_reply(state: State, sender: Peer, message: AppendReply) -> None:
 
 
 def _find_common_end(log: RaftLog, message: AppendReply) -> int:
-    """Returns the last index up to which the logs may match. That index is always the last index of
-    one of the leader's entries.
+    """Returns the last index up to which the logs may match. That index is always at the end of a
+    batch in the leader's log.
 
     If both logs contain the term that the follower reported, they match up to the last index that
     has this term in both logs. Otherwise the follower's index cannot be used, because it may point

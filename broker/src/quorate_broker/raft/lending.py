@@ -62,7 +62,7 @@ class RaftLoan:
         self.progress = [FollowerEnd(follower.received, follower.match) for follower in followers]
 
     def scale(self, timeout_ms: int) -> int:
-        """Returns a timeout that is extended for the current overload. See `health`."""
+        """Returns `timeout_ms`, extended if brokers are overloaded. See `health`."""
         return self._state.scale(timeout_ms)
 
     def begin(self, contacts: BrokerContacts) -> None:
@@ -112,8 +112,8 @@ class RaftLoan:
 
     @property
     def has_lost_a_follower(self) -> bool:
-        """Whether a follower that the extension serves has left the REPLICATE mode, because the
-        leader has to find out again where their logs match (see `progress`)."""
+        """Whether a follower that the extension serves has left the REPLICATE mode. The leader must
+        then find out again where their logs match (see `progress`)."""
         leader = self._state.leading
         return leader is not None and any(
             leader.followers[peer].mode is not Mode.REPLICATE for peer in self.peers

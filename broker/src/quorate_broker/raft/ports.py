@@ -58,7 +58,7 @@ class RaftLog(Protocol):
 
     @property
     def pair(self) -> bytes:
-        """If this replica lost its log in a group of two voters, that group's encoded membership.
+        """The encoded membership, if the group had two voters when this replica lost its log.
 
         In all other cases the value is empty. `election` explains why two voters are special.
         """

@@ -86,8 +86,9 @@ class Progress:
         self.acked_heartbeat_ms = NEVER_MS
         """When the last answered heartbeat was sent."""
         self.full = False
-        """Whether the follower rejects records because its disk is full. The leader still sends one
-        batch periodically, because the follower does accept Raft's internal entries."""
+        """Whether the follower rejects records because its disk is full. The leader still sends the
+        next batch periodically. That batch may be one of Raft's internal entries, which the
+        follower accepts even with a full disk."""
         self.has_snapshot = False
         """Whether the follower installed a snapshot, so that it can continue with entries."""
         self.packed: PackedSnapshot | None = None
@@ -149,8 +150,8 @@ class Progress:
             self.mark = (last_index, now_ms)
 
     def record_contact(self, at_ms: int) -> None:
-        """Record that the follower was alive and in sync until `at_ms`, although it sent no
-        reply."""
+        """Count the follower as alive and in sync until `at_ms`. With shared heartbeats, the leader
+        gets no heartbeat replies, so it uses the last frame from the follower's broker."""
         self.last_reply_ms = max(self.last_reply_ms, at_ms)
         self.last_advance_ms = max(self.last_advance_ms, at_ms)
         self.caught_up_ms = max(self.caught_up_ms, at_ms)
@@ -195,13 +196,12 @@ class Progress:
         self.inflight_bytes = 0
 
     def allow_resend(self, pause_ms: int, now_ms: int) -> None:
-        """Allow resending a probe or chunk if a live follower has not answered it for
-        `pause_ms`."""
+        """Allow resending a probe or snapshot chunk that has been unanswered for `pause_ms`."""
         if self.probe_sent_ms is not None and now_ms - self.probe_sent_ms >= pause_ms:
             self.probe_sent_ms = None
 
     def is_stuck(self, resend_ms: int, now_ms: int) -> bool:
-        """Whether entries were sent long ago and not received, although the follower is alive."""
+        """Whether appends seem lost: the follower has confirmed none of them for `resend_ms`."""
         return (
             self.mode is Mode.REPLICATE
             and self.received < self.next - 1

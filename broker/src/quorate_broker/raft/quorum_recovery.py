@@ -36,7 +36,7 @@ LAST_TERM = 2**31 - 1
 
 
 def next_term(known_term: int, node_id: int) -> int:
-    """Returns the term in which `node_id` continues a group whose last term is `known_term`."""
+    """Returns the term in which `node_id` leads the recovered group. It exceeds `known_term`."""
     return (
         known_term // TERMS_PER_RECOVERY + 1
     ) * TERMS_PER_RECOVERY + node_id % _NODES * TERMS_PER_NODE

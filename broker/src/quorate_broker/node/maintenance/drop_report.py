@@ -20,11 +20,11 @@ partitions."""
 
 
 class DropReport:
-    """Counts and logs the records that a broker drops. Call `tick` several times a second."""
+    """Counts the records that a broker drops. Call `tick` several times a second."""
 
     def __init__(self) -> None:
         self.totals: dict[tuple[uuid.UUID, int], int] = {}
-        """The number of records dropped since the start, by topic and partition."""
+        """The number of records dropped since the broker started, by topic and partition."""
         self.recent: tuple[DroppedRange, ...] = ()
         self._new: dict[tuple[str, int], DroppedRange] = {}
         self._published_ms: int | None = None

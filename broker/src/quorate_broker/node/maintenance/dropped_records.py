@@ -1,10 +1,10 @@
-"""Deletes a partition's oldest records when the broker of any replica is low on disk space.
+"""Deletes a partition's oldest records when a broker that stores it is low on disk space.
 
 That broker sends a `drop-records` request to the partition leader. The leader advances the log
 start offset on all replicas, logs a warning and updates a metric. It also reports the deletion on
 the Admin API's /v1/watch, so that the operator can create a Kubernetes event.
 
-/v1/watch combines the deletions of one minute, because a busy producer causes several per second.
+A busy producer causes several deletions per second, so /v1/watch reports one summary per minute.
 Read next: `space_reclaimer`, which sends the requests.
 """
 

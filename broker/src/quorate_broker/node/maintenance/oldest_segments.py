@@ -1,7 +1,7 @@
 """Chooses the segments to delete under `storage.full.policy=drop-oldest`. It does no I/O.
 
-Segments that every consumer group has read are deleted first, and unread segments last. Within each
-of these classes, the oldest segment across all topics goes first. Internal topics, and topics whose
+Segments are deleted last if a consumer group of the partition has not read them yet. Apart from
+that, the oldest segment across all topics goes first. Internal topics, and topics whose
 `cleanup.policy` is not `delete`, never lose segments.
 
 A segment's age is the age of its newest record. A log can only be shortened from its start, so its

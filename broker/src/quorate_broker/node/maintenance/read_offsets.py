@@ -1,9 +1,9 @@
 """Finds the lowest offsets that any consumer group has committed for the given topics.
 
-A group's offsets are stored by its coordinator, the leader of a partition of `__consumer_offsets`,
-so every broker that leads such a partition is asked. If any coordinator does not answer, the whole
-lookup fails, because a partial result could cause unread records to be deleted. Next:
-`groups.offsets`.
+A group's offsets are stored by its coordinator, which leads a partition of `__consumer_offsets`.
+This module therefore asks every broker that leads a partition of that topic. If any coordinator
+does not answer, the whole lookup fails, because a partial result could cause unread records to be
+deleted. Next: `groups.offsets`.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ RETRY_S = 1.0
 """The pause after an attempt that freed no space."""
 POLL_S = 0.01
 DELETION_TIMEOUT_S = 5.0
-"""How long one attempt to free space waits until the files are deleted."""
+"""How long each attempt waits for the files to be deleted."""
 TIMEOUT_MS = 2_000
 EXPIRED_INTERVAL_MS = 5_000
 SKIP_MS = 10_000
@@ -77,8 +77,8 @@ class SpaceReclaimer:
         self.choose = oldest_segments.choose
         """The function that chooses the segments. A simulator wraps it to check the choices."""
         self.free_deleted_topics = free_deleted_topics
-        """A function that purges about the given number of bytes of deleted topics, and returns the
-        bytes that it freed."""
+        """A function that purges deleted topics until it has freed about the given number of bytes.
+        It returns the number of bytes freed."""
 
     async def run(self) -> None:
         while True:
@@ -118,7 +118,7 @@ class SpaceReclaimer:
         return bool(moved)
 
     async def _drop_oldest(self) -> bool:
-        """Drop the oldest segments. Raises KafkaError while the groups' offsets are unknown."""
+        """Drop the oldest segments. Raises KafkaError if committed offsets are unavailable."""
         now_ms = self._parts.clock.monotonic_ms()
         refused_ms = self._refused_ms.items()
         self._refused_ms = {one: at for one, at in refused_ms if now_ms - at < SKIP_MS}

@@ -57,7 +57,7 @@ def _remaining_partitions(parts: BrokerComponents, member: Member) -> Iterator[L
 def _is_leaderless(parts: BrokerComponents, topic: Topic, info: PartitionInfo) -> bool:
     """Whether the partition has no leader.
 
-    The metadata alone cannot prove that a majority is lost, because its list of voters may be
-    stale.
+    The metadata alone cannot prove that a partition has lost a majority of its replicas, because
+    the list of voters in the metadata may be stale.
     """
     return parts.leaders.get(group_name(topic.id, info.index)).leader_id == NO_LEADER

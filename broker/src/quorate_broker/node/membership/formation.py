@@ -67,13 +67,13 @@ class Formation:
 
     @property
     def is_founder(self) -> bool:
-        """Whether this broker took part in forming the cluster, with its current data directory."""
+        """Whether this broker helped to form the cluster and still has the same data directory."""
         node, found = self._datadir.node, self.genesis
         return found is not None and Member(node.node_id, node.incarnation) in found.voters
 
     async def run(self, peers: Peers) -> Genesis:
-        """Run until this node is a member. Returns the genesis, the record that formed its
-        cluster."""
+        """Run until this node is a member. Returns the genesis, which holds the cluster id and the
+        first voters."""
         waits = 0
         expected = self._settings.cluster_id or self._datadir.node.cluster_id
         while self.state.phase is not Phase.FORMED:
@@ -136,7 +136,7 @@ class Formation:
                 log.info("Joining cluster %s", step.genesis.cluster_id)
                 await self._save(_with_genesis(node, step.genesis))
             case rules.TakeOver():
-                await self._take_over("no majority of the brokers has its original data directory")
+                await self._take_over("too few original data directories remain for a majority")
             case rules.Form():
                 await self._save(dataclasses.replace(node, phase=Phase.FORMED.value))
 

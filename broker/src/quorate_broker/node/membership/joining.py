@@ -1,4 +1,4 @@
-"""Adds a broker to an existing cluster: both the new broker's side and the members' side.
+"""Adds a broker to an existing cluster. This module both sends and serves join requests.
 
 A broker with an empty disk sends a `join` request to any member, which forwards it to the metadata
 leader (Kafka's controller). The leader checks that no other broker with the same node id is
@@ -72,12 +72,13 @@ async def request_admission(
         admitted = msgspec.msgpack.decode(answer, type=commands.Admitted)
         if admitted.cluster_id == step.genesis.cluster_id:
             return admitted
-        reason = f"broker {node_id} answers for another cluster, {admitted.cluster_id}"
+        reason = f"broker {node_id} belongs to another cluster, {admitted.cluster_id}"
     return reason
 
 
 async def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    """Decide on a join request, or forward it once to the metadata leader. Raises KafkaError."""
+    """Decide on a join request, or forward it to the metadata leader. A request is forwarded at
+    most once. Raises KafkaError."""
     asked = msgspec.msgpack.decode(body, type=JoinRequest)
     controller = parts.controller
     if not controller.leads:

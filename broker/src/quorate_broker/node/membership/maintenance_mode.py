@@ -66,7 +66,7 @@ class MaintenanceMode:
             if parts.peers.alive(node_id) and node_id not in parts.leaders.short
         ]
         if me in parts.leaders.hung and len(others) < majority(len(partition.state.members.voters)):
-            return []  # the election would need this broker's vote, which it cannot store
+            return []  # the election needs this broker's vote, but a hung disk cannot store it
         return [node_id for node_id in others if self._dns.is_resolvable(node_id)] or others
 
     def _transfer(self, partition: Partition, target: int, now_ms: int) -> int:

@@ -7,15 +7,15 @@ A partition reassignment has three steps:
 3. The leader sends `SettlePartitions`, which makes the target the current assignment.
 
 The reconciler is level-triggered: each reconciliation pass applies the whole target again, so a new
-leader continues where the previous leader stopped. Partitions are reconciled only while this broker
-has applied all committed metadata. Stale metadata could cause unnecessary moves but no data loss,
-because no replica votes before it has caught up.
+leader continues where the previous leader stopped. Partitions are reconciled only while this
+broker's metadata is up to date. Even stale metadata would cause only unnecessary moves, not data
+loss, because a new replica cannot vote until it has caught up.
 
-The metadata leader (Kafka's controller) reconciles the Raft group of the metadata log. The metadata
-leader also plans the automatic reassignments, a few partitions at a time. It moves replicas off
-brokers that are being decommissioned (drained), and removes those brokers once they are empty. It
-moves replicas to new brokers until the cluster is balanced. Read next:
-`replicas.replica_reconciler`, which opens the newly assigned replicas.
+The metadata leader (Kafka's controller) reconciles the Raft group of the metadata log, and also
+plans the automatic reassignments, a few partitions at a time. It moves replicas off brokers that
+are being decommissioned (drained), and removes those brokers once they are empty. It moves replicas
+to new brokers until the cluster is balanced. Read next: `replicas.replica_reconciler`, which opens
+the newly assigned replicas.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ class MembershipReconciler:
                 await self._reconcile()
             except KafkaError as error:
                 self._busy = True
-                log.info("Finished moves could not be committed yet, trying again: %s", error)
+                log.info("Could not commit the progress of reassignments, retrying: %s", error)
             image = self._parts.controller.image
             await asyncio.sleep(
                 scan_interval.scan_interval_s(image.partition_count, SCAN_US_PER_PARTITION)
@@ -166,8 +166,7 @@ class MembershipReconciler:
     def _set_members(
         self, partition: Partition, voters: Iterable[Member], learners: Iterable[Member] = ()
     ) -> bool:
-        """Apply the target to the group, and return whether the group has already reached the
-        target."""
+        """Set the Raft group's target members, and return whether it already has them."""
         now_ms = self._parts.clock.monotonic_ms()
         replica = partition.replica
         replica.want_members(to_peers(voters), now_ms, to_peers(learners))

@@ -2,8 +2,8 @@
 
 The metadata holds a partition's target assignment, but only the brokers know how much data they
 have copied. The broker that serves the request therefore queries each partition's leader, and the
-brokers that are getting a new replica. A broker that does not answer in time, or runs an older
-version, counts as having 0 bytes. Read next: `decommission_status`.
+brokers that are getting a new replica. If a broker does not answer in time or runs an older
+version, its replicas count as empty. Read next: `decommission_status`.
 """
 
 from __future__ import annotations

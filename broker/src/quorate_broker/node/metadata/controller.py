@@ -138,11 +138,11 @@ class Controller:
         return applied and self.partition.state.is_current
 
     def replay_uncommitted(self) -> Image:
-        """Return the image of the whole local log, with uncommitted records. Raises KafkaError.
+        """Return the metadata image, including uncommitted records. Raises KafkaError.
 
         Recovery from a lost majority uses this method, because without a majority the broker cannot
-        know which records are committed. After the call, the broker also opens the replicas that
-        only the uncommitted records assign to it.
+        know which records are committed. After the call, the broker also opens replicas whose
+        assignment is not committed yet.
         """
         self.is_surveyed = True
         if self._follower.next_offset >= self.partition.state.next_offset:
@@ -268,7 +268,7 @@ class Controller:
         return forwarded
 
     async def serve(self, body: bytes, peers: Peers) -> bytes:
-        """Run a command that another broker forwarded. Raises KafkaError NOT_CONTROLLER."""
+        """Run a forwarded command. Raises KafkaError if this broker is not the metadata leader."""
         return msgspec.msgpack.encode(await self._decide(_commands.decode(body), peers))
 
     async def _decide(self, command: commands.AnyCommand, peers: Peers) -> commands.Reply:

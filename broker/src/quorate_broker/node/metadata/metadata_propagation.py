@@ -2,8 +2,8 @@
 
 A change is committed once a majority has stored it. Without this delay, the client's next request
 could reach a broker that has not applied the change yet. The leader waits at most `TIMEOUT_MS` for
-slow brokers, and then reports success anyway. It ignores brokers that are too old to support the
-request. Read next: `controller`.
+slow brokers, and then reports success anyway. It does not wait for brokers whose version lacks the
+`await-metadata` request. Read next: `controller`.
 """
 
 from __future__ import annotations

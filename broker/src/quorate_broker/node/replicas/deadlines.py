@@ -2,7 +2,8 @@
 
 Idle partitions use no CPU, because no loop polls them. Postponing a deadline must be cheap too,
 because every heartbeat postpones a follower's election timeout. The heap is therefore not updated
-at that moment. Instead, when the outdated entry fires, it is added again with the new time.
+when a deadline is postponed. Instead, when the outdated entry fires, it is added again with the new
+time.
 
 Timers are rounded up to multiples of `RESOLUTION_MS`. Partitions that are due at about the same
 time then run in one event loop iteration, and their messages to a broker share one network frame.

@@ -10,9 +10,9 @@ addition, the leader checks that the preferred replica's broker:
 - is neither being decommissioned nor in maintenance mode, and
 - has a DNS name that resolves (`dns_readiness`).
 
-A broker starts only a few transfers at a time, so that a returning broker is not overloaded. A
-leader keeps each partition for at least five seconds. If a user chose the current leader
-(`leadership_transfer`), the balancer waits five minutes instead, the default of Kafka's
+A broker starts only a few transfers at a time, so that a returning broker is not overloaded. It
+transfers only partitions that it has led for at least five seconds. If a user chose the current
+leader (`leadership_transfer`), the balancer waits five minutes instead, the default of Kafka's
 leader.imbalance.check.interval.seconds. Read next:
 `partition.partition.Partition.transfer_leadership`.
 """

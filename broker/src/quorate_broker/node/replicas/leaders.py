@@ -31,8 +31,8 @@ class LeaderClaim(msgspec.Struct, frozen=True, array_like=True):
     leader: int
     isr: tuple[int, ...]
     held: int = 0
-    """The offset up to which all replicas have the log. A change of this value alone triggers no
-    message."""
+    """The offset up to which all replicas have the log. No claim is sent just because this value
+    has changed."""
 
 
 class Gossip(msgspec.Struct, frozen=True):
@@ -50,7 +50,7 @@ class Gossip(msgspec.Struct, frozen=True):
       only if `full` is true.
     - `stopping`: whether the broker is shutting down.
     - `hung`: whether the broker's disk has stopped completing writes.
-    - `timeout_factor`: the factor by which the broker needs Raft's timeouts to be extended.
+    - `timeout_factor`: the multiplier for Raft's timeouts that the broker requests.
     """
 
     leads: tuple[LeaderClaim, ...] = ()
@@ -95,7 +95,7 @@ class Leaders:
         self.held: dict[str, int] = {}
         """For each group, the offset up to which all replicas have the log (`LeaderClaim.held`)."""
         self.by_hand: dict[str, int] = {}
-        """The groups whose leadership a user moved to this broker, with the resulting term."""
+        """The groups whose leadership a user moved to this broker, each with its new term."""
         self.standings: dict[int, AppliedSettings] = {}
         """The status of each broker's settings, as last received."""
 

@@ -2,11 +2,11 @@
 stops.
 
 A request for a transfer is forwarded to the current leader. The transfer is complete when another
-broker has become the leader. A target that has just started may not have answered the leader yet,
-so the leader waits up to `TIMEOUT_MS` for the target. The transfer is attempted only once, because
-the leader accepts no records during a transfer. The new leader is notified that a user requested
-the transfer, so that `leader_balancer` does not move the leadership back for five minutes. Read
-next: `raft.core` for how a transfer works.
+broker has become the leader. A transfer can start only if the target broker has recently answered
+the leader. A broker that has just started may not have answered yet, so the leader waits up to
+`TIMEOUT_MS`. The transfer is attempted only once, because the leader accepts no records during a
+transfer. The new leader is notified that a user requested the transfer, so that `leader_balancer`
+does not move the leadership back for five minutes. Read next: `raft.core` for how a transfer works.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class Transfers:
         self._leaders = leaders
 
     async def transfer(self, group: str, leader_id: int, target: int | None) -> None:
-        """Transfer a group's leadership to `target`, or to any other replica if that is None.
+        """Transfer a group's leadership to `target`, or to any follower if `target` is None.
 
         Raises KafkaError NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT.
         """

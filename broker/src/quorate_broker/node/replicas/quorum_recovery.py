@@ -11,9 +11,10 @@ replicas. After the user has confirmed the findings, the recovery takes these st
 The brokers' state shows which steps are done, so an interrupted recovery resumes where it stopped.
 Brokers with new disks join automatically and receive replicas (`membership.joining`,
 `membership.membership_reconciler`). A broker that returns with a retired disk is rejected by all
-other brokers, moves its files to retired/, and joins again. Work that is slow with thousands of
-partitions runs in a thread, so that heartbeats continue. Read next: `cluster.quorum_loss`, which
-evaluates the survey, and `raft.quorum_recovery`, which changes the voters.
+other brokers, moves its files to retired/, and joins again. Evaluating the survey is slow with
+thousands of partitions, so it runs in a thread while heartbeats continue. Read next:
+`cluster.quorum_loss`, which evaluates the survey, and `raft.quorum_recovery`, which changes the
+voters.
 """
 
 from __future__ import annotations
@@ -203,7 +204,8 @@ async def _request_survey(parts: BrokerComponents, peer: Peer) -> Survey:
 async def _has_empty_disk(parts: BrokerComponents, peer: Peer) -> bool:
     """Whether the peer has a new, empty disk and is still waiting to join the cluster.
 
-    The local metadata log can list such a peer as a member in an uncommitted record.
+    A peer that is still waiting can already appear as a member, because the survey also reads
+    uncommitted metadata records.
     """
     answer = await formation.request_answer(parts.peers, peer.node_id)
     return (

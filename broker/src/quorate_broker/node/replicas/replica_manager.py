@@ -214,7 +214,7 @@ class ReplicaManager:
     # -- opening and removing
 
     async def open(self, wanted: ReplicaSpec) -> Partition:
-        """Open one replica, which recovers or creates its log. Raises OSError."""
+        """Open one replica by recovering or creating its log. Raises OSError."""
         (opened,) = await self.open_all([wanted])
         if isinstance(opened, OSError):
             raise opened
@@ -357,8 +357,8 @@ class ReplicaManager:
                     await partition.settled()
         except TimeoutError:
             log.error(
-                "Writes to the disk did not finish within %d s: logs are left as after a crash, "
-                "and recovered at the next start",
+                "Writes to the disk did not finish within %d s: logs are not closed cleanly, "
+                "and will be recovered at the next start",
                 SETTLE_S,
             )
             return
@@ -373,7 +373,7 @@ class ReplicaManager:
             await self._parts.disks.call(close)
         except OSError as error:
             log.error(
-                "%s: log not closed cleanly, it is recovered later: %s", partition.name, error
+                "%s: log not closed cleanly, will be recovered later: %s", partition.name, error
             )
             with contextlib.suppress(OSError):
                 await self._parts.disks.call(close)  # the log has failed, so this only closes files
@@ -408,7 +408,7 @@ class ReplicaManager:
             partition.peer_lost(node_id)
 
     def peer_timed_out(self, node_id: int) -> None:
-        """Restart the election timers of the idle groups that an unresponsive broker leads."""
+        """Restart the election timers of idle groups whose leader, `node_id`, has timed out."""
         for partition in self.quiesced():
             if partition.state.leader_id == node_id:
                 partition.wake()

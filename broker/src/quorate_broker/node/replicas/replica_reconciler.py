@@ -2,16 +2,16 @@
 local replicas.
 
 The reconciler is level-triggered: each reconciliation pass compares the whole metadata image with
-the open replicas, so it does not depend on having seen a particular record. The replicas of a
-deleted topic that can be restored are closed, and their files are kept. During a reassignment, both
+the open replicas, so it does not depend on having seen a particular record. While a deleted topic
+can still be restored, its replicas are closed but their files are kept. During a reassignment, both
 the old and the new brokers have a replica. The original replicas of a new partition can vote from
 the start. A replica that is added later starts empty, and must first copy the leader's log.
 
 A starting broker immediately opens the replicas that it has files for, even if the metadata log has
-no quorum. All other replicas wait until the broker has caught up with the metadata leader (Kafka's
-controller). Stale metadata could still list a topic whose files and Raft votes this broker has
-already deleted. If the broker recreated such a replica, it could vote twice in one term and elect a
-second leader.
+no quorum. It creates missing replicas only after it has caught up with the metadata leader (Kafka's
+controller). Until then, its metadata could still list a topic whose files and Raft votes this
+broker has already deleted. If the broker recreated such a replica, it could vote twice in one term
+and elect a second leader.
 
 Deleting replicas also waits until the broker has caught up, because stale metadata lacks the newest
 topics. A replica of an existing topic is deleted only when its group's leader agrees
@@ -85,7 +85,7 @@ class ReplicaReconciler:
         """Whether work is left, so that a pass must run even if the metadata does not change."""
         self._open: set[tuple[uuid.UUID, int]] = set()
         self._reported_ms: dict[str, int] = {}
-        """The time at which each replica that cannot be opened was last logged."""
+        """For each replica, the time at which a failure to open it was last logged."""
         self._all_tried = asyncio.Event()
         """Set once every initially assigned replica is open, or has failed to open."""
 
@@ -112,7 +112,7 @@ class ReplicaReconciler:
         try:
             self._datadir.finish_removal()
         except OSError as error:
-            log.error("Files of a deleted replica stay until the next start: %s", error)
+            log.error("Could not delete a replica's files, will retry at the next start: %s", error)
         return self._datadir.groups()
 
     async def run(self) -> None:
@@ -137,8 +137,8 @@ class ReplicaReconciler:
     async def wait_until_open(self) -> None:
         """Wait until clients can find leaders for the local partitions.
 
-        Call this only after the broker has caught up. It does not wait for partitions that need the
-        votes of other brokers, or that cannot be opened.
+        Call this only after the broker has caught up. It does not wait for partitions that cannot
+        be opened, or whose election needs the votes of other brokers.
         """
         self._triggered.set()
         await self._all_tried.wait()
@@ -312,7 +312,7 @@ class ReplicaReconciler:
         except OSError as error:
             self._undeleted.add(group_name(topic_id, index))
             log.error(
-                "%s: files of the deleted replica stay until the next start: %s",
+                "%s: could not delete the replica's files, will retry at the next start: %s",
                 self._name(topic_id, index),
                 error,
             )

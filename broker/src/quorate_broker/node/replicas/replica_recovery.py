@@ -9,7 +9,7 @@ The recovery depends on the cause of the failure:
   scratch. This requires another replica, and happens at most once in ten minutes.
 - Any other I/O error, or a bug: the replica stays offline until the broker restarts.
 
-A failure of the journal that stores Raft terms and votes is not handled here, and stops the broker.
+If the journal that stores Raft terms and votes fails, nothing is recovered and the broker stops.
 Read next: `replica_manager`.
 """
 
@@ -46,7 +46,7 @@ class ReplicaRecovery:
         clock: Clock,
         has_others: Callable[[Partition], bool],
     ) -> None:
-        """`has_others` returns whether another broker should have a replica of a partition."""
+        """`has_others` returns whether a partition is also assigned to another broker."""
         self._replica_manager = replica_manager
         self._disk_space = disk_space
         self._clock = clock
@@ -99,7 +99,7 @@ class ReplicaRecovery:
                 if not await self._replica_manager.reopen(partition, set_aside=is_corrupt):
                     return
             except OSError as error:
-                self._report(Kind.NOT_OPENED, partition, f"replica cannot be opened again: {error}")
+                self._report(Kind.NOT_OPENED, partition, f"replica cannot be reopened: {error}")
                 if error.errno not in FULL:
                     return
                 has_space = False

@@ -1,4 +1,4 @@
-"""Decides whether a replica that the metadata no longer assigns to this broker may be deleted.
+"""Decides whether this broker may delete a replica that is no longer assigned to it.
 
 The metadata may differ from the Raft group's actual membership, so the broker asks the group's
 leader. The replica may be deleted if the leader confirms that the replica is no longer a member.

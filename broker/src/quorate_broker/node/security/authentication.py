@@ -95,8 +95,8 @@ class Authentication:
         now_ms = self._clock.monotonic_ms
         if not self._verified.has(step, verifier, now_ms()):
             async with self._checking:
-                # Another connection may have had the same password verified while this one waited
-                # for the lock.
+                # While this connection waited for the lock, another may have verified the same
+                # password.
                 if not self._verified.has(step, verifier, now_ms()):
                     if not await self._run_in_thread(lambda: verifier.matches(step.password)):
                         raise AuthenticationFailed(f"unknown user {step.name!r} or wrong password")
@@ -119,6 +119,7 @@ class Authentication:
         """The key from which fake credentials are derived for unknown users, so that clients cannot
         find out which users exist.
 
-        The cluster gets a shared key with its first user. Until then, each broker uses its own key.
+        A cluster-wide key is stored when the first user is created. Until then, each broker uses
+        its own key.
         """
         return self._credentials().decoy_key or self._own_decoy_key

@@ -1,8 +1,8 @@
 """Changes the security settings of a running broker, and reports which are in effect.
 
-The operator changes certificates and modes in steps, and waits until every broker reports that the
-previous step is in effect. The status is therefore read from the ports themselves, because settings
-and files may not have been applied yet. Read next: `admin.security`.
+The operator changes certificates, the TLS mode and the authorizer's mode in steps, and waits until
+every broker reports that the previous step is in effect. The status therefore shows what the
+listeners actually use, which can lag behind the settings and files. Read next: `admin.security`.
 """
 
 from __future__ import annotations
@@ -51,8 +51,8 @@ class SecurityState:
         dynamic_config.on_change(RPC_SETTINGS, secure)
 
     def add_https(self, area: str, https: TlsServer | None) -> None:
-        """Add an HTTP port. `area` is Redpanda's name for that API, and `https` is None if the port
-        has no TLS."""
+        """Add an HTTP port. `area` is Redpanda's name for the port's API, and `https` is None if
+        the port has no TLS."""
         if https is not None:
             self._https[area] = https
 

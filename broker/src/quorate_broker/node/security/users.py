@@ -4,8 +4,8 @@ In a cluster without users, nobody can authenticate to create the first user. Th
 `bootstrap.users.location` names a file with one `name:password` per line. Any broker may have this
 file. The file is used only until the cluster has its first user, regardless of how that user was
 created. A restart therefore does not bring deleted users back. If one line is invalid, none of the
-file's users is created, so that the cluster stays without users and a corrected file is still used.
-Read next: `cluster.credentials`.
+file's users is created. The cluster then still has no users, so the file takes effect once it is
+corrected. Read next: `cluster.credentials`.
 """
 
 from __future__ import annotations
@@ -191,7 +191,7 @@ def read_file(path: pathlib.Path) -> list[tuple[str, str]]:
         if find_problem(entry.name):
             raise ValueError(
                 f"line {entry.line}: the name must have at most {verifiers.MAX_NAME} characters, "
-                "and no invisible ones or others that clients change (SASLprep)"
+                "none of which may be invisible or be changed by SASLprep normalization"
             )
         if problem := passwords.find_problem(entry.password):
             raise ValueError(f"line {entry.line}: {problem}")

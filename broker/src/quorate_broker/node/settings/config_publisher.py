@@ -7,9 +7,8 @@ When the settings in the metadata change, the broker takes three steps:
    restart are listed in `needs_restart`.
 2. The settings are saved to settings.json for the next start.
 3. The broker announces its status (`AppliedSettings`): its settings version, and the settings that
-it
-   cannot apply. This step comes last because the status may trigger a restart, which must find the
-   new values in settings.json.
+   it cannot apply. This step comes last because the status may trigger a restart, and the restarted
+   broker must find the new values in settings.json.
 
 A setting that needs no restart takes effect in one of two ways. Either the code reads the setting
 at each use (`READ_AT_USE`), or a callback passes the new value to the component that stores it.

@@ -55,7 +55,7 @@ class LogMaintenance:
             self.compaction.stop()
 
     def _apply_settings(self) -> None:
-        """Run every task now, including retention by age, because settings have changed."""
+        """After a change of settings, run every task now, including time-based retention."""
         self.retention.apply_settings()
         self.compaction.wake()
         self.scrubbing.wake()

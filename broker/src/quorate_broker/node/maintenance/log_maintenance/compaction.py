@@ -1,4 +1,4 @@
-"""Compacts logs, which keeps the newest record of each key.
+"""Compacts logs, keeping only the newest record of each key.
 
 Each replica is compacted independently, one log at a time. The work is throttled, and runs in a
 dedicated background thread. Read next: `log.compaction.cleaner`.
@@ -106,7 +106,7 @@ class LogCompaction(MaintenanceTask):
             self._cleaning_failed(partition, cleaning, error)
             return False
         except Exception:  # one bad log must not stop the broker or other compactions
-            log.exception("%s: compaction failed, and waits for new segments", partition.name)
+            log.exception("%s: compaction failed; will retry with new segments", partition.name)
             self._failed_cleanings[partition] = cleaning
             return False
         if cleaned is None or partition.is_stopped or partition.replica.log is not found:
@@ -123,8 +123,8 @@ class LogCompaction(MaintenanceTask):
         deletes the old ones.
 
         While disk space is low, ordinary topics may use only a fraction of the free space for
-        compaction. Internal topics may use all free space, because the broker still accepts offset
-        commits, which would fill the disk if they were not compacted.
+        compaction. Internal topics may use all free space: the broker still accepts offset commits,
+        and without compaction they would fill the disk.
         """
         times = 1 if topic.internal else FREE_SPACE_FACTOR
         return (

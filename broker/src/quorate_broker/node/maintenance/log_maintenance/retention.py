@@ -1,12 +1,13 @@
 """Deletes old records, and applies changed settings to open logs.
 
 A partition's leader computes the new log start offset from the topic's retention settings. It
-replicates that offset as a log entry, so that no failover brings records back. Size-based retention
-is checked whenever a log has a new segment. Time-based retention is checked at a fixed interval, as
-in Kafka. When disk space is scarce, `space_reclaimer` triggers additional checks.
+replicates that offset as a log entry, so that deleted records do not reappear after a failover.
+Size-based retention is checked whenever a log has a new segment. Time-based retention is checked at
+a fixed interval, as in Kafka. When disk space is scarce, `space_reclaimer` triggers additional
+checks.
 
-With `storage.full.policy=drop-oldest`, segments are smaller on small disks, because the active
-segment cannot be deleted.
+With `storage.full.policy=drop-oldest`, the segment size is limited to a fraction of the disk.
+Otherwise active segments, which cannot be deleted, could fill a small disk.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ class LogRetention(MaintenanceTask):
         """The time of the next check of all logs."""
 
     def apply_settings(self) -> None:
-        """Check all logs now, including time-based retention, because settings have changed."""
+        """After a change of settings, check the size and age limits of all logs now."""
         self._due_ms = self._parts.clock.monotonic_ms()
         self._configs.clear()
         self.wake()
@@ -152,7 +153,7 @@ class LogRetention(MaintenanceTask):
 
 def _apply_settings(partition: Partition, settings: LogSettings) -> None:
     """Apply settings to a log. If the native extension is currently appending to the log, the next
-    `Replica.drain` takes the log back so that the settings take effect."""
+    `Replica.drain` returns the log to Python, so that the settings take effect."""
     if partition.replica.log.settings != settings:
         partition.replica.log.settings = settings
         partition.kick()
