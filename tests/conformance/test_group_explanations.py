@@ -148,7 +148,7 @@ def test_a_slow_handler_is_named_by_its_limit_or_by_its_member(readers: Readers)
         found = readers.until(name, slow_departures)
         assert {one["is_inferred"] for one in slow_departures(found)} == {name != "java"}
     said = readers.finding("franz-go", "member-commits-nothing")
-    assert "franz-go on 127.0.0.1 has it, whose last heartbeat was" in said
+    assert "franz-go on 127.0.0.1 owns the partition and sent a heartbeat" in said
 
 
 def test_a_killed_process_is_named_by_its_last_heartbeat(readers: Readers) -> None:

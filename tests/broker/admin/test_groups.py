@@ -87,8 +87,8 @@ def test_a_partition_that_stands_still_is_named_with_its_member_and_when_it_expi
         "stands-still": "Group billing is Stable, with 1 member. 1,204 records are unread; the "
         "oldest is 13 min old.",
         "member-commits-nothing": "orders-3 has been stuck at offset 17 for 12 min, with 1,204 "
-        "records unread. billing-7 on 10.0.3.17 has it, whose last heartbeat was 2 s ago, but "
-        "commits nothing new.",
+        "records unread. billing-7 on 10.0.3.17 owns the partition and sent a heartbeat 2 s ago, "
+        "but commits nothing new.",
         "unread-expire-soon": "Retention begins to delete unread records in 2 h, in orders-3 "
         "(retention.ms).",
     }

@@ -5,7 +5,7 @@ requires no permission, since the kubelet has no credentials. Unauthenticated cl
 
 Flanking nodes (the nodes that only serve the HTTP Proxy) may register with the brokers without an
 ACL. This is safe, because the list of registered nodes is only informational. A flanking node's
-certificate grants no other permission, because its pod may also run users' containers.
+certificate grants no other permission, because the node's pod may also run users' containers.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ OPEN_PATHS = frozenset({"/v1/status/ready"})
 READING = frozenset({"GET", "HEAD", "OPTIONS"})
 FLANKING_NODES = frozenset({Principal("quorate-flanking"), Principal("CN=quorate-flanking")})
 """The principals that a flanking node's certificate can map to: the common name, or the whole
-subject DN. By default, `ssl.principal.mapping.rules` uses the subject DN."""
+subject DN. By default, `ssl.principal.mapping.rules` uses the subject DN.
+"""
 REGISTRATION = re.compile(r"/v1/flanking/[0-9]+")
 
 

@@ -1,4 +1,4 @@
-"""Converts the metrics that clients have pushed to the Prometheus format.
+"""Exports client metrics in the Prometheus format. Clients push these metrics to the broker.
 
 For example, Kafka's `org.apache.kafka.producer.record.send.total` becomes
 `kafka_client_producer_record_send_total`, labelled with the client id and the client's own labels.

@@ -1,8 +1,8 @@
 """Reads and changes the cluster's settings and feature level, with Redpanda's paths and formats.
 
 Settings have the same names as in Kafka. Redpanda's names are also accepted, and the response uses
-the name that the request used. An invalid change is answered with 400 and an error per setting,
-which Redpanda's command-line tool rpk prints. Read next: `sent_values`, then
+the name that the request used. The response to an invalid change has the status 400 and one error
+per setting. Redpanda's command-line tool rpk prints these errors. Read next: `sent_values`, then
 `config.dynamic_config`.
 """
 

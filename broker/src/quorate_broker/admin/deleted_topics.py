@@ -1,8 +1,8 @@
 """Lists, restores and purges deleted topics.
 
 By default, a restored topic gets its old name, or a similar name if that name is in use. POST and
-DELETE are idempotent, so they can be retried after a lost response. Redpanda has no such paths.
-Read next: `cluster.deleted_topics`, which has the rules.
+DELETE are idempotent, so they can be retried after a lost response. Redpanda's Admin API has no
+equivalent routes. Read next: `cluster.deleted_topics`, which has the rules.
 """
 
 from __future__ import annotations

@@ -18,7 +18,9 @@ from quorate_broker.admin.openapi import Endpoint, NonEmpty, Query
 from quorate_broker.admin.view import ClusterView
 
 Text = Annotated[str, msgspec.Meta(max_length=512)]
-"""The length is limited, because the metadata leader sends all registrations to every broker."""
+"""A string in a registration. Its length is limited, because the metadata leader sends all
+registrations to every broker.
+"""
 
 
 class Registration(msgspec.Struct, forbid_unknown_fields=True):

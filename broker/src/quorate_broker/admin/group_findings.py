@@ -23,8 +23,8 @@ MAX_LISTED_DEPARTURES = 5
 RECENT_WINDOW_MS = 60 * 60_000
 EXPIRES_SOON_MS = 24 * 60 * 60_000
 MANY_FENCINGS = 5
-"""If a static member was fenced this many times recently, its `group.instance.id` is reported as
-probably used by several processes.
+"""After a static member has been fenced this many times within `RECENT_WINDOW_MS`, a finding warns
+that several processes probably share its `group.instance.id`.
 """
 
 
@@ -146,8 +146,8 @@ def _explain_emptiness(found: GroupExplanation) -> Finding:
     if moved_ms > (gone[-1].at_ms if gone else 0):
         return Finding(
             "no-members",
-            f"The group has no members. Its offsets moved {span(found.now_ms - moved_ms)} ago, by "
-            "a consumer that assigns its own partitions, or by a tool.",
+            f"The group has no members. Its offsets moved {span(found.now_ms - moved_ms)} ago. "
+            "They were committed by a tool, or by a consumer that assigns its own partitions.",
         )
     return Finding(
         "no-members",
@@ -254,10 +254,10 @@ def _explain_owner(found: GroupExplanation, head: str, owner: MemberReport | Non
         )
     beats = ""
     if owner.heartbeat_ms >= 0:
-        beats = f", whose last heartbeat was {span(owner.heartbeat_ms)} ago"
+        beats = f" and sent a heartbeat {span(owner.heartbeat_ms)} ago"
     return Finding(
         "member-commits-nothing",
-        f"{head}. {_member(owner)} has it{beats}, but commits nothing new.",
+        f"{head}. {_member(owner)} owns the partition{beats}, but commits nothing new.",
         "Its handler is slow, hangs or fails repeatedly, or it does not commit: check its log, "
         "and what its threads are doing.",
     )
@@ -398,6 +398,6 @@ def _explain_missing_information(found: GroupExplanation) -> Iterator[Finding]:
         yield Finding(
             "history-incomplete",
             f"Broker {found.coordinator_id} has coordinated the group for "
-            f"{span(found.now_ms - taken_over_ms)}. If it was rebalancing when the coordinator "
-            "changed, members that left then are not known.",
+            f"{span(found.now_ms - taken_over_ms)}. If the group was rebalancing when its "
+            "coordinator changed, members that left during that rebalance are not known.",
         )

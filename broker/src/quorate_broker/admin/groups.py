@@ -1,7 +1,7 @@
 """Explains why a consumer group is stalled: its members, partitions, history and findings.
 
-Any broker can answer, because it asks the group's coordinator. Redpanda has no such path. Read
-next: `group_findings`, which writes the findings.
+Any broker can answer, because it asks the group's coordinator. Redpanda's Admin API has no
+equivalent route. Read next: `group_findings`, which writes the findings.
 """
 
 from __future__ import annotations

@@ -140,8 +140,8 @@ class _Handlers:
         return f"{path} is not moving{where}"
 
     async def cancel_all(self, request: Request) -> list[CancelledMove]:
-        """Cancel all moves, or the moves of one broker. The response has one result per move, which
-        Redpanda's tool rpk prints.
+        """Cancel all moves, or the moves of one broker. Returns one result per move, for Redpanda's
+        tool rpk to print.
         """
         node_id: int | None = request.path_params.get("id")
         if node_id is not None:

@@ -72,14 +72,15 @@ class View(Protocol):
     """What these routes need from the broker."""
 
     async def find_losses(self, lost: Collection[int]) -> Findings:
-        """Return what a recovery without the `lost` brokers could restore, and change nothing.
+        """Preview a recovery: return what could be restored if the brokers in `lost` are gone. The
+        preview changes nothing.
 
         Raises KafkaError NOT_CONTROLLER if this broker does not know its cluster yet.
         """
         ...
 
     async def recover(self, lost: Collection[int], begin_empty: Collection[str]) -> Findings:
-        """Make one attempt at a recovery without the `lost` brokers, and return the remaining work.
+        """Try once to recover from losing the brokers in `lost`, and return the remaining work.
 
         Raises KafkaError INVALID_REQUEST if the recovery is refused, or NOT_CONTROLLER.
         """

@@ -1,6 +1,6 @@
 """Reports the security settings that are in effect on a broker.
 
-Redpanda has no such path. Read next: `node.security.security_status`.
+Redpanda's Admin API has no equivalent route. Read next: `node.security.security_status`.
 """
 
 from __future__ import annotations

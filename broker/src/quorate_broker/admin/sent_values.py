@@ -6,10 +6,10 @@ settings. rpk sends it back as 9223372036854775808, and other clients send it as
 or 9.223372036854775807e18.
 
 To undo this rounding, a received number is compared as a double with the setting's current value,
-default, maximum and minimum. The first value that matches is used instead.
+default, maximum and minimum. The first of these values that matches replaces the received number.
 
-An empty string becomes null in YAML, so a null for a setting that is already empty changes nothing.
-Read next: `config.dynamic_config`.
+A null normally resets a setting. However, an empty string becomes null in YAML, so a null is
+ignored if the setting is already empty. Read next: `config.dynamic_config`.
 """
 
 from __future__ import annotations

@@ -2,10 +2,10 @@
 
 A request first deletes topics, then creates topics, adds partitions, and changes settings.
 
-Redpanda has no such paths. Each change succeeds or fails independently. The response lists the
-failures, with Kafka's error name and whether the error is retriable. The four operations work like
-the corresponding Kafka requests, but are idempotent: a topic that is already in the requested state
-is not a failure. Read next: `cluster.topics`, which has the rules.
+Each change succeeds or fails independently. The response lists the failures, with Kafka's error
+name and whether the error is retriable. The four operations work like the corresponding Kafka
+requests, but are idempotent: a topic that is already in the requested state is not a failure.
+Redpanda's Admin API has no equivalent routes. Read next: `cluster.topics`, which has the rules.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The data that the Admin API reads from the broker, and `ClusterView`, which all routes may use.
+"""Defines the data that the Admin API reads from the broker. All routes may use `ClusterView`.
 
 A module of routes that needs more than `ClusterView` declares the additional methods in its own
 `View` protocol. `node.view` implements all these protocols.
@@ -238,11 +238,13 @@ class Overview:
     """The version of the default settings. A cluster keeps the defaults that it was created
     with."""
     topics_version: int = 0
-    """A counter of this broker process that changes when a topic is created or deleted, gets more
-    partitions, or is reconfigured."""
+    """A counter that changes when a topic is created, deleted or reconfigured, or gets more
+    partitions. Each broker process counts separately.
+    """
     users_version: int = 0
-    """A counter of this broker process that changes whenever a credential, an ACL or a quota
-    changes."""
+    """A counter that changes whenever a credential, an ACL or a quota changes. Each broker process
+    counts separately.
+    """
 
 
 class PartitionLag(msgspec.Struct, frozen=True):

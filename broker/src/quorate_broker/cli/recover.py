@@ -1,6 +1,6 @@
 """`quorate-broker recover`: shows possible data loss, asks for confirmation, then recovers.
 
-The command is a client of the Admin API of a surviving broker (`admin.recovery`), which makes all
+The command calls the Admin API of a surviving broker (`admin.recovery`), and that broker makes all
 decisions. The command runs on the machine or in the container of that broker, and may be repeated
 after an interruption.
 """
@@ -97,8 +97,8 @@ def _find_losses(options: Options) -> Json:
             return found
         if not has_reported:
             has_reported = True
-            wait = f"waiting up to {options.wait_s:.0f} s for that"
-            print(f"Not every broker answers yet ({', '.join(down)}); {wait}", file=sys.stderr)
+            wait = f"Waiting up to {options.wait_s:.0f} s"
+            print(f"{wait} for these brokers to respond: {', '.join(down)}", file=sys.stderr)
         time.sleep(PAUSE_S)
 
 
@@ -132,12 +132,17 @@ def _run_passes(options: Options) -> int:
             waiting = _lost_to_create(found, options.begin_empty)
             if not found["needed"] and not waiting:
                 return _finish(found)
-            state = f"{len(waiting)} partitions start empty once a broker assigned to them is back"
+            state = (
+                f"{len(waiting)} lost partitions cannot be recreated empty until one of their "
+                "assigned brokers is back"
+            )
             problem = "partitions are still without a leader" if found["needed"] else state
         except UnreachableError as error:
             problem = str(error)
         if time.monotonic() >= end_s:  # noqa: TID251
-            raise UnreachableError(f"not finished yet: {problem}. Run the same command again")
+            raise UnreachableError(
+                f"the recovery is not finished yet: {problem}. Run the same command again"
+            )
         time.sleep(PAUSE_S)
 
 

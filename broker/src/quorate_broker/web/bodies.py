@@ -97,8 +97,8 @@ def _unpacker(content_encoding: str) -> Unpacker | None:
         return Unpacker(coding)
     raise HTTPException(
         415,
-        f"Content-Encoding {content_encoding!r} is not supported: send {CODINGS}, or the body as "
-        "it is",
+        f"Content-Encoding {content_encoding!r} is not supported: send {CODINGS}, or an "
+        "uncompressed body",
         headers={"Accept-Encoding": CODINGS},  # RFC 9110, 15.5.16
     )
 

@@ -28,8 +28,8 @@ HEADER_SECONDS = 10.0
 during this time. For the first request, the time starts when the connection opens. For later
 requests, it starts at the request's first byte."""
 MAX_CONNECTIONS = 2_000
-"""The maximum number of connections on one port. Further connections are closed. Above the lower
-limit `serve.MAX_CONCURRENT_REQUESTS`, requests get the status 503.
+"""The maximum number of connections on one port. Further connections are closed. There is also a
+lower limit, `serve.MAX_CONCURRENT_REQUESTS`, above which requests get the status 503.
 """
 HALF_CLOSED_SECONDS = 3.0
 

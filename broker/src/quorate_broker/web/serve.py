@@ -81,7 +81,7 @@ class HttpServer:
 
     async def serve(self) -> None:
         """Handle requests until `close`."""
-        assert self._sockets, "bind comes before serve"
+        assert self._sockets, "bind() must be called before serve()"
         if self._tls is not None:
             self._tls.open()
         try:

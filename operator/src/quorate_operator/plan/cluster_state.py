@@ -22,13 +22,13 @@ class ClusterState:
     """The cluster id; empty until a majority of the brokers agrees on one."""
     leader: LeaderTerm | None
     view: View | None
-    """The best available broker report of the cluster's state. The report of the cluster leader
-    (Kafka's controller) is preferred.
+    """The cluster's state as one broker reports it, preferably the cluster leader (Kafka's
+    controller).
     """
     is_stale: bool
     """Whether the brokers report a leader from an earlier term than the last known leader."""
     brokers: int
-    """The desired number of broker pods after this pass, which moves toward `spec.replicas`."""
+    """The desired number of broker pods after this pass. It moves toward `spec.replicas`."""
 
 
 @memoize

@@ -91,11 +91,11 @@ def describe(context: ReconcileContext) -> Iterator[str]:
         if one.uid in given:
             yield (
                 f"volume {one.name} may be replaced with an empty one if its broker cannot run "
-                "(kubectl quorate unbind), until the broker is ready"
+                "(approved with kubectl quorate unbind, valid until the broker is ready)"
             )
     approved = context.annotation(APPROVED_ANNOTATION)
     if approved:
-        yield f"revision {approved} may be rolled out, until all brokers run with it"
+        yield f"revision {approved} may be rolled out (the approval ends once all brokers run it)"
     if context.spec.storage.replace == "Guided" and not volumes.list_replacements(context):
         yield (
             "storage.replace is Guided: a change of the class, or a smaller size, replaces every"

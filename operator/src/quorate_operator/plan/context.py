@@ -31,7 +31,7 @@ class ReconcileContext:
     waits_for: str = ""
     """The cluster whose rollout has to finish first, if any."""
     rolling: bool = False
-    """Whether this cluster is among the limited number of clusters that may run a rollout now."""
+    """Whether this cluster may run a rollout now. The number of concurrent rollouts is limited."""
     failed_image: FailedImage | None = None
     """The spec's image if it failed to start on the brokers, or None."""
     unreadable: str = ""

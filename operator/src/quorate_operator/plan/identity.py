@@ -16,11 +16,12 @@ def find_recorded_id(context: ReconcileContext) -> str:
     """Returns the cluster id from the status, else from the ConfigMap, else from the volume claims.
 
     Volumes can remain after their cluster is deleted. A new cluster with the same name reuses the
-    volumes and their cluster id. Brokers with empty disks may then join that cluster, but may not
-    form a new cluster. If the claims have different ids, no id is taken from the claims.
+    volumes and their cluster id. Brokers with empty disks may then join the cluster with that id,
+    but may not form a new cluster. If the claims have different ids, no id is taken from the
+    claims.
 
-    The ConfigMap is ignored if it belongs to a deleted cluster. After the loss of all disks, the
-    old id in that ConfigMap would prevent the brokers from forming a new cluster.
+    The ConfigMap is ignored if it belongs to a deleted cluster. Its old id could otherwise prevent
+    the brokers from forming a new cluster after all disks were lost.
     """
     return (
         context.previous.cluster_id or _find_configured_id(context) or _find_id_on_volumes(context)

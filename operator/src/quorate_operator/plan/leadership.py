@@ -35,7 +35,7 @@ class Leadership:
     """The cluster id; empty until a majority of the brokers agrees on one."""
     leader: LeaderTerm | None
     view: View | None
-    """The best available broker report of the cluster's state. The leader's report is preferred."""
+    """The cluster's state as one broker reports it, preferably the leader."""
     stale: bool = False
     """Whether the brokers report a leader from an earlier term than the last known leader."""
 

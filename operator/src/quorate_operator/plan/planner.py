@@ -76,8 +76,8 @@ def _plan_all(context: ReconcileContext, desired: tuple[Json, ...]) -> Iterator[
         context.names.workload("broker") if volumes.needs_new_claim_template(context, seen) else ""
     )
     yield from last_valid_spec.plan_updates(context)
-    # Owner changes come before other writes to the claims. They require the observed resource
-    # version, which any other write would change.
+    # Owner changes come before other writes to the claims. They are conditional on the observed
+    # resource version, which any other write would change.
     yield from volume_owners.plan_owners(context)
     yield from children.plan_autoscaler_handover(seen, desired, live)
     changes = children.plan_applies(pod_template.keep_live_templates(seen, live), live)
@@ -111,8 +111,8 @@ def _clear_permit(context: ReconcileContext, steps: tuple[Action, ...]) -> Itera
     holds the permit is restarted if possible. Otherwise, the permit is revoked.
 
     The StatefulSet cannot be recreated while a pod holds the permit. Waiting for the restart could
-    deadlock. For example, the restart may be waiting for a broker whose pod only the recreated
-    StatefulSet would start.
+    deadlock. For example, the restart may be waiting for another broker, which cannot start until
+    the StatefulSet is recreated.
     """
     granted = permit.find_granted(context)
     if granted is None:

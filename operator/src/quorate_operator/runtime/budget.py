@@ -1,9 +1,8 @@
 """Limits how many clusters run a rolling restart (a rollout) at the same time.
 
-The operator has a fixed number of slots. A cluster needs a slot for a rollout, and a slot becomes
-free only when a rollout is complete. A broken image therefore fails on the first cluster while the
-other clusters wait. A cluster holds its slot from the first restart to the end of the rollout. The
-status records the slot (`rollout.startedAt`), and a starting operator restores the slots from
+The operator has a fixed number of slots. A cluster holds a slot from its first restart to the end
+of its rollout. A broken image therefore fails on the first cluster while the other clusters wait.
+The status records the slot (`rollout.startedAt`), and a starting operator restores the slots from
 there. Paused and hibernating clusters hold no slot, and restarts of brokers that are down need no
 slot.
 
@@ -28,7 +27,7 @@ class Budget:
         self._waiting: dict[Key, None] = {}
 
     def restore(self, clusters: Iterable[Json]) -> None:
-        """Restores the clusters that were in a rollout when the previous operator ended."""
+        """Restores the slots that clusters held when the previous operator process stopped."""
         for one in clusters:
             metadata, rollout = one["metadata"], (one.get("status") or {}).get("rollout") or {}
             if rollout.get("startedAt"):

@@ -26,8 +26,8 @@ from quorate_operator.names import Key
 
 MAX_RESYNC_AGE_S: Final = 300.0
 MAX_WATCH_LAG_S: Final = 150.0
-"""How long a watch may miss a change that the resync has found, before the liveness probe fails.
-The time is long enough for the watch to reconnect.
+"""The liveness probe fails if a watch takes longer than this to deliver a change that the resync
+has found. The time is long enough for the watch to reconnect.
 """
 STUCK_S: Final = 30.0
 HEARTBEAT_INTERVAL_S: Final = 1.0

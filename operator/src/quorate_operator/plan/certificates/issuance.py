@@ -166,9 +166,9 @@ def _skip_if_unchanged(present: Mapping[str, Secret], write: SecretWrite) -> Ite
 def _ca_secret(
     context: ReconcileContext, onto: Secret | None, name: str, state: CaState, asked: str = ""
 ) -> SecretWrite:
-    """Builds the write of a CA's Secret. `asked` is the value of the `renew-ca` annotation that
-    this write handles. A newly created Secret records the current value as handled, because a new
-    CA needs no renewal.
+    """Plans a write to a CA's Secret. The Secret records the last `renew-ca` annotation value that
+    the operator acted on, and `asked` is a new value to record. A new Secret records the cluster's
+    current value, because a new CA needs no renewal.
     """
     before = onto.annotations.get(RENEW_CA_ANNOTATION, "") if onto else ""
     done = asked or (before if onto else context.annotation(RENEW_CA_ANNOTATION))
@@ -186,8 +186,8 @@ def plan_next_states(
     confirmation: Confirmation,
     random: Randomness,
 ) -> Iterator[SecretWrite]:
-    """Plans the next step of each CA rotation. `present` has the Secrets, and must include the
-    writes of the previous step.
+    """Plans the next step of each CA rotation. The Secrets in `present` must already include the
+    changes from the previous step.
     """
     names, now = context.names, context.observed.now
     for name, state in ((names.cluster_ca, states.cluster), (names.brokers_ca, states.brokers)):

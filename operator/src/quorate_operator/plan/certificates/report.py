@@ -1,4 +1,4 @@
-"""Reports the state of the certificates, and when the operator has to check them again.
+"""Reports the state of the certificates, and computes the time of their next check.
 
 This module does no I/O.
 """
@@ -82,8 +82,8 @@ def _find_problem(
         return "CALost", (
             f"{' '.join(states.losses)} Brokers keep serving with the certificates that they have,"
             " but none can be issued or renewed. Either restore the Secret from a backup, or"
-            " replace the CA, which gives clients tls.caOverlap to trust the new one: kubectl"
-            f" quorate renew-certificates {key.name} --ca --namespace {key.namespace}"
+            " replace the CA. Clients must trust a new CA within tls.caOverlap. To replace the CA:"
+            f" kubectl quorate renew-certificates {key.name} --ca --namespace {key.namespace}"
         )
     if brought.unusable:
         reason = "CertificateUnusable" if brought.problems else "CertificatePending"
@@ -106,7 +106,7 @@ def _describe_settled(context: ReconcileContext, states: CaStates) -> tuple[str,
 
 
 def read_credentials(secret: Secret) -> Credentials:
-    """Reads the operator's credentials from its Secret. A missing key is read as empty."""
+    """Reads the operator's credentials from its Secret. A missing file is read as empty."""
     return Credentials(*(secret.files.get(name, "") for name in ("tls.crt", "tls.key", "ca.crt")))
 
 

@@ -2,15 +2,16 @@
 confirm each step before the next step begins.
 
     Authority                signing CA   trusted   the next step begins when
-    current A                A            A         A is due, or a user requests a new CA
+    current A                A            A         A is due for renewal, or a user requests B
     current A, next B        A            A, B      all peers trust B
     current B, previous A    B            B, A      all peers have a certificate from B
     current B                B            B
 
-Brokers and clients at two consecutive steps can always connect to each other. They can therefore
-advance in any order, and the operator can be killed at any time. The next step waits until all
-brokers report that they have loaded the files of the current step. For the CA that clients trust,
-the operator then also waits for `spec.tls.caOverlap`, so that clients can load the new files.
+Brokers and clients can always connect to each other if they are at most one step apart. They can
+therefore advance in any order, and the operator can be killed at any time. The next step waits
+until all brokers report that they have loaded the files of the current step. For the CA that
+clients trust, the operator then also waits for `spec.tls.caOverlap`, so that clients can load the
+new files.
 
 This module does no I/O.
 """
@@ -69,8 +70,8 @@ def begin(state: CaState, create: Callable[[], KeyPair], now: datetime.datetime)
 def rotate_to(state: CaState, wanted: KeyPair, now: datetime.datetime) -> CaState:
     """Returns the next state of a rotation to `wanted`, the user-provided CA.
 
-    A rotation to a different CA may be in progress. If that CA has not signed anything yet, the
-    rotation is cancelled. Otherwise, that rotation is completed first.
+    A rotation to a different CA may be in progress. That rotation is cancelled if its new CA has
+    not signed anything yet, and is otherwise completed first.
     """
     before = state.authority
     if wanted == before.next and not state.is_expired(now):
@@ -85,7 +86,7 @@ def rotate_to(state: CaState, wanted: KeyPair, now: datetime.datetime) -> CaStat
 
 
 def advance(state: CaState, overlap: datetime.timedelta, now: datetime.datetime) -> CaState:
-    """Returns the next step of a rotation, or the same state until `overlap` has passed.
+    """Returns the next state of a rotation. The state advances only once `overlap` has passed.
 
     All brokers must have confirmed the current step.
     """
@@ -133,8 +134,8 @@ def find_unconfirmed(
 ) -> tuple[int, ...]:
     """Returns the ids of brokers that have not reported loading the current `files`.
 
-    `needed` maps a node id to the names of the files that the broker must have loaded. Other files
-    are compared only if the broker has loaded those files.
+    `needed` maps a node id to the names of the files that the broker must have loaded. Any other
+    file that the broker has loaded must be current too.
     """
     digests = {
         f"{DIR}/{name}": hashlib.sha256(text.encode()).hexdigest() for name, text in files.items()

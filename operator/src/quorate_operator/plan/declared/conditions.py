@@ -23,8 +23,9 @@ from quorate_operator.plan.declared.owners import Problem
 from quorate_operator.plan.status.events import Event
 
 TRANSIENT: Final = frozenset({"BrokersUnavailable", "Unseen"})
-"""Transient problems. They do not overwrite a status that was written for the current
-generation."""
+"""The reasons of transient problems. These problems do not replace a status that was written for
+the resource's current generation.
+"""
 UNKNOWN: Final = TRANSIENT | {"VersionTooOld", "InvalidSpec"}
 """Problems that leave the state of the topic or user unknown."""
 IDLE: Final = frozenset({"Paused"})

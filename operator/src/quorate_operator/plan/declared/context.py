@@ -30,7 +30,7 @@ class DeclaredContext(Generic[D]):
     unanswered: str = ""
     """Why the brokers did not answer."""
     is_final: bool = False
-    """Whether a retry cannot help, because the brokers' version is too old."""
+    """Whether the brokers' version is too old, so that a retry cannot help."""
     unseen: frozenset[str] = frozenset()
     """Namespaces whose resources could not be listed."""
     changed: frozenset[str] = frozenset()

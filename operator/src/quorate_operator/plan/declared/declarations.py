@@ -1,5 +1,5 @@
-"""Determines which topic, user and group names the `BrokerTopic`s and `BrokerUser`s of each
-namespace may use.
+"""Determines the topic, user and group names that each namespace may use in its `BrokerTopic`s and
+`BrokerUser`s.
 
 The cluster's own namespace may declare everything, unless `spec.declarations` has an entry for that
 namespace. Any other namespace may declare only what its entry allows.

@@ -75,8 +75,8 @@ def _refusal(context: DeclaredContext[D], one: D) -> str:
 
 def find_wait(context: DeclaredContext[D], one: D, *, is_answered: bool) -> Problem | None:
     """Returns a problem if the resource has to wait. The resource waits while the brokers do not
-    respond. It also waits while the operator cannot list another namespace, if a resource there
-    could declare the same name.
+    respond. It also waits while the operator cannot list the resources of another namespace that
+    may declare the same name.
 
     `is_answered` is true if the brokers have reported their state.
     """

@@ -6,8 +6,7 @@ requested but only three can be scheduled, those three would wait forever, even 
 lowered to three. The operator therefore restarts the brokers with the shorter list, which is called
 reseeding. The restart is safe, because the brokers store no data yet.
 
-This module does no I/O. Read next: `size.py`, which decides whether it is certain that no cluster
-has formed.
+This module does no I/O. Read next: `size.py`, which checks that no cluster has ever formed.
 """
 
 from __future__ import annotations

@@ -10,10 +10,10 @@ then its volume is deleted.
 Pods are deleted from the highest ordinal down. The last two steps happen only if
 `storage.retention.whenScaled` is `Delete`.
 
-The operator takes one step per reconcile pass. Each step relies only on what the cluster leader
-(Kafka's controller) reports in that pass (the survey). If `replicas` is raised again, the operator
-recommissions a draining broker and readmits a broker that has left. It also removes the drained
-annotation from a claim before a broker starts on that volume.
+The operator takes one step per reconcile pass. Each step relies only on that pass's survey, which
+is a fresh report from the cluster leader (Kafka's controller). If `replicas` is raised again, the
+operator recommissions a draining broker and readmits a broker that has left. It also removes the
+drained annotation from a claim before a broker starts on that volume.
 
 This module does no I/O. Read next: `size.py`.
 """
@@ -53,7 +53,7 @@ def plan_scaling(context: ReconcileContext, cluster: ClusterState) -> Scaling:
 
 
 def may_remove_broker(context: ReconcileContext) -> bool:
-    """Whether this pass may remove or readmit a broker, which requires the leader's survey."""
+    """Whether this pass may remove or readmit a broker, and therefore needs a survey."""
     if context.spec.paused or not identity.find_recorded_id(context):
         return False
     if context.spec.replicas < size.count_current(context) or any(_find_surplus_volumes(context)):

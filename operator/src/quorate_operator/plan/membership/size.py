@@ -51,7 +51,7 @@ def count_current(context: ReconcileContext) -> int:
 
 
 def _count_from_volumes(context: ReconcileContext, mark: str) -> int:
-    """Counts the brokers from the bound claims whose cluster id annotation equals `mark`.
+    """Derives the number of brokers from the bound claims annotated with the cluster id `mark`.
 
     A cluster that is recreated with its retained volumes starts with all its previous brokers,
     since fewer brokers may not form a majority. Brokers that the spec no longer asks for are then
@@ -90,9 +90,8 @@ def has_never_formed(context: ReconcileContext) -> bool:
     Two conditions must hold: one broker has never run, and all other brokers currently report that
     they belong to no cluster.
 
-    Every other broker has to respond. A broker that does not respond could be a member of a cluster
-    that the operator has not noticed. In that case, the broker that seems never to have run may
-    only have lost its volume.
+    A broker that does not respond could belong to a cluster that formed without the operator
+    noticing. The broker that seems never to have run could then be a member that lost its volume.
     """
     if identity.may_have_formed(context):
         return False
@@ -134,7 +133,7 @@ def _has_never_run(context: ReconcileContext, pod: Pod) -> bool:
 
 
 def _had_a_volume(context: ReconcileContext, pod: Pod) -> bool:
-    """Whether the broker had a volume before this pod.
+    """Whether an earlier pod of this broker may have used the broker's volume.
 
     A bound volume does not prove that the broker has run, because the binding mode `Immediate` also
     gives a volume to a pod that never ran. The volume is known to be unused if it was created

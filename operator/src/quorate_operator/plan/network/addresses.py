@@ -4,8 +4,8 @@ Pods are created even if addresses are missing. Each broker receives its address
 annotations once Kubernetes has assigned the addresses (`pod_annotations.py`). A listener with
 missing addresses is reported in a separate condition and blocks nothing.
 
-This module does no I/O. Read next: `manifests/listeners.py` for addresses that are derived from
-names.
+This module does no I/O. Read next: `manifests/listeners.py` for the addresses that need no
+assignment.
 """
 
 from __future__ import annotations

@@ -7,8 +7,8 @@ TLS but still accepts plaintext. With `require`, a broker uses only TLS.
 
 Brokers can connect to each other only if their modes are equal or adjacent (`net/peers/peer_tls.py`
 of the broker). So the next mode is written into the brokers' configuration file only after every
-broker reports the current mode. `allow` requires a restart; the other modes are applied at run
-time. A new cluster starts with `require`.
+broker reports the current mode. Switching to `allow` requires a restart; the other modes are
+applied at run time. A new cluster starts with `require`.
 
 The mode is recorded on the ConfigMap, and on the StatefulSet in case the ConfigMap is deleted. This
 module does no I/O. Read next: `manifests/security.py`.

@@ -20,7 +20,7 @@ _VALUE_LENGTH: Final = 80
 
 
 def changes(desired: Iterable[Json], live: Mapping[tuple[str, str], Json]) -> Iterator[str]:
-    """Describes each changed field, for objects whose last applied manifest is still current."""
+    """Describes each changed field. Skips objects whose latest manifest is not applied yet."""
     for manifest in desired:
         kind, name = manifest["kind"], manifest["metadata"]["name"]
         found = live.get((kind, name))

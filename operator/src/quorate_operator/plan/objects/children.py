@@ -7,10 +7,10 @@ policies are kept (`differences.py`). A child that is no longer desired is remov
 Service of a removed listener or a disabled policy. Objects that hold data or run pods are never
 removed here.
 
-The brokers' StatefulSet is applied with its observed resource version as a precondition. An
-operator process that hung for a while therefore cannot write an outdated number of replicas. The
-ConfigMap has the same precondition if it contains the inter-broker TLS mode, because an outdated
-mode would disconnect the brokers from each other.
+The brokers' StatefulSet is applied with its observed resource version as a precondition. This
+prevents an operator process that resumes after a hang from writing an outdated number of replicas.
+The ConfigMap has the same precondition if it contains the inter-broker TLS mode, because an
+outdated mode would disconnect the brokers from each other.
 
 This module does no I/O.
 """
@@ -111,8 +111,7 @@ def _is_written_by_us(metadata: Json) -> bool:
 def plan_autoscaler_handover(
     seen: Iterable[Json], desired: Iterable[Json], live: Mapping[tuple[str, str], Json]
 ) -> Iterator[HandOverReplicasField]:
-    """Plans to transfer the ownership of a StatefulSet's `replicas` field when autoscaling is
-    enabled.
+    """Plans to give up ownership of a StatefulSet's `replicas` when autoscaling is enabled.
 
     `seen` has the manifests that can be applied now. The StatefulSet gets at least the autoscaler's
     `minReplicas`, even if the autoscaler cannot be created yet. An autoscaler never scales up from

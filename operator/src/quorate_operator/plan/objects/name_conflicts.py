@@ -1,5 +1,5 @@
-"""Decides what is blocked by a name conflict. A conflict exists if an object that does not belong
-to the cluster (a foreign object) has a name that the cluster needs.
+"""Decides what is blocked by a name conflict. A conflict exists if a foreign object has a name that
+the cluster needs. An object is foreign if it does not belong to the cluster.
 
 Foreign objects are left unchanged, and the rest of the cluster is still reconciled. Pods must not
 use a foreign ConfigMap, ServiceAccount or volume. If one of those objects is foreign, the operator

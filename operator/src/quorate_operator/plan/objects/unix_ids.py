@@ -1,4 +1,4 @@
-"""Which pods get their user and group ids from the platform.
+"""Determines which pods get their user and group ids from the platform.
 
 OpenShift assigns each namespace a range of user and group ids, and rejects pods that set ids
 outside that range. Other platforms assign no ids. There, the operator sets default ids in the pod,

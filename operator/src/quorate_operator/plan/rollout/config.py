@@ -80,7 +80,7 @@ def find_pending_restarts(context: ReconcileContext, cluster: ClusterState) -> t
 
 
 def describe_drift(context: ReconcileContext, cluster: ClusterState) -> tuple[str, ...]:
-    """Describes each broker that overrides, rejects or does not support some settings."""
+    """Describes the settings that each broker overrides, rejects or does not support."""
     found = []
     for pod, member in _list_responding_members(context, cluster):
         if member.config is None:

@@ -3,7 +3,7 @@
     the spec sets an image    that image
     the spec sets no image    the image that the brokers ran last. An operator upgrade therefore
                               restarts no broker. An image that never ran is not kept.
-    the new image fails       the previous image, so that the one restarted broker recovers.
+    the new image fails       the previous image, so that the failed broker can start again.
                               `status.failedImage` records the failure until a user requests
                               another image or a restart.
 
@@ -27,7 +27,7 @@ from quorate_operator.plan.context import ReconcileContext
 FATAL: Final = frozenset(
     {"ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CrashLoopBackOff"}
 )
-"""The container states in which Kubernetes has failed repeatedly or cannot succeed."""
+"""The container states that mean that a start has failed repeatedly or can never succeed."""
 
 
 def choose_image(context: ReconcileContext, default: DefaultImage) -> str:
@@ -77,8 +77,8 @@ def find_pod_image(context: ReconcileContext, pod: Pod) -> str:
     """Returns the image that the operator applied for the pod, before any admission webhook rewrote
     the image.
 
-    Returns "" until the StatefulSet controller has observed the StatefulSet's last change. Before
-    that, the StatefulSet's status may name an outdated revision as the current revision.
+    Returns "" until the StatefulSet controller has observed the StatefulSet's last change. Until
+    then, `status.updateRevision` may be outdated.
     """
     workload = context.workload("broker")
     status, before = workload.get("status") or {}, context.observed.templates.get(pod.revision)

@@ -78,7 +78,7 @@ def find_image_blockers(
 
 
 def list_seen_images(context: ReconcileContext, cluster: ClusterState) -> list[SeenImage]:
-    """Lists the images that brokers ran recently with their feature levels, the newest last."""
+    """Lists the brokers' recent images, oldest first, each with its feature level."""
     found = {one.image: one for one in context.previous.images}
     for pod in sorted(context.observed.pods_of("broker"), key=lambda one: one.ordinal):
         member = cluster.view.member(node_id("broker", pod.ordinal)) if cluster.view else None

@@ -56,8 +56,9 @@ def find_outdated(
 
 
 def is_known(context: ReconcileContext) -> bool:
-    """Whether the current revision is known, which requires that the StatefulSet controller has
-    observed the last change."""
+    """Whether the current revision is known. It is known once the StatefulSet controller has
+    observed the last change.
+    """
     workload = context.workload("broker")
     status = workload.get("status") or {}
     generation = workload.get("metadata", {}).get("generation", 0)

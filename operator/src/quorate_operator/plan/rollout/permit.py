@@ -8,8 +8,8 @@ succeeds only if the pod still has the observed uid and resource version.
 
 The permit may move to another pod only after the first pod is gone or its permit was revoked. To
 revoke a permit, the operator adds the annotation `quorate.dev/spared` to the pod. That changes the
-pod's resource version, so a deletion that was decided earlier fails. If an operator process hangs
-after it has decided to delete the pod, that process therefore cannot delete the pod later.
+pod's resource version, so a deletion that was decided earlier fails. This protects the pod from an
+operator process that hung between deciding and deleting.
 
     pod/uid/token     the permit's format; the token is the observed version of the StatefulSet
 

@@ -31,9 +31,9 @@ from quorate_operator.plan.objects import children
 def keep_live_templates(
     desired: Iterable[Json], live: Mapping[tuple[str, str], Json]
 ) -> Iterator[Json]:
-    """Yields the desired objects. If a StatefulSet may keep its existing pod template, that
-    template replaces the newly rendered template. If the StatefulSet then needs no change at all,
-    it is omitted."""
+    """Yields the desired objects, with each StatefulSet's existing pod template where it can be
+    kept. A StatefulSet that then needs no change is omitted.
+    """
     for manifest in desired:
         found = live.get((manifest["kind"], manifest["metadata"]["name"]))
         if found is None or not _can_keep(manifest, found):

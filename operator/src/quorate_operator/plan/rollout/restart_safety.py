@@ -1,10 +1,10 @@
 """Checks whether a broker may be restarted now.
 
 All other brokers have to be up, and every partition must have a leader. In each partition of the
-broker, the replicas on the other brokers must be in sync. This safety check uses what the cluster
-leader (Kafka's controller) reported in this reconcile pass (the survey). Partitions with a single
-replica are unavailable during the restart. The status lists these partitions, but they do not block
-the restart.
+broker, the replicas on the other brokers must be in sync. The check uses the survey, which is the
+report that the cluster leader (Kafka's controller) sent in this reconcile pass. Partitions with a
+single replica are unavailable during the restart. The status lists these partitions, but they do
+not block the restart.
 
 A failing sidecar makes a pod unready. The sidecar could therefore block the rolling restart that
 would fix it. To prevent that, a pod that is waiting for its restart counts as up if its broker
@@ -28,7 +28,7 @@ LISTED = 8
 """The maximum number of partitions that are reported. An outage may affect thousands."""
 NO_LEADER = -1
 MAJORITY_WITHOUT_ONE = 3
-"""The minimum number of brokers that keeps a majority when one broker's data is deleted."""
+"""The size of the smallest cluster that keeps a majority when one broker's data is deleted."""
 
 
 def restart_blockers(
@@ -126,8 +126,8 @@ def find_departure_blockers(
 ) -> Iterator[Blocked]:
     """Checks that a majority survives if the data of broker `going` is deleted during a scale-down.
     Brokers that are being removed do not count towards the majority, because their replicas may be
-    deleted at any moment. If too few other brokers remain, the function yields a reason to wait for
-    each broker that is being removed.
+    deleted at any moment. If too few other brokers remain, the function yields one blocker per
+    broker that is being removed.
     """
     view, members = cluster.view, context.survey.members if context.survey else ()
     leaving = [

@@ -169,8 +169,9 @@ def _is_settled(context: ReconcileContext, cluster: ClusterState, name: str) -> 
 
 
 def may_restart(context: ReconcileContext) -> bool:
-    """Whether this pass may restart a broker, which requires the leader's current report on brokers
-    and partitions (the survey)."""
+    """Whether this pass may restart a broker. If so, the pass needs a survey: the leader's current
+    report on brokers and partitions.
+    """
     if not restarts_automatically(context):
         return False
     return (

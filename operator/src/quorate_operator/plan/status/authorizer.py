@@ -1,6 +1,6 @@
 """Checks whether every broker uses the authorization mode in the spec.
 
-Brokers apply a change between `LogOnly` and `Enforce` while they run, some time after their
+Brokers switch between `LogOnly` and `Enforce` without a restart, but only some time after their
 configuration file has changed. The status shows a mode only after all brokers have reported that
 mode. This module does no I/O. Read next: `plan/network/peer_tls.py`.
 """

@@ -1,7 +1,7 @@
 """Reports brokers with a full disk, which reject produce requests but still serve reads.
 
 With `storage.fullPolicy: DropOldest`, brokers delete old records before the disk is full. The
-condition `DroppingRecords` reports the deletions until ten minutes after the last deletion. Each
+condition `DroppingRecords` reports this, and remains for ten minutes after the last deletion. Each
 broker reports only its own state, so the operator reads the reports of all brokers. This module
 does no I/O. Read next: `conditions.py`.
 """

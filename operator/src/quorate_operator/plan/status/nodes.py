@@ -1,9 +1,9 @@
 """Derives the state of each node of a cluster.
 
 A broker is ready if its pod is ready, it responds to the operator, and the cluster leader (Kafka's
-controller) is in contact with the broker. The leader's report is needed because the operator's long
-poll can take a minute to notice a hanging broker. Readiness is never copied from the previous
-status.
+controller) is in contact with the broker. The leader's report is needed because the operator uses
+long polling, and can take a minute to notice that a broker hangs. Readiness is never copied from
+the previous status.
 
 A flanking node (a node that only serves the HTTP Proxy) is listed as long as its pod exists.
 
@@ -148,9 +148,9 @@ def describe_pods(context: ReconcileContext, names: Iterable[str]) -> str:
 
 
 def describe_pending_pods(context: ReconcileContext, cluster: ClusterState) -> str:
-    """Lists the StatefulSets that have too few or too many pods. If all StatefulSets have the right
-    number of pods, the function instead lists the pods that have yet to become ready or join the
-    cluster. Returns "" if nothing is pending.
+    """Lists the StatefulSets that have too few or too many pods or are still changing. If there are
+    none, lists the pods that have yet to become ready or join the cluster. Returns "" if nothing is
+    pending.
     """
     asleep = context.spec.hibernate
     wanted: tuple[tuple[Role, int], ...] = (

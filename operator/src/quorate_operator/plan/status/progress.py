@@ -13,7 +13,7 @@ are exempt, because they have their own timeouts (`updateStrategy.timeoutPerNode
 `scaling.timeout`).
 
 This module does no I/O. Read next: `plan/blocked.py` for the reasons that stall a cluster
-immediately; `kstatus.py` in `testkit/` for the rules.
+immediately; `kstatus.py` in `testkit/` for the rules of kstatus.
 """
 
 from __future__ import annotations
@@ -200,8 +200,9 @@ def _describe_activity(
 
 
 def _describe_security_change(context: ReconcileContext) -> tuple[str, str] | None:
-    """Describes a security change that brokers apply once the kubelet updates the mounted
-    configuration file."""
+    """Describes a pending change of the TLS or authorization mode. Brokers apply the change once
+    the kubelet has updated their configuration file.
+    """
     waiting = peer_tls.find_lagging_pods(context) if peer_tls.is_changing(context) else ()
     if peer_tls.is_changing(context):
         several = ", ".join(waiting) or "the operator"
@@ -254,9 +255,7 @@ def _describe_steady_state(held: tuple[Blocked, ...]) -> tuple[str, str]:
 def _check_stalled(
     context: ReconcileContext, passed: ExecutionResult, held: tuple[Blocked, ...]
 ) -> Verdict | None:
-    """Returns the condition `Stalled` if a problem needs manual action, without waiting for the
-    progress deadline.
-    """
+    """Returns the condition `Stalled` as soon as a problem needs manual action."""
     if context.unreadable:
         message = (
             f"The spec is invalid, and the last valid one stays in effect: {context.unreadable}"

@@ -1,9 +1,8 @@
 """Builds the status of a cluster from the observed state and the previous status.
 
-A transition time changes only when the condition's status changes. The operator may lose contact
-with the cluster leader (Kafka's controller) for a while. If the leader is still the same
-afterwards, `status.leader.since` does not change. Rebuilding the status of an unchanged cluster
-changes nothing.
+A transition time changes only when the condition's status changes. `status.leader.since` does not
+change if the operator loses contact with the cluster leader (Kafka's controller) and later finds
+the same leader. Rebuilding the status of an unchanged cluster changes nothing.
 
 This module does no I/O. Read next: `conditions.py`, `plan/leadership.py` for the leader, `nodes.py`
 for the nodes.

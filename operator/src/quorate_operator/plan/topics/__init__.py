@@ -3,6 +3,6 @@
     resources, topics, spec of the cluster -> owners -> assessment of each -> changes, finalizers
                                                                            -> status, events
 
-This package does no I/O. Read next: `plan/declared/`, which is shared with users; `assessment.py`,
-`status.py`; `runtime/topics_and_users/topics.py` executes the changes.
+This package does no I/O. Read next: `plan/declared/`, which also plans `BrokerUser`s;
+`assessment.py`, `status.py`; `runtime/topics_and_users/topics.py` executes the changes.
 """

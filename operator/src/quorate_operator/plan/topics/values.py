@@ -1,4 +1,4 @@
-"""Compares the values of settings as users write them and as the brokers store them.
+"""Compares a setting's value in the spec with the normalized value that the brokers store.
 
 Brokers store " 2" as "2", "TRUE" as "true" and "compact, delete" as "compact,delete".
 

@@ -7,8 +7,9 @@ has no owner. The StatefulSet is never an owner, since a user or a GitOps tool m
 StatefulSet while the cluster stays.
 
 Earlier operator versions set a retention policy that made the StatefulSet an owner of the claims.
-Once that policy is gone, Kubernetes removes the owner reference only from claims whose pod exists.
-This module therefore removes the reference from all claims. Owners that others have set are kept.
+Once that policy is gone, Kubernetes removes the StatefulSet's owner reference, but only from claims
+whose pod exists. The operator therefore removes that reference from all claims itself. Owners that
+others have set are kept.
 
 This module does no I/O. Read next: `volumes.py`.
 """

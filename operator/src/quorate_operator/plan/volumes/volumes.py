@@ -20,8 +20,8 @@ its quorum, and so could never add the new replica.
 
 
 After a replacement, the broker starts with an empty volume and replicates its data from the other
-brokers. Each volume has its own disk id. The old disk id is removed from the Raft voters, because
-the old broker process may still be running.
+brokers. Raft identifies a voter's volume by a disk id. The voter with the old disk id is removed,
+because the old broker process may still be running.
 
 A volume that a user has expanded beyond the spec is left alone: the larger size counts as the
 desired size.
@@ -185,9 +185,7 @@ def _find_node_loss_time(claim: VolumeClaim, holder: Holder) -> datetime.datetim
 
 
 def find_claims_to_check(context: ReconcileContext) -> list[tuple[Pod, VolumeClaim]]:
-    """Returns the claims for which the operator has to check whether their Kubernetes node is
-    lost.
-    """
+    """Returns the claims whose Kubernetes node may be lost and has to be checked."""
     if context.spec.storage.unbind_after is None or context.spec.paused:
         return []
     return [

@@ -1,8 +1,8 @@
 """Reads, issues and writes a cluster's certificate Secrets during its reconcile pass.
 
 The Secrets are read by name, and only for clusters with `spec.tls`; this module does not watch
-them. Each write requires the resource version that was read, so one operator cannot replace a CA
-that another has just created. Read next: `plan/certificates/issuance.py`.
+them. Each write is conditional on the resource version that was read, so one operator cannot
+replace a CA that another has just created. Read next: `plan/certificates/issuance.py`.
 """
 
 from __future__ import annotations
@@ -216,7 +216,7 @@ class CertificateIssuer:
 
 
 def _read_ours(found: Json) -> Secret:
-    """Reads a Secret without the keys that others have added."""
+    """Reads a Secret, and ignores the files that the operator did not write."""
     secret = secrets.read(found)
     files = {name: text for name, text in secret.files.items() if issuance.OWN_FILE.fullmatch(name)}
     return dataclasses.replace(secret, files=files)

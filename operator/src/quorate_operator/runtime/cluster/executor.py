@@ -192,8 +192,8 @@ class PlanExecutor:
         self, context: ReconcileContext, step: Restart | Apply | Recreate
     ) -> None:
         """Executes a step with a freshly read resource version. The version from the start of the
-        pass may be outdated. Deleting a pod changes the version of its StatefulSet, and scheduling
-        a pod changes the pod's version.
+        pass may be outdated, because deleting a pod updates its StatefulSet, and scheduling a pod
+        updates the pod.
         """
         for tries_left in reversed(range(TRIES)):
             current = await reseeding.refresh_step(self._kube, context.observed, step)
@@ -315,8 +315,9 @@ class PlanExecutor:
                 await self._delete(observed, "StatefulSet", workload, only)
 
     async def _restart(self, observed: Observed, action: Restart) -> None:
-        """Deletes a pod. The event is written first and named after the pod's uid, so that each
-        restart has exactly one event, even after a crash."""
+        """Deletes a pod. The Kubernetes event for the restart is written first and named after the
+        pod's uid, so that each restart has exactly one event, even after a crash.
+        """
         note = f"Restarting {action.pod}."
         event = Event("Normal", action.why, "Restart", note)
         await self.emit(observed, event, f"restart.{action.uid}")
@@ -386,7 +387,7 @@ class PlanExecutor:
 
 def _require_observed_object(observed: Observed, manifest: Json) -> Json:
     """Adds a precondition to the manifest. If the object was observed, it must still have the same
-    uid. Otherwise, the object must not exist yet.
+    uid. If it was not observed, it must not exist yet.
 
     Every applied manifest goes through this function, so that no apply overwrites an object that
     was created in the meantime. If the precondition fails, the API server rejects the apply, and

@@ -68,7 +68,7 @@ CHILD_KINDS: Final = (
     "StatefulSet",
 )
 OPTIONAL_KINDS: Final = ("PodMonitor", "TLSRoute", "Route")
-"""The kinds that are also listed, but whose CRDs need not be installed."""
+"""Further kinds of child objects, whose CRDs may not be installed."""
 NEEDED: Final = frozenset({"ConfigMap", "StatefulSet", "Pod", "PersistentVolumeClaim"})
 """The kinds that must be listed successfully for a reconcile pass to run. If another kind cannot be
 listed, only the objects of that kind are skipped.
@@ -253,8 +253,9 @@ class Reconciler:
             return Result(exists=True, pods=observed.pods, outcome="gone")
 
     async def _with_leader_survey(self, context: ReconcileContext) -> ReconcileContext:
-        """Adds the leader's current report on brokers and partitions (the survey) if this pass may
-        restart or remove a broker."""
+        """Adds a survey if this pass may restart or remove a broker. A survey is the leader's
+        current report on brokers and partitions.
+        """
         pod = survey_target(context)
         if not pod:
             return context
@@ -357,8 +358,8 @@ class Reconciler:
         # progress, because a rejected action is planned again in every pass.
         if asleep or bool(WAITS & reasons) or (status.rollout is None and not changing):
             self.budget.release(context.observed.key)
-        # The following changes may trigger no watch event, so the operator has to poll: the timeout
-        # for a stuck pod expires, or a Kubernetes node gets its labels.
+        # The operator polls for changes that may trigger no watch event. Examples are the expiry of
+        # a stuck pod's timeout, and new labels on a Kubernetes node.
         stranded = any(pod.stranded_since for pod in context.observed.pods)
         # Routes are not watched, since not every Kubernetes cluster has their CRDs.
         needs_polling = (
@@ -475,7 +476,8 @@ class Reconciler:
     async def _write(self, observed: Observed, status: BrokerClusterStatus, seen: str) -> str:
         """Writes the status and returns the resource's new version.
 
-        The write requires the observed version, so an older status never replaces a newer one.
+        The write is conditional on the version `seen`, so an older status never replaces a newer
+        one.
         """
         version, _ = kube.KINDS[model.KIND]
         manifest = {

@@ -3,7 +3,8 @@ them every time.
 
 The operator accepts most changes by webhooks and policies (`plan/objects/admission_changes.py`).
 However, some of these changes would make the operator repeat a write in every reconcile pass. The
-operator treats that write as rejected: it reports the write, and retries with exponential backoff.
+operator treats a write of this kind as rejected: it reports the write, and retries with exponential
+backoff.
 
 Read next: `executor.py`, which makes the writes.
 """

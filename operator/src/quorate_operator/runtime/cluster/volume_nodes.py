@@ -93,8 +93,9 @@ def _matches_label(node: Json, place: tuple[str, str]) -> bool:
 
 
 def _not_ready_since(node: Json) -> datetime.datetime | None:
-    """Returns when the node stopped being ready, or None if it is ready or has no such
-    condition."""
+    """Returns when the node stopped being ready, or None if it is ready or has no Ready
+    condition.
+    """
     for one in (node.get("status") or {}).get("conditions") or []:
         if one["type"] == "Ready" and one["status"] != "True":
             return parsing.parse_time(one.get("lastTransitionTime", ""))

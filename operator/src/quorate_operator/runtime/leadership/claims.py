@@ -11,8 +11,8 @@
 
 An operator's name is the name of its lease (`leases.py`), so all pods of one Helm release count as
 one operator, and an upgrade does not change the name. If only one operator watches a cluster, that
-operator writes its name once, and the protocol needs no further writes. The protocol needs only the
-permission to write the status, and no permissions in other namespaces.
+operator writes its name once, and the protocol needs no further writes. The protocol needs no
+permission other than to write the cluster's status.
 
 Read next: `reconcile.py`, which reconciles the clusters that this operator manages; `workers.py`.
 """
@@ -40,7 +40,7 @@ from quorate_operator.runtime.cluster.reconcile import Result
 LOGGER: Final = logging.getLogger("quorate_operator.runtime.claims")
 MANAGER: Final = "quorate-operator-claim"
 RESPONSE_TIMEOUT_S: Final = 60.0
-"""The time that the current operator has to respond to a candidate."""
+"""How long a candidate waits for the current operator to respond."""
 CHECK_S: Final = 15.0
 """The interval at which a long reconcile pass checks for a candidate."""
 ASK_INTERVAL_S: Final = 300.0

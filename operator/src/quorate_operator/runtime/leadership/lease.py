@@ -8,10 +8,10 @@
     active  --operator is stopped and clears the holder------------------> a standby takes over
 
 The clocks of two machines may differ, so a standby measures locally how long the lease has not
-changed. However, the clocks are assumed to differ by less than a minute, so a lease whose
-`renewTime` is older than that is taken over immediately. An operator that starts after an outage
-therefore does not have to wait. An operator that keeps crashing before `duration_s` has passed can
-also become active.
+changed. The clocks are assumed to differ by less than a minute, so a lease whose `renewTime` is
+more than a minute old is taken over immediately. Without this rule, an operator that starts after
+an outage would have to wait, and one that keeps crashing within `duration_s` would never become
+active.
 
 An active operator stops writing (`may_write`) well before another operator may become active.
 Writes that are still in flight by then fail their preconditions (`plan/rollout/permit.py`).
@@ -35,9 +35,9 @@ from quorate_operator.facts import Json
 LOGGER: Final = logging.getLogger(__name__)
 KIND: Final = "Lease"
 MARK: Final = "quorate.dev/lease-per-release"
-"""An annotation with which the holder shows that it is a current operator version. The value is the
-holder's name. Current versions use one lease per Helm release, whereas earlier versions share one
-lease per namespace (`leases.py`).
+"""An annotation that marks the lease's holder as an operator of the current version. The value is
+the holder's name. Current versions use one lease per Helm release, whereas earlier versions share
+one lease per namespace (`leases.py`).
 """
 SHARED: Final = "releases-with-leases-of-their-own"
 """A placeholder for `holderIdentity`. Earlier operator versions see it as another active operator

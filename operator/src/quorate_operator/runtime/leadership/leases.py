@@ -10,7 +10,7 @@ rollback, and while another Helm release in the namespace has not been upgraded 
 
 A Helm release's own lease may also be called `quorate-operator`. The operator of that Helm release
 then holds only this one lease. It adds the annotation `MARK` to the lease, so that other operators
-do not mistake it for an earlier version.
+do not mistake the holder for an earlier version.
 
     holder of the shared lease        earlier-version operator    current-version operator
     nobody                            becomes active              sets the holder to `SHARED`

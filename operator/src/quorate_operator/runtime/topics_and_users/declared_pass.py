@@ -71,8 +71,8 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
         self._namespaces: tuple[str | None, ...] = tuple(dict.fromkeys(namespaces)) or (None,)
         self._clock = clock
         self._released: dict[str, dict[str, tuple[Key, D]]] = {}
-        """Copies of the resources in terminating namespaces, each with its cluster, by namespace
-        and uid.
+        """Copies of the resources in terminating namespaces. Maps a namespace and a uid to the
+        cluster's key and the resource.
 
         The operator has already removed the finalizers of these resources, but still has to delete
         their topics and users.
@@ -133,7 +133,7 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
     # -- Methods that all kinds share
 
     def count_changes(self, key: Key) -> int:
-        """Returns a counter that increases when an object that the resources depend on changes."""
+        """Counts the changes to other objects that the cluster's resources depend on."""
         return self._releases[key]
 
     async def release(self, namespace: str, wake: Callable[[Key], None]) -> bool:
@@ -180,8 +180,8 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
         await self._report_problem(key, Problem(conditions.CLUSTER_INVALID, message, False))
 
     async def _report_problem(self, key: Key, problem: Problem) -> None:
-        """Reports the problem in the status of the next `PART` resources that do not show it
-        yet.
+        """Writes the problem to the status of up to `PART` resources. Resources that already show
+        the problem are skipped.
         """
         found, _ = await self._list(key)
         several = ((one, conditions.with_problem(one, problem, self._clock.now())) for one in found)

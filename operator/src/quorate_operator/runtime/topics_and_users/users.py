@@ -40,7 +40,9 @@ from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
 
 LOGGER: Final = logging.getLogger("quorate_operator.runtime.users")
 BATCH_ACLS: Final = 5000
-"""The maximum number of ACLs in a batch. Brokers accept 4 MiB, and a typical ACL has 150 bytes."""
+"""The maximum number of ACLs in a batch. Brokers accept requests of up to 4 MiB, and a typical ACL
+takes 150 bytes.
+"""
 
 
 class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessment]):
@@ -142,7 +144,7 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
     async def _change(
         self, context: UsersContext, leader: str, several: Sequence[UserAssessment]
     ) -> UsersContext:
-        """Records new users, then changes the brokers, and then writes the Secrets."""
+        """Records new users, sends the changes to the brokers, and then writes the Secrets."""
         context, several = await self._record_new(context, several)
         asked = [each for one in several for each in one.changes if isinstance(each, UserChange)]
         errors = await self._ask(context.key, leader, asked)

@@ -1,4 +1,4 @@
-"""Removes the operator's finalizers from a watched namespace as soon as it is being deleted.
+"""Removes the operator's finalizers from a watched namespace as soon as its deletion begins.
 
 With `watchNamespaces`, the operator's permissions in a namespace come from a Role in that
 namespace. Kubernetes deletes that Role together with the `BrokerTopic`s and `BrokerUser`s, and
@@ -36,7 +36,7 @@ class Holder(Protocol):
 
 
 class DeletedNamespaces:
-    """Watches the Namespace objects of the watched namespaces."""
+    """Detects when one of the namespaces in `watchNamespaces` is being deleted."""
 
     def __init__(
         self, watcher: Watcher, holders: Sequence[Holder], wake: Callable[[Key], None]

@@ -68,8 +68,8 @@ class NoMemories(ResourceMemories):
     """Disables the state that kopf keeps for each object (its "memories"). Event handlers do not
     need this state, which takes one or two kilobytes per object.
 
-    The base class is private to kopf, although the `memories` argument of `kopf.operator` is
-    public, so a test checks that kopf still uses this class.
+    The `memories` argument of `kopf.operator` is public, but the base class is private to kopf. A
+    test therefore checks that kopf still uses this class.
     """
 
     async def recall(
@@ -126,7 +126,7 @@ def settings() -> kopf.OperatorSettings:
     found.networking.request_timeout = 30
     found.networking.error_backoffs = EndlessBackoff()
     found.execution.default_backoff = 5
-    # kopf runs one task per object with events. This is how long the task waits for more.
+    # kopf handles each object's events in a separate task, which ends after this idle time.
     found.queueing.idle_timeout = 1.0
     found.process.ultimate_exiting_timeout = 60
     # kopf currently writes no finalizers or annotations. If it ever does, it must use the

@@ -162,8 +162,8 @@ class Resync:
         """Registers the rollouts that were in progress when the operator started (`budget.py`).
 
         Each of these rollouts takes one of a limited number of slots, and the cluster's worker
-        later frees the slot. Call this method only after the clusters were listed, so that a
-        cluster gets a worker even if it is deleted in the meantime.
+        later frees the slot. Call this method only after the clusters were listed. Every listed
+        cluster gets a worker, so its slot is freed even if the cluster is deleted in the meantime.
 
         Returns the clusters in the namespaces that were listed for the first time.
         """

@@ -58,8 +58,8 @@ def summary(plural: str, found: Json) -> Json:
     """Returns the metadata of an object in the form that `deliver` needs.
 
     For a `BrokerTopic` or `BrokerUser`, the result gets a cluster label that is derived from
-    `spec.clusterRef`. The returned version does not change with the resource's status, because only
-    the operator writes the status.
+    `spec.clusterRef`. The returned version ignores status updates, which are always the operator's
+    own writes.
     """
     metadata = found["metadata"]
     if plural not in DECLARED:

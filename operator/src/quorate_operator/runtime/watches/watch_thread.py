@@ -44,8 +44,7 @@ async def watch(run: Run, listed: asyncio.Event) -> NoReturn:
     """Runs kopf until this task is cancelled. It first waits until the clusters can be listed,
     because kopf discovers the resource kinds only at startup."""
     await listed.wait()
-    # kopf warns at each start that it cannot handle signals in a thread. kopf needs no signals
-    # here.
+    # Hide kopf's warning that it cannot handle signals in a thread. It needs no signals here.
     logging.getLogger("kopf._core.reactor.running").setLevel(logging.ERROR)
     loop, pause_s = asyncio.get_running_loop(), FIRST_PAUSE_S
     while True:
