@@ -46,7 +46,7 @@ class AppliedSettings:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class DroppedRange:
-    """Records that a broker deleted because it ran out of disk space."""
+    """A range of records that a broker deleted because it ran out of disk space."""
 
     topic: str
     partition: int
@@ -62,8 +62,7 @@ class Member:
     incarnation: str
     version: str
     draining: bool = False
-    """Whether the broker's replicas are being moved to other brokers before the broker is
-    removed."""
+    """Whether the broker is being removed, and its replicas are moving to other brokers."""
     feature_level: int = 0
     """The highest feature level that the node supports, or 0 if it has not reported one."""
     config: AppliedSettings | None = None
@@ -102,8 +101,8 @@ class View:
     config_version: int = 0
     """The version of `config`. While it is 0, the brokers use the settings in their files."""
     replicated_leaderless: bool = True
-    """False if every leaderless partition has only one replica. The default is True, because older
-    brokers do not report this field.
+    """Whether any partition with more than one replica has no leader. The default is True, because
+    older brokers do not report this field.
     """
     under_replicated: bool = False
     """Whether any partition has a replica that is not in sync."""
@@ -157,8 +156,8 @@ class Pod:
     resources: str
     """Requests and limits as canonical JSON."""
     spared: str
-    """The token of a cancelled restart of this pod, if the operator has cancelled one
-    (`plan/rollout/permit.py`).
+    """Empty unless the operator has cancelled a restart of this pod. The value identifies the
+    restart permit that was revoked (`plan/rollout/permit.py`).
     """
     stranded_since: datetime.datetime | None
     """The time since which the pod has been stuck, or None.
@@ -332,7 +331,7 @@ class ChangeError:
 
 @dataclasses.dataclass(frozen=True, slots=True, order=True)
 class Acl:
-    """An ACL of a user. The fields use Kafka's enum names, and together identify the ACL."""
+    """An ACL of a user. The values use Kafka's enum names."""
 
     resource: str
     """TOPIC, GROUP, TRANSACTIONAL_ID or CLUSTER."""
@@ -543,7 +542,9 @@ class Observed:
     """The brokers' current watch responses by pod. Unreachable brokers are omitted."""
     now: datetime.datetime
     places: Mapping[str, NodeLabels] = dataclasses.field(default_factory=dict)
-    """The Kubernetes nodes of the pods whose rack is not known yet, by node name."""
+    """The labels of Kubernetes nodes, by node name. A node is listed only if it runs a pod whose
+    rack is not known yet.
+    """
     holders: Mapping[str, Holder] = dataclasses.field(default_factory=dict)
     """The Kubernetes nodes that hold each volume, by claim name. Only volumes that the operator may
     have to discard are listed.

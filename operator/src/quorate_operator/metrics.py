@@ -10,20 +10,22 @@ from prometheus_client import Counter, Gauge, Histogram
 RECONCILES: Final = Counter(
     "quorate_operator_reconciles_total", "Reconciliations, by result", ["result"]
 )
-"""The label `result` is done, refused, failed, gone, invalid or elsewhere."""
+"""The label `result` is `done`, `refused`, `failed`, `gone`, `invalid` or `elsewhere`."""
 RECONCILE_SECONDS: Final = Histogram(
     "quorate_operator_reconcile_seconds",
     "Duration of a reconciliation, in seconds",
     buckets=(0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30),
 )
 WRITES: Final = Counter("quorate_operator_writes_total", "Writes to the Kubernetes API", ["what"])
-"""The label `what` is child, label, volume, permit, restart, status, finalizer, event or secret."""
+"""The label `what` is `child`, `label`, `volume`, `permit`, `restart`, `status`, `finalizer`,
+`event` or `secret`.
+"""
 REQUESTS: Final = Counter(
     "quorate_operator_kubernetes_requests_total",
     "Requests to the Kubernetes API, by response status",
     ["method", "code"],
 )
-"""The label `code` is 2xx, 4xx, 5xx, or none if there was no response."""
+"""The label `code` is `2xx`, `4xx`, `5xx`, or `none` if there was no response."""
 RESTARTS: Final = Counter(
     "quorate_operator_restarts_total", "Broker restarts that the operator has triggered", ["reason"]
 )
@@ -63,4 +65,4 @@ UNSEEN_NAMESPACES: Final = Gauge(
 BROKER_ANSWERS: Final = Counter(
     "quorate_operator_broker_answers_total", "Watch requests to brokers, by result", ["result"]
 )
-"""The label `result` is answered, or silent if the broker did not respond."""
+"""The label `result` is `answered`, or `silent` if the broker did not respond."""

@@ -49,15 +49,18 @@ value that was current when its certificates were issued.
 RENEW_CA_ANNOTATION: Final = "quorate.dev/renew-ca"
 """Like `RENEW_ANNOTATION`, but replaces the CAs."""
 PUBLISHED_ANNOTATION: Final = "quorate.dev/ca-published"
-"""Records on a CA's Secret when the current step of a CA rotation was published to clients."""
+"""The time at which the current step of a CA rotation was published to clients. It is set on the
+CA's Secret.
+"""
 APPROVED_ANNOTATION: Final = "quorate.dev/approved"
 """Users set this annotation on a `BrokerCluster` to approve a revision for a `Supervised`
 rollout."""
 PERMIT_ANNOTATION: Final = "quorate.dev/permit"
-"""Records on the brokers' StatefulSet which single pod the operator may restart
-(`plan/rollout/permit.py`)."""
+"""The only pod that the operator may restart now (`plan/rollout/permit.py`). The annotation is set
+on the brokers' StatefulSet.
+"""
 SPARED_ANNOTATION: Final = "quorate.dev/spared"
-"""Records on a pod which restart the operator has cancelled (`plan/rollout/permit.py`)."""
+"""Marks a pod whose restart the operator has cancelled (`plan/rollout/permit.py`)."""
 ADMIN_PROTOCOL_ANNOTATION: Final = "quorate.dev/admin-protocol"
 """Set to `HTTPS` on a pod whose Admin API uses HTTPS. The annotation is absent for HTTP."""
 RPC_SSL_MODE_ANNOTATION: Final = "quorate.dev/rpc-ssl-mode"
@@ -69,13 +72,13 @@ read from."""
 ADVERTISED_ANNOTATION: Final = "quorate.dev/advertised"
 """Lists the addresses that Kubernetes assigned to a broker's pod, as `listener=host:port,...`."""
 SCALED_BY_ANNOTATION: Final = "quorate.dev/scaled-by"
-"""Records on the flanking nodes' StatefulSet whether the operator or an autoscaler scales it."""
+"""Says whether the operator or an autoscaler scales the flanking nodes' StatefulSet."""
 GROWN_ANNOTATION: Final = "quorate.dev/grown-to"
-"""Records on a volume claim which size the operator requested."""
+"""The size that the operator has requested for a volume claim."""
 DRAINED_ANNOTATION: Final = "quorate.dev/drained"
 """Marks a volume claim whose broker has left the cluster. The volume's data is no longer needed."""
 NODE_GONE_ANNOTATION: Final = "quorate.dev/node-gone"
-"""Records on a volume claim when the volume's Kubernetes node went missing."""
+"""The time at which a volume's Kubernetes node went missing. It is set on the volume claim."""
 KEPT_LABEL: Final = "quorate.dev/kept"
 """Set to `spec` on a ControllerRevision that stores a valid spec (`plan/last_valid_spec.py`)."""
 UNBIND_ANNOTATION: Final = "quorate.dev/unbind"
@@ -91,7 +94,7 @@ SALT_KEY_ANNOTATION: Final = "quorate.dev/salt-key"
 """Holds random text on a user's Secret. The SCRAM salt is derived from this text and from the
 password."""
 CLUSTER_REF_ANNOTATION: Final = "quorate.dev/cluster-ref"
-"""Records on a user's Secret which cluster the credentials are for."""
+"""Names the cluster for which the credentials in a user's Secret are valid."""
 STORES_ANNOTATION: Final = "quorate.dev/stores"
 """Records the digest of the PKCS #12 stores in a user's Secret, and of the stores' inputs."""
 MANAGER: Final = "quorate-operator"
@@ -150,7 +153,7 @@ class Names:
 
     @property
     def cluster_ca(self) -> str:
-        """The Secret of the CA that signs certificates of client ports and of clients."""
+        """The Secret of the CA that signs the certificates of listeners, HTTP ports and users."""
         return f"{self.key.name}-cluster-ca"
 
     @property

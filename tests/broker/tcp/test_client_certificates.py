@@ -180,4 +180,4 @@ def test_an_intermediate_ca_is_named_itself_and_a_trusted_client_by_its_issuer(
 def test_no_ca_is_named_if_the_names_are_too_long(identity, files, monkeypatch, caplog):
     monkeypatch.setattr(certificates, "MAX_AUTHORITY_NAMES_BYTES", 10)
     assert list_named_authorities("Kafka", files, identity) == []
-    assert "more than 10, so certificate requests name none" in caplog.text
+    assert "more than 10, so the broker does not send clients its list of CAs" in caplog.text

@@ -217,10 +217,11 @@ class PartitionView(Protocol):
         ...
 
     def record_refusal(self) -> None:
-        """Record that a batch was refused before `append`, and that its producer will retry it.
+        """Record that a handler rejected a batch with a retriable error, without appending it.
 
         The producer may already have sent later batches. Their sequence numbers leave a gap where
-        the refused batch belongs, and this call lets the partition expect that gap.
+        the rejected batch belongs. For a few seconds after this call, the partition answers a gap
+        with the retriable NOT_LEADER_OR_FOLLOWER instead of OUT_OF_ORDER_SEQUENCE_NUMBER.
         """
         ...
 

@@ -32,6 +32,7 @@ def _resolve(own: named_configs.Settings) -> dict[str, str]:
     if length > MAX_LENGTH:
         raise KafkaError(
             ErrorCode.INVALID_CONFIG,
-            f"The settings of a subscription may have {MAX_LENGTH} characters, not {length}.",
+            f"The settings of a subscription may have at most {MAX_LENGTH} characters, "
+            f"not {length}.",
         )
     return dict(sorted(own.items()))

@@ -210,5 +210,5 @@ def find_problem(user: str) -> str:
     except ValueError as error:
         return f"Username has an invalid character: {error}"
     if prepared != user:
-        return f"Username must be written {prepared!r}, as clients with SASLprep send it"
+        return f"Username must be {prepared!r}, because some clients normalize names with SASLprep"
     return ""

@@ -276,7 +276,8 @@ def _check_total(partitions: int) -> None:
     if partitions > MAX_PARTITIONS_PER_COMMAND:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION,
-            f"One request may create {MAX_PARTITIONS_PER_COMMAND} partitions, not {partitions}.",
+            f"One request may create at most {MAX_PARTITIONS_PER_COMMAND} partitions, "
+            f"not {partitions}.",
         )
 
 

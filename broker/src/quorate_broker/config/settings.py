@@ -213,8 +213,8 @@ class Settings(ShareGroupSettings):
     offsets_topic_replication_factor: int = shared(
         "offsets.topic.replication.factor",
         -1,
-        "Replication factor of __consumer_offsets. If -1, the replication factor is the number of"
-        " brokers in `seeds`, but at most 3",
+        "Replication factor of __consumer_offsets. If -1, the setting"
+        " `default.replication.factor` applies",
         alias="internal_topic_replication_factor",
         minimum=-1,
         maximum=9,

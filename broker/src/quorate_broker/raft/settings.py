@@ -25,8 +25,9 @@ class RaftSettings:
     quiesce_after_ms: int = 2_000
     """A group that is idle for this time quiesces: its heartbeats and election timers stop."""
     append_bytes: int = 1 << 20
-    """The maximum size of one `Append` in bytes. A larger batch is sent in an `Append` of its
-    own."""
+    """The maximum size of one `Append` in bytes. A single batch may exceed this limit, and is then
+    sent alone.
+    """
     inflight_messages: int = 64
     inflight_bytes: int = 8 << 20
     """`inflight_messages` and `inflight_bytes` limit the unacknowledged appends to one follower."""

@@ -12,11 +12,11 @@ replicates the entries, sends the commit index, and reports lagging followers. T
 shared heartbeats in a normal heartbeat, and a follower agrees if its own log is lent. A broker of
 an older version ignores the proposal.
 
-A follower then counts every network frame from the leader's broker as a heartbeat. The leader
-counts every frame from a follower's broker as a reply. Election timeouts and CheckQuorum therefore
-keep their timing. A follower on an unreachable broker does not prevent the other followers from
-using shared heartbeats. Shared heartbeats cannot affect safety: a commit still needs the
-acknowledgements of a majority, and ReadIndex still needs the group's own heartbeats.
+While heartbeats are shared, a follower counts every network frame from the leader's broker as a
+heartbeat. The leader counts every frame from a follower's broker as a reply. Election timeouts and
+CheckQuorum therefore keep their timing. A follower on an unreachable broker does not prevent the
+other followers from using shared heartbeats. Shared heartbeats cannot affect safety: a commit still
+needs the acknowledgements of a majority, and ReadIndex still needs the group's own heartbeats.
 
 A single replica can also fail while its broker stays alive. The broker's periodic status message
 (`node.gossip`) reports the failure, and the other members return to the group's own heartbeats.
@@ -133,8 +133,7 @@ def answer_proposal(state: State, is_proposed: bool) -> bool:
 
 
 def extend_election_timeout(state: State) -> None:
-    """Restarts the election timer as of the time when the last frame arrived from the leader's
-    broker.
+    """Restarts the election timer, backdated to the last frame from the leader's broker.
 
     Call it before reading the timer.
     """

@@ -1,10 +1,10 @@
 """Sends a snapshot to a follower that needs entries that the leader has already deleted.
 
 A snapshot replaces everything before the log's first entry (`RaftLog.pack`), and is small compared
-with the log. The entries then follow as appends. The leader sends one chunk at a time, and the
-follower replies how many bytes it has. The transfer can therefore resume after a lost chunk or
-connection, and even under a new leader that has the same snapshot. The follower installs the
-snapshot when it is complete and its checksum is valid.
+with the log. The log's entries follow later, as normal appends. The leader sends the snapshot one
+chunk at a time, and the follower replies with the number of bytes received. The transfer can
+therefore resume after a lost chunk or connection, and even under a new leader that has the same
+snapshot. The follower installs the snapshot when it is complete and its checksum is valid.
 
 A follower that is new or has lost its log always gets a snapshot, even if no entries were deleted.
 Only the snapshot contains the group's initial members and the initial producer state.

@@ -73,7 +73,9 @@ class State:
     caches_writes = False
     """Whether write caching is on, so that followers also acknowledge entries before syncing."""
     timeout_ms = 0
-    """The length of the running election timeout, or 0 if overload must not extend it."""
+    """The length of the current election timeout, which `scale` multiplies while a broker is
+    overloaded. It is 0 if the timeout must not be extended.
+    """
     sharing: Sharing | None = None
     """The state of `shared_heartbeats`. It is set while the native extension handles the
     appends."""
@@ -145,7 +147,7 @@ class State:
         self.paused = False
         """Whether this follower rejects records because its disk is full."""
         self.accepts_uncommitted = False
-        """Whether to accept uncommitted entries while paused. Set if the leader's disk is full."""
+        """Whether to accept uncommitted entries while paused, because the leader's disk is full."""
         self.leading: LeaderState | None = None
         self._outbox: deque[tuple[HardState, Peer, Message]] = deque()
 
@@ -287,5 +289,5 @@ class State:
         return released
 
     def discard_outbox(self) -> None:
-        """Drop all messages, including those that wait for the journal."""
+        """Drop all messages, including those that wait for the hard state to reach the disk."""
         self._outbox.clear()

@@ -3,7 +3,7 @@
 `handle` and `expire` make decisions and return an `Outcome`. State changes only in `replay`, which
 receives exactly the records of the outcomes, in log order. The leader replays records when it
 appends them, and the other replicas replay them after the commit (see `partition.hosted`). State
-machines read no clock: the monotonic `now_ms` is an argument, and any time that must survive a
+machines read no clock: the monotonic `now_ms` is an argument, and any timestamp that must survive a
 restart is written into the records.
 
 Records may belong to a transaction. Their batch then carries the producer's id, and the records

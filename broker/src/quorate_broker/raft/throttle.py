@@ -1,8 +1,8 @@
 """A token bucket that limits the replication traffic to replicas that are catching up.
 
 One bucket serves all Raft groups that a broker leads. It applies to the entries and snapshots that
-are sent to out-of-sync followers. A follower is throttled only while a majority is in sync without
-it, so the throttle never delays a commit (`leading.choose_throttle`).
+are sent to out-of-sync followers. A follower is throttled only while the other, in-sync replicas
+form a majority, so the throttle never delays a commit (`leading.choose_throttle`).
 
 The token count may become negative, so that a message larger than the bucket can still be sent. The
 next message then waits longer.

@@ -203,8 +203,8 @@ def subjects_of(client: Client) -> tuple[Subject, ...]:
 def spellings(host: str) -> tuple[str, ...]:
     """Return the forms in which an ACL may specify this address.
 
-    An IPv6 address also has Java's long form, which is the form that Kafka compares. An IPv4-mapped
-    address of a dual-stack listener counts as an IPv4 address.
+    An IPv6 address is also returned in Java's long form (without `::`), because Kafka compares ACLs
+    with that form. An IPv4-mapped address of a dual-stack listener counts as an IPv4 address.
     """
     try:
         address = ipaddress.ip_address(host.partition("%")[0])

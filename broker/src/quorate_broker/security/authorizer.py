@@ -1,5 +1,7 @@
 """Authorizes operations by ACLs, like Kafka's StandardAuthorizer (KIP-801).
 
+The first row that matches decides:
+
     super user                             allowed
     an ACL denies the operation            denied
     an ACL allows the operation            allowed

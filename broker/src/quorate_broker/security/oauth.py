@@ -1,5 +1,7 @@
 """OAUTHBEARER (RFC 7628), and the validation of its tokens: signed JWTs of one issuer (RFC 7519).
 
+The client sends one message:
+
     n,[a=<authzid>],<SOH>auth=Bearer <token><SOH><SOH>
 
 A token's claims are compared with `TokenRules` first, so that the issuer's keys are not fetched for
@@ -41,7 +43,7 @@ class OAuthServer:
         try:
             header, *pairs = message.decode().split(_SEPARATOR)
         except UnicodeDecodeError:
-            raise AuthenticationFailed("an OAUTHBEARER message that is not UTF-8") from None
+            raise AuthenticationFailed("the OAUTHBEARER message is not UTF-8") from None
         fields = [pair.partition("=")[::2] for pair in pairs]
         tokens = [value for key, value in fields if key == "auth"]
         found = _HEADER.fullmatch(header)

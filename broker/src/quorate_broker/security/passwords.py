@@ -21,7 +21,7 @@ MAX_CACHED = 10_000
 
 
 def find_problem(password: str) -> str:
-    """Why a new password is not accepted; empty if it is."""
+    """Return why a new password is invalid, or an empty string if it is valid."""
     if not password:
         return "The password must not be empty"
     if len(password.encode()) > verifiers.MAX_PASSWORD:

@@ -1,9 +1,9 @@
 """Principals, operations and the interface of authorizers.
 
-Every request has the `Client` of its connection, and every handler asks the `Authorizer` before it
-acts or reveals that something exists. `AllowAll` is the authorizer of a cluster without
-authorization. Next: `authorizer`, which uses ACLs; `api.context`, which passes the authorizer to
-the handlers.
+Every request carries a `Client`, which identifies its sender. A handler asks the `Authorizer`
+before it acts on a resource or reveals that the resource exists. `AllowAll` is the authorizer of a
+cluster without authorization. Next: `authorizer`, which uses ACLs; `api.context`, which passes the
+authorizer to the handlers.
 """
 
 from __future__ import annotations

@@ -60,4 +60,4 @@ def _check_direction(text: str) -> None:
         return
     ends = stringprep.in_table_d1(text[0]) and stringprep.in_table_d1(text[-1])
     if any(map(stringprep.in_table_d2, text)) or not ends:
-        raise ValueError("text from right to left is mixed with text from left to right")
+        raise ValueError("right-to-left text is mixed with left-to-right text")

@@ -65,7 +65,7 @@ class ScramServer:
     def evaluate(self, message: bytes) -> Challenge | Success:
         """Take the client's next message. Raises AuthenticationFailed."""
         if self._is_over:
-            raise AuthenticationFailed("a message after the end of the exchange")
+            raise AuthenticationFailed("the client sent a message after the end of the exchange")
         text = _decode(message)
         if self._verifier is None:
             return self._begin(text)
@@ -121,7 +121,7 @@ def _decode(message: bytes) -> str:
     try:
         return message.decode()
     except UnicodeDecodeError:
-        raise AuthenticationFailed("a message that is not UTF-8") from None
+        raise AuthenticationFailed("the SCRAM message is not UTF-8") from None
 
 
 def _prepare_name(encoded: str) -> str:

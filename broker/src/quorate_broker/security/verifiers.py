@@ -7,8 +7,8 @@ A verifier is sufficient to check a login, but cannot be used to log in.
     server key      = HMAC(salted password, "Server Key")        proves the broker to the client
 
 An unknown user name gets a `decoy`, which is a verifier that no password matches. The exchange then
-takes as long, and looks the same, as an exchange with a wrong password. A decoy's salt is always
-the same for a name, and has the format that `kafka-configs` uses. Next: `scram`, `passwords`.
+takes as long, and looks the same, as an exchange with a wrong password. The same name always gets
+the same decoy salt, in the format that `kafka-configs` uses. Next: `scram`, `passwords`.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """Creates TLS contexts from the certificates, keys and CAs in PEM files.
 
-OpenSSL requires an ordered chain, with the server's own certificate first, and reports errors such
-as "no start line". Files from editors, shells and Kubernetes Secrets may use any encoding, may be
-indented, may have text around the certificates, and may list the chain in any order. This module
-therefore reads a file, orders the chain and passes the chain to OpenSSL from memory. An unusable
-file raises `CertificateError`, which names the file and the cause. Read next: `tls`, which uses the
-contexts; `reloading`, which reloads the files.
+OpenSSL requires an ordered chain, with the server's own certificate first. Its errors, such as "no
+start line", are hard to understand. Files from editors, shells and Kubernetes Secrets may use any
+encoding, may be indented, may have text around the certificates, and may list the chain in any
+order. This module therefore reads a file, orders the chain and passes the chain to OpenSSL from
+memory. An unusable file raises `CertificateError`, which names the file and the cause. Read next:
+`tls`, which uses the contexts; `reloading`, which reloads the files.
 """
 
 from __future__ import annotations
@@ -74,9 +74,10 @@ def server_context(files: TlsFiles, read: Read = read_file) -> ssl.SSLContext:
             openssl.name_authorities(context, _list_authority_names(files.truststore, read))
         except openssl.UnavailableError as error:
             log.warning(
-                "This Python gives no access to OpenSSL (%s): certificate requests name no CAs, so "
-                "a Java keystore needs to have only one key, and clients that resume TLS 1.2 "
-                "sessions are refused. Use a Python that links OpenSSL as a shared library",
+                "This Python gives no access to OpenSSL (%s): the broker cannot send clients "
+                "its list of CAs, so each Java client's keystore must hold only one key. "
+                "Clients that resume TLS 1.2 sessions are refused. Use a Python that links "
+                "OpenSSL as a shared library",
                 error,
             )
     return context
@@ -85,8 +86,8 @@ def server_context(files: TlsFiles, read: Read = read_file) -> ssl.SSLContext:
 def _list_authority_names(truststore: str, read: Read) -> list[bytes]:
     """List the CA names that help a client choose its certificate (RFC 8446, 4.2.4).
 
-    If the list would be too long, it is left empty rather than truncated, because a client that
-    does not find its CA in the list sends no certificate.
+    A list that would be too long is left empty, which lets a client send any certificate. With a
+    truncated list, a client whose CA was cut off would send none.
     """
     trusted = map(x509.parse, read_certificates(truststore, read) if truststore else ())
     # A truststore may also hold individual client certificates. List the issuer of such a
@@ -95,8 +96,8 @@ def _list_authority_names(truststore: str, read: Read) -> list[bytes]:
     size = sum(2 + len(name) for name in names)
     if size > MAX_AUTHORITY_NAMES_BYTES:
         log.warning(
-            "%s: the names of its CAs take %d bytes, more than %d, so certificate requests name "
-            "none; remove the CAs that no client uses",
+            "%s: the names of its CAs take %d bytes, more than %d, so the broker does not send "
+            "clients its list of CAs; remove the CAs that no client uses",
             *(truststore, size, MAX_AUTHORITY_NAMES_BYTES),
         )
         return []

@@ -66,8 +66,10 @@ class OpenSslRecords:
                 self._take_secrets(self._key_log)
 
     def _take_secrets(self, key_log: int) -> None:
-        """Take this connection's secrets from the context's shared key log. The client random
-        identifies the connection."""
+        """Take this connection's secrets from the context's shared key log.
+
+        Each line of the log names its connection by the `random` field of the ClientHello.
+        """
         lines = os.pread(key_log, os.fstat(key_log).st_size, 0).splitlines()
         os.ftruncate(key_log, 0)
         hello = self._first_received if self.ssl.server_side else self._sent

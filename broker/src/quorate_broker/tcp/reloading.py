@@ -1,9 +1,9 @@
 """Reloads TLS contexts when their files change, so new connections use current certificates.
 
 Files change in steps: an editor writes the certificate before the key, and a Kubernetes Secret
-volume replaces a symlink. A change is therefore applied only when two consecutive checks find the
-same files. A file that cannot be used is reported, and the previous context stays in use. Open
-connections are not affected. Read next: `tls`.
+volume replaces a symlink. A change is therefore applied only after the files have stayed unchanged
+from one check to the next. A file that cannot be used is reported, and the previous context stays
+in use. Open connections are not affected. Read next: `tls`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ Stamp = tuple[tuple[int, int, int] | None, ...]
 class LoadedFile:
     """The version of a certificate file that is in use. The file on disk may be newer.
 
-    Private keys get no such entry, because the certificate already identifies its key.
+    A private key has no `LoadedFile`, because the certificate already identifies its key.
     """
 
     location: str

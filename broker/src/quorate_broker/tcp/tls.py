@@ -9,8 +9,8 @@ both the ciphertext and the plaintext then stay in memory until the client has r
 Third, failed handshakes are not logged.
 
 In this module, all connections of a port share one buffer, and a response is encrypted only as fast
-as the client reads it. Only a few handshakes run in each turn of the event loop, because a thousand
-clients that reconnect together after a restart would otherwise stop this broker's heartbeats for a
+as the client reads it. Only a few handshakes run in each turn of the event loop. Without this
+limit, a thousand clients reconnecting after a restart would block this broker's heartbeats for a
 second.
 
 A connection is *lent* while the native data path (the Rust extension) serves its socket. A
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 HANDSHAKE_TIMEOUT_S = 10.0
 LINGER_S = 5.0
-"""How long a peer that has ended the stream may take to read the remaining records."""
+"""After a peer has closed its side of the stream, it has this long to read the remaining data."""
 HANDSHAKES_PER_TURN = 4
 """The maximum number of handshake steps per turn of the event loop. An RSA signature takes about a
 millisecond."""
@@ -266,8 +266,10 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
             self.continue_handshake()
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Return a receive buffer about as large as the free space of `protocol`. Reading more
-        would leave data that this connection has to store."""
+        """Return a receive buffer about as large as the free space in the buffer of `protocol`.
+
+        With a larger buffer, this connection would have to store the excess data.
+        """
         size = _PART_BYTES
         if self._is_connected and isinstance(self._protocol, asyncio.BufferedProtocol):
             size = max(size, len(memoryview(self._protocol.get_buffer(sizehint))))
@@ -555,8 +557,7 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
     def _take_chunk(self) -> Buffer:
         """Return the next chunk of plaintext to encrypt.
 
-        Large buffers are split. Small buffers are joined, so that each does not become a separate
-        TLS record.
+        Large buffers are split. Small buffers are joined, so that they share a TLS record.
         """
         first = self._unsent.popleft()
         if len(first) > CHUNK_BYTES:

@@ -111,7 +111,7 @@ def _values(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
 
 
 def read_name(der: bytes) -> str:
-    """Format a distinguished name as in RFC 2253, in reverse order. Raises ValueError."""
+    """Format a distinguished name as in RFC 2253 (last part first). Raises ValueError."""
     ((_, _, body),) = _values(der)
     parts = [[_attribute(each) for _, _, each in _values(part)] for _, _, part in _values(body)]
     return ",".join("+".join(each) for each in reversed(parts))

@@ -31,13 +31,12 @@ class InitProducerId(TransactionCommand[ProducerIdAndEpoch]):
     transactional_id: str
     timeout_ms: int
     current: ProducerIdAndEpoch | None = None
-    """The id and epoch of a producer that recovers from an error (KIP-360); None for a new
-    producer."""
+    """The producer's id and epoch if it is recovering from an error (KIP-360), otherwise None."""
 
 
 @dataclass(frozen=True, slots=True)
 class AddPartitions(TransactionCommand[None]):
-    """Add partitions to the transaction, which begins with its first partition."""
+    """Add partitions to a transaction. Adding the first partition begins the transaction."""
 
     transactional_id: str
     producer: ProducerIdAndEpoch

@@ -276,6 +276,6 @@ def complete(known: Transaction, wall_ms: int) -> Transaction:
 def _fenced(known: Transaction, producer: ProducerIdAndEpoch) -> KafkaError:
     return KafkaError(
         ErrorCode.PRODUCER_FENCED,
-        f"producer {producer.producer_id} has epoch {producer.epoch}, which is not the current "
-        f"producer and epoch of {known.transactional_id!r}",
+        f"producer {producer.producer_id} has epoch {producer.epoch}, but the coordinator has "
+        f"a different producer id or epoch for transactional id {known.transactional_id!r}",
     )

@@ -11,10 +11,10 @@
       |                                |             v              v          | (KIP-890)
       +----------------------------- CompleteCommit, CompleteAbort ------------+
 
-Every state is in the log, and takes effect only when its record is committed. Markers are written
-once a Prepare state is committed, and a new coordinator resumes that work. Kafka has two more
-states, which Quorate does not use: Dead (Quorate writes a tombstone instead) and PrepareEpochFence.
-Next: `transaction`.
+Every state change is written to the log, and takes effect only when its record is committed.
+Markers are written once a Prepare state is committed, and a new coordinator resumes that work.
+Kafka has two more states, which Quorate does not use: Dead (Quorate writes a tombstone instead) and
+PrepareEpochFence. Next: `transaction`.
 """
 
 from __future__ import annotations

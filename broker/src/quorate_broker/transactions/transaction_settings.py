@@ -26,4 +26,4 @@ class TransactionSettings:
     max_ids: int = 100_000
     """The maximum number of transactional ids on one partition of `__transaction_state`."""
     max_partitions: int = 50_000
-    """The maximum number of partitions in one transaction, which is stored as one record."""
+    """The maximum number of partitions in one transaction. All of them are listed in one record."""

@@ -10,6 +10,8 @@ offset. An internal entry is a control batch with no records and a last offset d
 Raft index but no offset, and Kafka's own readers skip it. Next: `records` for the content of a
 batch, `compacted` for compacted batches, and `log.log` for the storage of batches.
 
+The fields of the header start at these byte positions:
+
     0 base offset   8 length   12 leader epoch   16 magic   17 crc   21 attributes
     23 last offset delta   27 base timestamp   35 max timestamp   43 producer id
     51 producer epoch   53 base sequence   57 count   61 records
@@ -65,13 +67,15 @@ _INT16 = struct.Struct(">h")
 
 
 class BatchError(KafkaError):
-    """The bytes are not a record batch (CORRUPT_MESSAGE), or are an invalid batch
-    (INVALID_RECORD)."""
+    """A record batch is unreadable (CORRUPT_MESSAGE) or invalid (INVALID_RECORD)."""
 
 
 class BatchHeader(msgspec.Struct, frozen=True):
-    """The 61-byte header of a batch. The class is a msgspec struct, which is fast to create,
-    because a header is parsed for every produced batch."""
+    """The 61-byte header of a batch.
+
+    A header is parsed for every produced batch, so this is a msgspec struct, which is fast to
+    create.
+    """
 
     base_offset: int
     length: int
@@ -276,9 +280,9 @@ def _explain_not_producible(header: BatchHeader) -> str | None:
         return f"unknown codec {header.codec}"
     has_producer = header.producer_id >= 0
     if has_producer and (header.base_sequence < 0 or header.producer_epoch < 0):
-        return "a producer id without an epoch and a sequence number"
+        return "a batch with a producer id must have an epoch and a sequence number"
     if header.is_transactional and not has_producer:
-        return "a transactional batch without a producer id"
+        return "a transactional batch must have a producer id"
     return None
 
 
@@ -417,7 +421,10 @@ def build_internal(  # noqa: PLR0913 - the fields of an entry, by name
     content: bytes,
     timestamp_ms: int,
 ) -> bytearray:
-    """Build an internal entry at Raft index `index`. The next record still gets `base_offset`."""
+    """Build an internal entry at Raft index `index`.
+
+    The entry uses up no offset, so the next record still gets `base_offset`.
+    """
     assert index >= 0, "the Raft index must not be negative"
     assert internals >= 1, "`internals` must include this entry"
     assert base_offset == index - (internals - 1), "index = offset + internal entries before it"

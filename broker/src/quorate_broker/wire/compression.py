@@ -211,7 +211,7 @@ _SNAPPY_RATIO = 22
 
 
 def _snappy_size(block: memoryview) -> int:
-    """Return the uncompressed size, which a block begins with as a little-endian varint."""
+    """Read the uncompressed size from the little-endian varint at the start of a block."""
     size = 0
     for position, byte in enumerate(block[:5]):
         size |= (byte & 0x7F) << (7 * position)

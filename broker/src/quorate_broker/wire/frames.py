@@ -43,7 +43,10 @@ TOKEN = RequestHeader(ApiKey.SASL_AUTHENTICATE, -1, 0, None)
 
 
 class UnsupportedVersion(Exception):
-    """The API or version is not served. Send `reply`, or close the connection if it is None."""
+    """The API or version is not served.
+
+    The caller sends `reply`. If `reply` is None, the caller closes the connection.
+    """
 
     def __init__(self, header: RequestHeader) -> None:
         super().__init__(f"API {header.api_key} v{header.api_version} is not served")

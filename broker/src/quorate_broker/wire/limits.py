@@ -1,8 +1,7 @@
 """Upper limits for counts and lengths that a peer sends.
 
-Every count and length in a request is checked against the bytes that remain and against one of
-these limits before memory is allocated for it, since a twelve-byte request can declare four billion
-elements.
+A twelve-byte request can declare four billion elements. Before it allocates memory, the broker
+therefore checks every count and length against the remaining bytes and against one of these limits.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ class Limits:
     batch_bytes: int = 128 * 1024 * 1024
     """The size limit of one record batch with its header. A larger batch counts as corrupt."""
     decompressed_bytes: int = 128 * 1024 * 1024
-    """The limit on the size of one batch when it has to be decompressed."""
+    """The maximum size of one batch after decompression."""
     batch_records: int = 4_000_000
     """The maximum number of records in one produced batch. Validating that many records takes
     seconds."""

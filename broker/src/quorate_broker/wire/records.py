@@ -69,7 +69,7 @@ def _encode_one(out: bytearray, record: Record, offset_delta: int) -> None:
 
 
 def decode(payload: bytes, count: int) -> list[Record]:
-    """Decode exactly `count` records, with no bytes after them. Raises RecordError."""
+    """Decode `count` records. Raises RecordError if one is malformed, or if bytes remain."""
     found: list[Record] = []
     at = 0
     try:

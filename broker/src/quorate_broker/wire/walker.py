@@ -2,10 +2,10 @@
 
 This code runs for every produced record, so it is written for speed. `_skip_usual` skips records of
 the most common shape in one loop over the bytes, and stops at any other record. `_read_record` then
-parses that record in full, even if it spans two chunks, and is the only function that reports
-errors in a record. With the native extension, `_skip_natively` replaces `_skip_usual`. Only one
-chunk is in memory at a time: keys, values and headers are skipped by their length. Next:
-`partition.admission`, which decides what may be written.
+parses that record in full, even if it spans two chunks. Only `_read_record` reports errors in a
+record. With the native extension, `_skip_natively` replaces `_skip_usual`. Only one chunk is in
+memory at a time: keys, values and headers are skipped by their length. Next: `partition.admission`,
+which decides what may be written.
 
 Source: https://kafka.apache.org/documentation/#record; Kafka's DefaultRecord.
 """
@@ -91,7 +91,7 @@ def walk(
     pause: Callable[[], object] | None = None,
     natively: bool = False,
 ) -> Walk:
-    """Walks over exactly `count` records, with no bytes after them; raises RecordError.
+    """Walks over `count` records. Raises RecordError if one is malformed, or if bytes remain.
 
     `chunks` are the bytes of the records, split at any positions. The records start at `begin` in
     the first chunk. `pause` is called regularly, so that a thread can release the GIL.
@@ -276,7 +276,7 @@ def _skip_headers(seen: Walk) -> None:
 
 
 def _skip_field(seen: Walk) -> bool:
-    """Skips a length-prefixed field; returns whether it is not null."""
+    """Skips a length-prefixed field; returns False if the field is null."""
     size = _read_varint(seen, INT_BYTES)
     if size > 0:
         _skip(seen, size)

@@ -72,8 +72,9 @@ def read_checked(data: Mapping[str, str]) -> Authority:
 def read_trusted(data: Mapping[str, str], trusted: str) -> Authority | None:
     """Returns the CA that the cluster trusts.
 
-    `trusted` has the certificates that the cluster trusts, or is empty if they are unknown. If the
-    Secret's `data` has a different CA or no CA, the result is built from `trusted` and has no key.
+    `trusted` has the CA certificates that are in use, or is empty if they are unknown. Normally the
+    result is the CA in the Secret's `data`. If that CA is missing or is not among these
+    certificates, the result is built from `trusted` and has no private key.
     """
     found = read(data)
     is_other = found is None or found.current.certificate not in trusted

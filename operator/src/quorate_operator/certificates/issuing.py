@@ -1,8 +1,8 @@
 """Creates certificate authorities (CAs) and issues certificates.
 
 Keys use the curve P-256, which every Kafka client supports, and are written as PKCS #8 without a
-password; a user's own CA may have an RSA key. The time and the source of randomness are arguments;
-only signatures use OpenSSL's own randomness. Read next: `authority.py`.
+password. A CA that the user supplies may also have an RSA key. The time and the source of
+randomness are arguments; only signatures use OpenSSL's own randomness. Read next: `authority.py`.
 """
 
 from __future__ import annotations
@@ -64,8 +64,8 @@ def find_name_problem(user: str) -> str:
     """Returns why the user name is invalid in a client certificate, or "" if the name is valid.
 
     Brokers use the RFC 2253 form of the name as the principal. That form escapes special
-    characters, so the principal would differ from the user name. The only special character that is
-    supported is `+`, because email addresses contain it: see `facts.DeclaredUser.declares`.
+    characters, so a name that contains them would differ from its principal, and is rejected. Only
+    `+` is allowed, because email addresses contain it (see `facts.DeclaredUser.declares`).
     """
     if not 1 <= len(user) <= MAX_COMMON_NAME:
         return f"the user name in a certificate must have 1 to {MAX_COMMON_NAME} characters"

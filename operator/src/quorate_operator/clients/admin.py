@@ -259,7 +259,7 @@ class HttpAdmin:
         body: Json | None = None,
         timeout_s: float = ACTION_TIMEOUT_S,
     ) -> tuple[int, bytes]:
-        """Returns the status and body of the response. Raises AdminError if there is none."""
+        """Returns the status and body of the response. Raises AdminError if no response arrives."""
         limit = aiohttp.ClientTimeout(total=timeout_s)
         try:
             async with self._brokers.request(method, host, path, limit, body) as response:

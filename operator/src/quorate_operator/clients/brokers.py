@@ -1,4 +1,4 @@
-"""The connections to the brokers, and a long poll of `GET /v1/watch` on each broker of a cluster.
+"""Connects to the brokers, and watches each of them by long-polling `GET /v1/watch`.
 
 The operator polls every broker, because a failed cluster leader (Kafka's controller) cannot report
 its own failure. Each broker responds with its view, which is the cluster's state as that broker
@@ -63,7 +63,7 @@ class Timing:
 
 
 class Addresses(AbstractResolver):
-    """Resolves the host names of pods from the pods' status.
+    """Resolves a pod's host name to the IP address in the pod's status.
 
     DNS returns a restarted pod's new address only some seconds later, because DNS caches the old
     address.
@@ -218,8 +218,10 @@ class Brokers:
             del self._long[host]
 
     async def _watch(self, host: str, after: int, hold_ms: int) -> View | None:
-        """Returns the next view, or None if no valid response arrives in time. The broker returns
-        the first view immediately."""
+        """Returns the next view, or None if no valid response arrives in time.
+
+        If `after` is `NO_VERSION`, the broker responds immediately.
+        """
         assert self._session is not None
         hold_ms = 0 if after == NO_VERSION else hold_ms
         query = {"after": str(after), "timeout_ms": str(hold_ms)}

@@ -47,9 +47,9 @@ WATCH_S: Final = 240
 CONFLICT: Final = 409
 """The HTTP status of a write to an object that has changed since it was read."""
 CREATE_ONLY_VERSION: Final = "1"
-"""A resource version that makes a server-side apply create-only. If the name is in use, the API
-server compares this version with the existing object's version. No object has this version, so the
-apply fails."""
+"""A resource version that makes a server-side apply create-only. If the object already exists, the
+API server requires the versions to match. No real object has version 1, so the apply fails.
+"""
 PAGE: Final = 500
 """The number of objects per page, for lists that are processed incrementally."""
 
@@ -103,7 +103,7 @@ class KubeError(Exception):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Owner:
-    """Another field manager that owns a field which the operator applies."""
+    """A field that the operator tried to apply, and the other field manager that owns it."""
 
     manager: str
     field: str

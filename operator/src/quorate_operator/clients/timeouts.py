@@ -1,11 +1,11 @@
 """Timeouts that do not expire because of delays in the operator's own event loop.
 
-An event loop can fall behind if thousands of callbacks are due or its CPU is throttled. A request's
-timeout then fires before the loop has processed the response, or in the same iteration. All brokers
-of all clusters would be reported as unreachable. To prevent that, `fair_timeout` splits its timeout
-into many short timers that run one after another. Each timer takes at least one iteration of the
-loop, so the loop has time to process the response. Read next: `brokers.py` and
-`runtime/workers.py`, which use these timeouts.
+An event loop can fall behind if thousands of callbacks are due or its CPU is throttled. A request
+can then time out although its response has arrived, because the loop has not processed the response
+yet. The operator would report all brokers of all clusters as unreachable. To prevent that,
+`fair_timeout` splits its timeout into many short timers that run one after another. Each timer
+takes at least one iteration of the loop, so the loop has time to process the response. Read next:
+`brokers.py` and `runtime/workers.py`, which use these timeouts.
 """
 
 from __future__ import annotations

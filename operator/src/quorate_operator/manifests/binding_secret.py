@@ -92,8 +92,7 @@ def contents(one: Connection) -> dict[str, str]:
 
 
 def name_cluster(one: DeclaredUser) -> str:
-    """Returns the cluster's name, with its namespace only if the `BrokerUser` is in a different
-    namespace.
+    """Returns the cluster's `NAME`, or `NAMESPACE/NAME` if the user is in another namespace.
 
     A name without a namespace stays correct when a backup is restored into another namespace.
     """

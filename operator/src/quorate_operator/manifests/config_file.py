@@ -36,7 +36,8 @@ _DECIMAL: Final = re.compile(r"[+-]?(0|[1-9][0-9]*)\.[0-9]+")
 _LISTS: Final = ("sasl.oauthbearer.expected.audience",)
 _FLANKING_SETTINGS: Final = ("proxy.", "ssl.enabled.protocols")
 """The settings that flanking nodes read. Their file omits the rest of `spec.config`, so changing a
-broker setting does not restart them."""
+broker setting does not restart flanking nodes.
+"""
 
 
 def brokers(
@@ -169,8 +170,7 @@ def _hosts(spec: BrokerClusterSpec) -> Values:
 def _merge_settings(ours: Values, users: Values) -> Values:
     """Merges the operator's and the user's settings. The operator's values take precedence.
 
-    A key can appear in both, because an old spec may set a key that is now reserved for the
-    operator.
+    The two can overlap, because an old spec may set a key that is now reserved for the operator.
     """
     return {**ours, **users, **ours}
 

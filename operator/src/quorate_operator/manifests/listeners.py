@@ -9,7 +9,7 @@
                   Gateway routes by, and the Gateway's port
     route         like tlsroute, but with OpenShift Routes; OpenShift assigns missing host names
 
-Addresses that are derived from names are in the brokers' configuration file. Addresses that
+Addresses that are known in advance are written to the brokers' configuration file. Addresses that
 Kubernetes assigns are passed to each broker while it runs (`plan/network/addresses.py`). The
 operator cannot wait for these addresses before it creates the pods, because some of the addresses
 are assigned only after the pods exist.

@@ -49,8 +49,11 @@ def is_owned_by(found: Json, manager: str, steps: Iterable[Any]) -> bool:
 
 
 def is_owned_by_others(found: Json, manager: str, steps: tuple[Any, ...]) -> bool:
-    """Whether another manager owns the field. A field without any owner was added by a mutating
-    admission webhook or policy."""
+    """Whether another manager owns the field.
+
+    This is false for a field that a mutating admission webhook or policy added, because no manager
+    owns that field.
+    """
     return any(
         holds(one.get("fieldsV1"), steps)
         for one in found["metadata"].get("managedFields") or []
@@ -59,8 +62,10 @@ def is_owned_by_others(found: Json, manager: str, steps: tuple[Any, ...]) -> boo
 
 
 def is_edited(found: Json, steps: tuple[Any, ...], name: str) -> bool:
-    """Whether the field `name` of a list item was edited, so that the field and the item have
-    different managers."""
+    """Whether a field of the list item at `steps` was edited. `name` selects the field.
+
+    A field counts as edited if its manager differs from the manager of the item.
+    """
     lists = [one.get("fieldsV1") for one in found["metadata"].get("managedFields") or []]
     holders = [fields for fields in lists if holds(fields, (*steps, name))]
     return bool(holders) and not any(holds(fields, (*steps, "name")) for fields in holders)

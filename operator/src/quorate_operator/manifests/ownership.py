@@ -31,7 +31,7 @@ Id = tuple[str, str]
 """The kind and name of an object."""
 
 MADE_BY_KUBERNETES: Final = frozenset({"Pod", "PersistentVolumeClaim"})
-"""The kinds that a StatefulSet creates from its templates and labels with its selector."""
+"""The kinds of objects that a StatefulSet creates. They carry the labels of its selector."""
 
 
 def is_ours(found: Json, key: Key) -> bool:

@@ -140,8 +140,11 @@ def _is_idle(status: Json, name: str) -> bool:
 
 
 def _has_run(status: Json, name: str) -> bool:
-    """Whether the container has ever started. A container is also `waiting` before a restart, but
-    it then has a restart count or a last state."""
+    """Whether the container has ever started.
+
+    A container is `waiting` both before its first start and between restarts. Only between restarts
+    does it have a restart count or a last state.
+    """
     for container in status.get("containerStatuses", []):
         if container.get("name") == name and container.get("state"):
             is_first = not (container.get("restartCount") or container.get("lastState"))

@@ -81,8 +81,8 @@ def complete(pod: Json, spec: BrokerClusterSpec, role: Role, selector: Json) -> 
         mounts = _merge_by_key(
             mounts, template.container.written().get("volumeMounts", []), "mountPath"
         )
-    # Append instead of merging, so that Kubernetes rejects a mount that would replace one of the
-    # operator's mounts.
+    # Append instead of merging. If a user's mount has the same path as one of the operator's,
+    # Kubernetes then rejects the duplicate.
     pod["containers"][0]["volumeMounts"] += mounts
     scheduling = spec.scheduling if role == "broker" else spec.flanking.scheduling
     pod |= _scheduling(scheduling, spec, selector)
@@ -126,8 +126,10 @@ def _scheduling(wanted: Scheduling, spec: BrokerClusterSpec, selector: Json) -> 
 
 
 def clients(containers: Iterable[Model], bootstrap: str, proxy: str) -> list[Json]:
-    """Builds the added containers of a flanking node, with the bootstrap and HTTP Proxy addresses
-    as environment variables."""
+    """Builds the containers that the user adds to a flanking node.
+
+    Each container gets the bootstrap and HTTP Proxy addresses as environment variables.
+    """
     addresses = [
         {"name": "QUORATE_BOOTSTRAP_SERVERS", "value": bootstrap},
         {"name": "QUORATE_PROXY_URL", "value": proxy},

@@ -363,9 +363,12 @@ def _pod_annotations(subject: Subject, role: Role, tls_roles: tuple[Role, ...]) 
 
 
 def _files(subject: Subject) -> dict[str, str]:
-    """Returns the configuration files by ConfigMap key. The file with TLS settings has a separate
-    key. Pods that were created before TLS was enabled have no certificates, and still need the old
-    file if their container restarts."""
+    """Returns the configuration files by ConfigMap key.
+
+    The file with TLS settings gets its own key, so that the file without TLS stays available. Pods
+    that were created before TLS was enabled have no certificates, so they need the file without TLS
+    if their container restarts.
+    """
     spec, names, mode = subject.spec, subject.names, subject.rpc_ssl_mode
     found = {"flanking.toml": config_file.flanking(spec, names, mode)}
     if mode:

@@ -57,7 +57,7 @@ def find_tls_roles(mode: str) -> tuple[Role, ...]:
 
 
 def without_tls(spec: BrokerClusterSpec) -> BrokerClusterSpec:
-    """Returns the spec for pods that were created before TLS was enabled and lack certificates."""
+    """Returns the spec without TLS, for older pods that have no certificates yet."""
     plain = [one for one in spec.listeners if not one.tls]
     return spec.model_copy(update={"tls": None, "authorization": None, "listeners": plain})
 

@@ -104,8 +104,8 @@ def _plain(schema: Json, definitions: Json) -> Json:
     if "const" in out:
         out["enum"] = [out.pop("const")]
     if out.get("type") != "integer" or not out.get("default"):
-        # The API server would write defaults into each resource, and GitOps tools would report them
-        # as drift. Only `replicas` needs a default, for the scale subresource.
+        # Omit the defaults. The API server would write them into each resource, and GitOps tools
+        # would report them as drift. Only `replicas` needs a default, for the scale subresource.
         out.pop("default", None)
     if out.get("type") == "integer" and "format" not in out:
         out["format"] = "int64"

@@ -113,8 +113,10 @@ class MarkVolume:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class MarkNodeMissing:
-    """Record on a claim when its Kubernetes node went missing. An empty `since` removes the
-    annotation."""
+    """Annotate a claim with the time at which its Kubernetes node went missing.
+
+    An empty `since` removes the annotation.
+    """
 
     name: str
     uid: str
@@ -306,8 +308,9 @@ class DropClaim:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class RemoveApprovals:
-    """Remove used approval annotations from the `BrokerCluster`, unless it has changed since it was
-    observed.
+    """Remove approvals that have been used from the annotations of the `BrokerCluster`.
+
+    The write fails if the resource has changed since it was observed.
     """
 
     annotations: Mapping[str, str]
@@ -315,7 +318,7 @@ class RemoveApprovals:
     resource_version: str
 
     def __str__(self) -> str:
-        return f"remove the consent {', '.join(self.annotations)}, which is no longer needed"
+        return f"remove the approval {', '.join(self.annotations)}, which is no longer needed"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

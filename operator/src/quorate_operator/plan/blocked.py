@@ -81,7 +81,7 @@ MESSAGES: Final = {
     Reason.BROKER_DOWN: "{} is not ready: no other broker is restarted until it is",
     Reason.NO_LEADER: "the cluster has no leader",
     Reason.LEADERLESS: "partition {} has no leader",
-    Reason.UNDER_REPLICATED: "not all other replicas of partition {} are in sync",
+    Reason.UNDER_REPLICATED: "partition {} has an out-of-sync replica",
     Reason.UNANSWERED: "cluster leader {} did not answer the safety check that precedes a restart"
     " or removal",
     Reason.APPROVAL: "revision {} is not approved yet: kubectl quorate approve",
@@ -93,7 +93,7 @@ MESSAGES: Final = {
     " continues; to cancel it, raise replicas again",
     Reason.CONFIG_REFUSED: "the brokers rejected the setting {}",
     Reason.NOT_SHARED: "settings can only be changed once the cluster metadata has feature level"
-    " 3; until then the brokers use those of their configuration files",
+    " 3; until then the brokers use the settings in their configuration files",
     Reason.VERSION_TOO_OLD: "image {} is too old to read the cluster metadata",
     Reason.IMAGE_FAILED: "no broker could run image {}, so the brokers stay on the previous one:"
     " set another version, or retry with kubectl quorate roll",
@@ -106,7 +106,8 @@ MESSAGES: Final = {
     " node back, or replace the volume with an empty one (kubectl quorate unbind)",
     Reason.UNSCHEDULABLE: "{} cannot be scheduled to any Kubernetes node, and its volume is kept:"
     " resolve what the scheduler reports",
-    Reason.HELD: "{} cannot be deleted, and its volume is kept, until its finalizers are removed",
+    Reason.HELD: "{} cannot be deleted, so its volume is kept. The deletion waits until its"
+    " finalizers are removed",
     Reason.DISK_FULL: "the disk of {} is full: it rejects produce requests until space is freed."
     " Increase storage.size, which takes seconds, or reduce the retention of topics",
     Reason.DISKS_LOST: "all disks of cluster {} are lost: the brokers have empty disks, which can"
@@ -122,12 +123,12 @@ MESSAGES: Final = {
     Reason.BUDGET: "the rollout of {} has to finish first (rolloutBudget of the operator's chart)",
     Reason.TIMEOUT: "the restart of {} has been held up for longer than"
     " updateStrategy.timeoutPerNode",
-    Reason.UNSEEN: "the Kubernetes API does not list objects of kind {}: these objects, and those"
+    Reason.UNSEEN: "the operator could not list objects of kind {}: these objects, and those"
     " that depend on them, are left unchanged",
     Reason.NAME_TAKEN: "{} does not belong to this cluster, and is left unchanged. The cluster"
     " needs that name: rename or delete the object, or rename the listener or the cluster",
     Reason.NOT_INSTALLED: "this Kubernetes cluster does not support the kind {}, which a listener"
-    " needs: install that kind, or change the type of the listener",
+    " needs: install its CRD, or change the type of the listener",
 }
 
 

@@ -82,7 +82,7 @@ class ClientMetrics:
         state = self._find(stored, client, now_ms)
         requests = [at for at in (state.asked_ms, state.pushed_ms) if at is not None]
         if not state.is_due(max(requests, default=None), now_ms) and not state.may_ask_again:
-            raise _too_early(client)
+            raise _too_early(client, "requested its subscription")
         state.asked_ms, state.has_asked, state.may_ask_again = now_ms, True, False
         return client.instance_id, state.subscription
 
@@ -103,7 +103,7 @@ class ClientMetrics:
             )
         state.is_terminating = is_terminating
         if not (is_terminating or state.has_asked or state.is_due(state.pushed_ms, now_ms)):
-            raise _too_early(client)
+            raise _too_early(client, "pushed metrics")
         state.pushed_ms, state.has_asked = now_ms, False
         if subscription_id != state.subscription.id:
             state.may_ask_again = True
@@ -157,8 +157,8 @@ class ClientMetrics:
         self._count -= len(self._clients.pop(instance_id).report.samples)
 
 
-def _too_early(client: Client) -> KafkaError:
+def _too_early(client: Client, action: str) -> KafkaError:
     return KafkaError(
         ErrorCode.THROTTLING_QUOTA_EXCEEDED,
-        f"client {client.instance_text} pushed metrics before its push interval had passed",
+        f"client {client.instance_text} {action} before its push interval had passed",
     )

@@ -108,7 +108,10 @@ async def _alter_one_mechanism(
         other = ScramMechanism(change.mechanism).other
         if result.deleted_paired:
             audit.log_change(client, f"deleted the {other.sasl_name} credential of {change.user!r}")
-            outcome = "was deleted, because it had the same old password: set it if clients use it"
+            outcome = (
+                "was deleted, so that the old password stops working. If clients use "
+                f"{other.sasl_name}, set a new password for that mechanism"
+            )
         elif not result.code and context.image.credentials.find(other, change.user):
             outcome = "is unchanged, and its password still works: change or delete it, too"
         else:

@@ -25,8 +25,8 @@ class TransactionSettings(TopicDefaults):
     transaction_state_log_replication_factor: int = shared(
         "transaction.state.log.replication.factor",
         -1,
-        "Replication factor of __transaction_state. If -1, the replication factor is the number"
-        " of brokers in `seeds`, but at most 3",
+        "Replication factor of __transaction_state. If -1, the setting"
+        " `default.replication.factor` applies",
         minimum=-1,
         maximum=9,
     )

@@ -117,8 +117,10 @@ def _find_refusal(context: UsersContext, one: DeclaredUser) -> Problem | None:
 
 
 def _find_invalid_name(one: DeclaredUser) -> Problem | None:
-    """Checks the Secret names. The API server also validates the names, but not in resources that
-    were created before the CRD had that rule."""
+    """Checks the Secret names.
+
+    The CRD validates them too, but a resource may be older than that validation rule.
+    """
     assert one.spec is not None
     source = one.spec.authentication.password
     for name in (one.secret, *([source.value_from.secret_key_ref.name] if source else ())):

@@ -29,7 +29,7 @@ def find_listener(context: UsersContext, one: DeclaredUser) -> Listener | Proble
     if not fitting:
         message = (
             f"No listener of BrokerCluster {context.key} has authentication.type {kind}, which"
-            f" {mechanism} needs: add one to spec.listeners there."
+            f" {mechanism} needs: add a listener with that type to the cluster's spec.listeners."
         )
         return Problem("NoListener", message)
     found = min(fitting, key=_precedence)

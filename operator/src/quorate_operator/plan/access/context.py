@@ -46,7 +46,7 @@ class UsersContext(DeclaredContext[DeclaredUser]):
     watched: tuple[str, ...] = ()
     """The namespaces whose resources the operator lists; empty means all namespaces."""
     record: Record = dataclasses.field(default_factory=Record)
-    """The record of the users that the operator manages. The record is stored in a ConfigMap."""
+    """The contents of the ConfigMap that records which users the operator manages."""
     record_owners: Owners = frozenset()
     """The owners of the record's ConfigMap. Kubernetes keeps the record while any owner exists."""
     is_record_foreign: bool = False
@@ -64,8 +64,11 @@ class UsersContext(DeclaredContext[DeclaredUser]):
         return one.is_managed or self.record.holders.get(one.declares) == str(one)
 
     def is_allowed(self, namespace: str, name: str) -> bool:
-        """Whether the namespace may declare the user. A name from a certificate has an escaped `+`.
-        The escape is removed first, because the allowed prefixes in the spec have no escapes."""
+        """Whether the namespace may declare the user.
+
+        In the name of a user with a certificate, any `+` is escaped. The escape is removed first,
+        because the allowed prefixes in the spec have no escapes.
+        """
         return DeclaredContext.is_allowed(self, namespace, name.replace(ESCAPED_PLUS, "+"))
 
     def prefixes(self, namespace: str) -> tuple[str, ...]:

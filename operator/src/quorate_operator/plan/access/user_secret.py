@@ -71,8 +71,8 @@ def find_problem(context: UsersContext, one: DeclaredUser) -> Problem | None:
         whose = f"holds the credentials of user {present.data.get('username', one.login)}"
         whose += f" of BrokerCluster {cluster}" if cluster else ""
     message = (
-        f"Secret {one.secret} in namespace {one.namespace} {whose}, and is not replaced: set"
-        " spec.secretName to another name."
+        f"Secret {one.secret} in namespace {one.namespace} {whose}, so the operator does not"
+        " overwrite it: set spec.secretName to another name."
     )
     return Problem("SecretTaken", message)
 

@@ -89,8 +89,8 @@ class Issuer:
 
     def is_good(self, pair: KeyPair, subject: Subject) -> bool:
         """Whether the certificate can be kept. A certificate is kept even if it lists hosts that
-        are no longer needed. A pod's address disappears briefly during a restart, which must not
-        cause a renewal.
+        are no longer needed. Otherwise, a restart would cause a renewal, because the pod's address
+        disappears briefly.
         """
         try:
             found = issuing.read_subject(pair.certificate)
@@ -175,7 +175,7 @@ def read_own(present: Files, listener: str, authority: Authority) -> OwnCertific
 
 
 def name_ca_file(listener: str) -> str:
-    """The key of the brokers' Secret that records `OwnCertificate.ca`."""
+    """The file name under which the brokers' Secret stores `OwnCertificate.ca`."""
     return f"listener-{listener}.ca.crt"
 
 
