@@ -13,10 +13,10 @@ V = TypeVar("V")
 class BoundedMap(OrderedDict[K, V]):
     """A dictionary that evicts its first entry when it exceeds `max_size`.
 
-    Assigning to an existing key keeps its position, so the oldest key is evicted first. Use
-    `put_last` to evict the least recently written key instead. A read never changes the order of
-    the entries. A read also runs no Python code, so the map is fast enough for caches on the
-    request path.
+    Assigning to an existing key keeps its position, so the oldest key is evicted first. `put_last`
+    moves the key to the end instead, so that the least recently written key is evicted first. A
+    read never changes the order of the entries. A read also runs no Python code, so the map is fast
+    enough for caches on the request path.
     """
 
     __slots__ = ("max_size",)
@@ -36,7 +36,7 @@ class BoundedMap(OrderedDict[K, V]):
         return self._evict()
 
     def evict_while(self, is_expired: Callable[[V], bool]) -> None:
-        """Remove entries from the front, up to the first one that has not expired."""
+        """Remove entries from the front, and stop at the first entry that has not expired."""
         while self and is_expired(next(iter(self.values()))):
             self.popitem(last=False)
 

@@ -2,7 +2,8 @@
 
 `Context` has what every handler may use. Each package of handlers extends `Context` in its own
 `context` module, and each function takes the smallest context that it can use. `node.context`
-implements all contexts, and `partition` implements `PartitionView`; tests replace both.
+implements all contexts, and `partition` implements `PartitionView`; tests use their own
+implementations.
 Next: `api.dispatch`, the table of handlers, then any of the modules named after an API.
 
 A handler is a function or a coroutine function:
@@ -12,8 +13,8 @@ A handler is a function or a coroutine function:
 A handler that has nothing to wait for returns the response directly, which is fastest. A handler
 that must wait has two options. It can return a `Pending` (a deferred response), which costs only a
 callback. Or it can be a coroutine, which costs an asyncio task. A coroutine may itself return a
-`Pending`; the connection's next Produce request then starts when the coroutine returns. If the
-response is `None`, nothing is sent (Produce with acks=0).
+`Pending`. The connection's next Produce request then waits only for the coroutine, not for the
+`Pending`. If the response is `None`, nothing is sent (Produce with acks=0).
 """
 
 from __future__ import annotations
@@ -165,11 +166,17 @@ class PartitionState(Protocol):
         ...
 
     def end_offset_of_epoch(self, epoch: int) -> tuple[int, int]:
-        """Return the latest known leader epoch up to `epoch` and its end offset, or (-1, -1)."""
+        """Find the latest known leader epoch that is not greater than `epoch`.
+
+        Returns (leader epoch, end offset), or (-1, -1) if there is none.
+        """
         ...
 
     def epoch_at(self, offset: int) -> int:
-        """Return the epoch of the record at `offset`, or the leader's epoch for a future offset."""
+        """Return the leader epoch of the record at `offset`.
+
+        If the log has not reached `offset` yet, return the current leader epoch.
+        """
         ...
 
 
@@ -196,10 +203,10 @@ class PartitionView(Protocol):
     ) -> asyncio.Future[AppendResult]:
         """Append one validated batch. The batch is in the log when this method returns.
 
-        `batch` must not share its buffer, because offsets and timestamps are written into it. With
-        acks=0, the future completes immediately. With acks=1, it completes when the batch is synced
-        to this broker's disk. With acks=-1, it completes when the batch is committed. With write
-        caching, a batch in memory counts as synced.
+        `batch` needs its own buffer, because this method writes offsets and timestamps into it.
+        With acks=0, the future completes immediately. With acks=1, it completes when the batch is
+        synced to this broker's disk. With acks=-1, it completes when the batch is committed. With
+        write caching, a batch in memory counts as synced.
 
         Raises KafkaError, immediately or when awaited: NOT_LEADER_OR_FOLLOWER,
         OUT_OF_ORDER_SEQUENCE_NUMBER, REQUEST_TIMED_OUT after `timeout_ms`, and so on.
@@ -249,7 +256,7 @@ class PartitionView(Protocol):
     def confirm_leadership(self) -> asyncio.Future[Any]:
         """Return a future that is done when a majority confirms that this replica still leads.
 
-        Only confirmations after this call count. Awaiting the future can raise KafkaError
+        Confirmations from before this call are ignored. Awaiting the future can raise KafkaError
         NOT_LEADER_OR_FOLLOWER or REQUEST_TIMED_OUT.
         """
         ...
@@ -305,7 +312,7 @@ class BatchAppender(Protocol):
         ...
 
     def reserve(self, size: int) -> AbstractContextManager[None]:
-        """Reserve `size` bytes of the memory limit for queued batches, during a `with` block.
+        """Count `size` bytes against the limit for queued batches until the `with` block ends.
 
         Raises KafkaError if the limit is reached.
         """
@@ -359,7 +366,10 @@ class ShareStates(Protocol):
     """
 
     async def send(self, command: StateCommand) -> ShareState:
-        """Return the local or remote coordinator's reply to a command. Raises KafkaError."""
+        """Send a command to the group's coordinator, and return the reply. Raises KafkaError.
+
+        The coordinator may be on any broker.
+        """
         ...
 
 

@@ -2,8 +2,8 @@
 
 Produce and Fetch use this module for partitions that this broker does not lead. This broker learns
 about leaders from the status messages of other brokers, so a leader may be unknown or out of date.
-A client compares the leader epoch in the response with the epoch that it has cached. Next:
-`cluster.brokers`.
+To detect an outdated leader, a client compares the leader epoch in the response with the epoch that
+it has cached. Next: `cluster.brokers`.
 """
 
 from __future__ import annotations

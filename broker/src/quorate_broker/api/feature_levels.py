@@ -1,9 +1,9 @@
 """Defines the feature level (the version of the cluster metadata) that each API needs.
 
-Below that level, the broker neither advertises nor serves the API. The cluster reaches a feature
-level only when all of its brokers support that level. An API needs a level if it writes data that
-an older broker would ignore, or sends requests that an older broker does not support. Next:
-`api_versions` and `dispatch`, which use this module.
+While the cluster is below that level, the broker neither advertises nor serves the API. The cluster
+reaches a feature level only when all of its brokers support that level. An API needs a level if it
+writes data that an older broker would ignore, or sends requests that an older broker does not
+support. Next: `api_versions` and `dispatch`, which use this module.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ _FEATURES = {
 """The APIs that users can disable, each with the Kafka feature that controls it."""
 TELEMETRY_APIS = frozenset({ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, ApiKey.PUSH_TELEMETRY})
 """The telemetry APIs, which are advertised only while a client metrics subscription exists.
-Otherwise every librdkafka client would needlessly log a line about them. Kafka similarly advertises
-them only if a telemetry plug-in is configured."""
+If they were always advertised, every librdkafka client would log a needless line about them. Kafka
+similarly advertises them only if a telemetry plug-in is configured."""
 
 
 def needed(key: ApiKey) -> int:

@@ -4,7 +4,7 @@ In Python, `api.produce.produce` and `api.fetch.fetch` check permissions, quotas
 for every request. A grant contains the results of these checks, so that the extension (the native
 data path) can serve requests without calling Python. A grant covers only checks that are simple
 comparisons. Python handles the requests that need any other check. Next:
-`net.clients.connection_loan`, which revokes a grant that has changed.
+`net.clients.connection_loan`, which revokes a grant when it is out of date.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ from quorate_broker.quotas.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE,
 from quorate_broker.security.principal import Operation, ResourceType
 
 FAST_DISK_BYTES_PER_S = 400_000_000
-"""On a disk slower than this, records that will be read a second time are kept in the page
-cache."""
+"""A disk that reads more slowly than this counts as slow. When a second consumer reads the same
+records from a slow disk, the extension keeps them in the page cache for later consumers."""
 
 ClientQuotas = tuple[ClientQuota | None, ClientQuota | None]
 """A client's byte rate quota and its request time quota."""
@@ -108,9 +108,9 @@ class Source(NamedTuple):
     """The aborted transactions that end at or after the offset `aborted_since`, or None if there
     are too many."""
     loan: int | None
-    """Python can lend a log to the extension, which then writes it. This is the id of the current
-    loan, or None if Python writes the log. During a loan, the extension uses its own high watermark
-    and last stable offset, which are newer than the values here."""
+    """The id of the log's current loan, or None if Python writes the log. A loan is a period in
+    which the extension writes the log instead of Python. During a loan, the extension uses its own
+    high watermark and last stable offset, which are newer than the values here."""
     cursor: Cursor | None
 
 
@@ -182,7 +182,8 @@ def _list_granted(
         topic = context.image.topics_by_id.get(topic_id)
         if topic is None or topic.internal:
             continue
-        # Use `grants`, because `allows` also returns True for a denial that is logged but not
-        # enforced. Python must handle the requests of that client, so that each denial is logged.
+        # With `authorizer.log.only`, the method `authorizer.allows` returns True even if the client
+        # lacks the permission. `authorizer.grants` returns False in that case, so Python handles
+        # the client's requests and logs each denial.
         if context.authorizer.grants(call.client, operation, ResourceType.TOPIC, topic.name):
             yield topic

@@ -64,7 +64,7 @@ async def results_or_error(
 
 
 async def log_changes(client: Client, changes: Iterable[str]) -> None:
-    """Write the permission changes that `client` made to the audit log.
+    """Write one audit log line for each permission change that `client` made.
 
     There may be thousands of changes, so the function regularly yields to other requests.
     """

@@ -46,7 +46,7 @@ def delete(known: AclIndex, command: commands.DeleteAcls) -> Decision:
 
 
 def select(known: AclIndex, command: commands.DeleteAcls) -> tuple[tuple[Acl, ...], ...]:
-    """The ACLs that each filter of the command selects now."""
+    """Return the ACLs that currently match each filter of the command."""
     if len(command.filters) > MAX_FILTERS:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
@@ -58,7 +58,7 @@ def select(known: AclIndex, command: commands.DeleteAcls) -> tuple[tuple[Acl, ..
 def add_earlier(
     result: commands.AclsResult, earlier: tuple[tuple[Acl, ...], ...]
 ) -> commands.AclsResult:
-    """Complete the reply of a retried deletion.
+    """Add the ACLs in `earlier` to the reply of a deletion that was retried.
 
     `earlier` has the ACLs that the filters matched before the first attempt. That attempt may have
     deleted these ACLs, so that the retry no longer finds them.

@@ -109,7 +109,9 @@ def build(one: DeclaredUser, files: Mapping[str, str], salt_key: str) -> Json:
     version = f"{model.GROUP}/{model.VERSION}"
     owner = {"apiVersion": version, "kind": model.USER_KIND, "name": one.name, "uid": one.uid}
     added = one.spec.template.secret.metadata
-    # The digest changes when a key, label or annotation is removed, which triggers a write.
+    # The operator ignores extra keys, labels and annotations when it compares a Secret with this
+    # manifest. It would therefore miss a removal from the manifest. To make removals visible, an
+    # annotation holds a digest of all names in the manifest.
     names = [sorted(files), sorted(added.labels), sorted(added.annotations), one.spec.pkcs12]
     annotations = {APPLIED_ANNOTATION: _digest(names), CLUSTER_REF_ANNOTATION: name_cluster(one)}
     if salt_key:
@@ -130,8 +132,11 @@ def build(one: DeclaredUser, files: Mapping[str, str], salt_key: str) -> Json:
 
 
 def with_stores(manifest: Json, before: Mapping[str, str], new_password: str) -> Json:
-    """Adds the PKCS #12 stores. The stores keep their passwords from `before`, the Secret's
-    previous files."""
+    """Adds the PKCS #12 truststore and keystore to the manifest.
+
+    `before` is the data of the existing Secret. If it contains a store's password, that password is
+    reused. Otherwise the store gets `new_password`.
+    """
     files, added = secrets.decode(manifest["data"]), dict[str, bytes]()
     passwords = {name: before.get(f"{name}.password") or new_password for name in ("ca", "user")}
     with contextlib.suppress(ValueError):  # skip the truststore if the CA is missing or invalid

@@ -98,6 +98,7 @@ def describe(context: ReconcileContext) -> Iterator[str]:
         yield f"revision {approved} may be rolled out (the approval ends once all brokers run it)"
     if context.spec.storage.replace == "Guided" and not volumes.list_replacements(context):
         yield (
-            "storage.replace is Guided: a change of the class, or a smaller size, replaces every"
-            " volume, one broker at a time, until the field is removed"
+            "storage.replace is Guided: if you change the storage class or reduce the size, the"
+            " operator replaces every volume, one broker at a time (remove storage.replace to"
+            " withdraw this approval)"
         )

@@ -34,8 +34,7 @@ _NODE_ID = re.compile(r"[1-9][0-9]{0,8}")
 
 
 IsList = Callable[[str], bool]
-"""A function that returns whether the named setting is a list, to which elements may be
-appended."""
+"""A function that returns whether a setting is a list. Only lists allow APPEND and SUBTRACT."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -332,7 +331,7 @@ def _incremental_edit(ops: Sequence[Any], is_list: IsList) -> Edit:
     for one in ops:
         if one.config_operation not in by_kind:
             raise KafkaError(
-                ErrorCode.INVALID_REQUEST, f"There is no operation {one.config_operation}."
+                ErrorCode.INVALID_REQUEST, f"Unknown config operation {one.config_operation}."
             )
         by_kind[one.config_operation].append(one)
     for kind in (_Operation.APPEND, _Operation.SUBTRACT):

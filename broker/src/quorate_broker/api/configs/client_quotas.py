@@ -1,7 +1,7 @@
 """DescribeClientQuotas (48) and AlterClientQuotas (49). Source: KIP-546, KIP-612.
 
-In the protocol, a quota entity is a list of types and names, and a null name means the default
-entity. In the cluster metadata, an entity is a `quotas.quotas.Entity`.
+In the protocol, a quota entity is a list of (type, name) pairs, such as ("user", "alice"). A null
+name means the default entity. In the cluster metadata, an entity is a `quotas.quotas.Entity`.
 Next: `cluster.client_quotas`, which validates changes.
 """
 
@@ -186,9 +186,10 @@ def _parse_entity(parts: Sequence[alter_client_quotas.EntityData]) -> dict[str, 
 def _compile_filter(
     request: describe_client_quotas.DescribeClientQuotasRequest,
 ) -> Callable[[Entity], bool]:
-    """Build a predicate that matches entities with all requested parts. Raises KafkaError.
+    """Build a function that tests an entity against the request's filter. Raises KafkaError.
 
-    If the request is `strict`, a matching entity must have no other parts.
+    The entity must match every component of the filter (user, client id or IP address). If the
+    request is `strict`, the entity must have no other components.
     """
     wanted: dict[str, str | None] = {}
     for one in request.components:
@@ -202,7 +203,7 @@ def _compile_filter(
         wanted[field] = _wanted_name(one)
     if "ip" in wanted and len(wanted) > 1:
         raise KafkaError(
-            ErrorCode.INVALID_REQUEST, "A filter for IP addresses cannot have other parts."
+            ErrorCode.INVALID_REQUEST, "A filter cannot combine ip with user or client-id."
         )
 
     def matches(entity: Entity) -> bool:

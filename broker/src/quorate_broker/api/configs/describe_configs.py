@@ -67,7 +67,7 @@ def _entries(
         case _:
             raise KafkaError(
                 ErrorCode.INVALID_REQUEST,
-                f"Resources of type {wanted.resource_type} have no configuration here.",
+                f"DescribeConfigs does not support resource type {wanted.resource_type}.",
             )
 
 

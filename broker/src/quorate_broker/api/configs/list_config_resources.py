@@ -1,7 +1,7 @@
 """ListConfigResources (74): the names of everything that has a configuration (KIP-1142).
 
-The response lists topics, brokers, broker loggers, groups that have their own settings, and client
-metrics subscriptions. Next: `describe_configs`.
+The response lists topics, brokers, broker loggers, client metrics subscriptions, and the groups
+that have their own settings. Next: `describe_configs`.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
 """Fetch (1): return record batches, immediately or when enough data is available.
 
-The response has whole batches below the high watermark, as they are in the log; a fetch at an
-offset inside a batch returns that batch. `fetch_wait` decides when to respond by counting the
-available bytes without reading them, so the records are read only once. Data that is not in memory
-is read in a thread first. In a fetch session, `fetch_sessions` first adds the session's partitions
-to the request, and afterwards removes the unchanged partitions from the response.
+The response contains whole batches from below the high watermark, exactly as they are stored. If
+the fetch offset is inside a batch, the response starts with that batch. `fetch_wait` decides when
+to respond. It counts the available bytes without reading them, so the records are read only once.
+Data that is not in memory is read in a thread first. In a fetch session, `fetch_sessions` first
+adds the session's partitions to the request, and afterwards removes the unchanged partitions from
+the response.
 
 A fetch offset beyond the log end offset may mean that this broker has lost its leadership without
 noticing. A client that receives OFFSET_OUT_OF_RANGE resets its position (`auto.offset.reset`), so
@@ -35,7 +36,7 @@ _SESSIONS_SINCE_VERSION = 7
 _LEADERS_SINCE_VERSION = 16
 _STALE_LEADER_ERRORS = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 _ATTRIBUTES_LOW_AT = 22
-"""The position of the byte that holds the codec, within a batch."""
+"""The position of the byte in a batch header that holds the compression codec."""
 
 Answer = fetch.PartitionData
 Fetched = fetch.FetchResponse | Pending[fetch.FetchResponse]
@@ -107,7 +108,7 @@ def _may_read(context: FetchContext, call: Call, wanted: fetch.FetchTopic) -> bo
 def _warm(
     context: FetchContext, request: fetch.FetchRequest, readable: Sequence[fetch.FetchTopic]
 ) -> tuple[asyncio.Future[None], ...]:
-    """Start loading the requested batches that are not in memory, in a thread.
+    """If requested batches are not in memory, start loading them in a thread.
 
     Returns one future for each partition that is being loaded.
     """
@@ -275,7 +276,7 @@ class _ResponseBuilder:
 
 
 def _error(index: int, code: ErrorCode) -> Answer:
-    # Build an error entry. `records` is empty, because some clients do not accept null.
+    # `records` is empty instead of null, because some clients do not accept null.
     return Answer(
         partition_index=index,
         error_code=code,

@@ -34,8 +34,8 @@ after which any session can be evicted."""
 TOPIC_IDS_SINCE_VERSION = 13
 
 _NONE, FIRST_EPOCH, _LAST = -1, 0, (1 << 31) - 1
-"""The special session epochs: "no session", "new session" and the maximum, which is followed by
-1."""
+"""The special session epochs: "no session", "new session" and the maximum. After the maximum, the
+epoch wraps around to 1."""
 
 Key = tuple[str | uuid.UUID, int]
 """The topic, by name or by id, and the partition."""
@@ -159,7 +159,7 @@ class FetchSessions:
         self._sessions: dict[int, _Session] = {}
         """The sessions by id, least recently used first."""
         self._evictable: list[tuple[int, int]] = []
-        """(number of partitions, id) of each session that is no longer protected, sorted."""
+        """The sessions older than `PROTECTED_MS`, as a sorted list of (partition count, id)."""
         self.partitions = 0
         """The number of partitions in all sessions."""
 
@@ -169,11 +169,11 @@ class FetchSessions:
     def open(
         self, request: fetch.FetchRequest, version: int, slots: int, now_ms: int
     ) -> Finish | None:
-        """Add the session's other partitions to the request.
+        """Expand an incremental fetch request, so that it lists all partitions of its session.
 
-        Returns the function that finishes the response, or None if the request has no session.
-        `slots` is the maximum number of sessions. Raises KafkaError FETCH_SESSION_ID_NOT_FOUND,
-        INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
+        Returns a function that the caller must apply to the response, or None if the request has no
+        session. `slots` is the maximum number of sessions. Raises KafkaError
+        FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
         """
         by_id = version >= TOPIC_IDS_SINCE_VERSION
         if request.session_epoch in (_NONE, FIRST_EPOCH):

@@ -25,7 +25,8 @@ READ_COMMITTED = 1
 """The isolation level of consumers that skip aborted transactions and wait for open
 transactions."""
 _MAX_WAIT_MS = 600_000
-"""The limit on max_wait_ms, since a client may disappear without closing its connection."""
+"""The upper limit for `max_wait_ms`. It ends the wait of a client that has disappeared without
+closing its connection."""
 
 
 def max_bytes(context: PartitionContext, request: fetch.FetchRequest) -> int:
@@ -75,7 +76,7 @@ class Wait:
                 if replica_selection.find_nearest(context, call, view, rack, offset) >= 0:
                     return True
                 if self._missing <= 1 and one.fetch_offset < end_offset(view, is_stable(request)):
-                    return True  # min_bytes is 1, as in most clients: no size is needed
+                    return True  # one byte is enough, so there is no need to count
                 share = _Share(self, view, one, is_stable(request))
                 self._shares.append(share)
                 if self._count(share):

@@ -5,13 +5,13 @@ offset for a `read_committed` consumer. (No lookup returns an offset beyond the 
 to a `read_committed` consumer.) The timestamp -2 requests the log start offset, -3 requests the
 record with the greatest timestamp, and -4 requests the start of the local log (all data is local).
 The timestamp -5 requests the last offset in tiered storage, and -6 requests the first offset that
-is not uploaded yet. Both return -1 (unknown), as in Kafka without tiered storage. A partition that
-occurs twice in a request is rejected, as in Kafka.
+is not uploaded yet. For -5 and -6, the broker returns the offset -1 (unknown), as in Kafka without
+tiered storage. A partition that occurs twice in a request is rejected, as in Kafka.
 
-A stale leader could return an end offset that misses records acknowledged by the new leader. The
-leader therefore first confirms its leadership with a majority (Raft dissertation 6.4). Kafka does
-not make this check. Source: KIP-79, KIP-734, KIP-405, KIP-1005, KIP-1023. Next:
-`context.PartitionView`.
+A stale leader could return an end offset that is too low, because the new leader may have
+acknowledged more records. Every leader therefore first confirms its leadership with a majority
+(Raft dissertation 6.4). Kafka does not make this check. Source: KIP-79, KIP-734, KIP-405, KIP-1005,
+KIP-1023. Next: `context.PartitionView`.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@ A consumer requests the end offset of the leader epoch from which it last read. 
 the consumer's position means that the log was truncated. The consumer then resets its position,
 often to the start of the log. A request for an epoch newer than this leader's own may mean that
 another leader has been elected. In that case, this leader confirms its leadership with a majority
-of the replicas before it responds. Without this check, a stale leader would make consumers reset
-their position after they have read from the new leader.
+of the replicas before it responds. Without this check, a consumer that has already read from the
+new leader could get a stale answer and reset its position needlessly.
 
 Source: KIP-320. Next: `context.PartitionView.end_offset_of_epoch`.
 """

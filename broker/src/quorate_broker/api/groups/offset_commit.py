@@ -67,7 +67,7 @@ async def commit(
     topics: Sequence[CommittedTopic],
     prepare: Callable[[], Awaitable[None]] | None = None,
 ) -> Codes:
-    """Add the valid offsets in `topics` to `command`, and commit them.
+    """Copy the valid offsets from `topics` into `command`, and commit them.
 
     If there are valid offsets, `prepare` is called before the commit. It may raise KafkaError.
     """

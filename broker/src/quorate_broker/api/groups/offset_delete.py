@@ -1,7 +1,7 @@
 """OffsetDelete (47): delete committed offsets of a group, partition by partition.
 
-A group with members keeps the offsets of the topics that it subscribes to. Next: `delete_groups`,
-which deletes all offsets of a group.
+A topic's offsets cannot be deleted while a member of the group subscribes to that topic. Next:
+`delete_groups`, which deletes all offsets of a group.
 """
 
 from __future__ import annotations

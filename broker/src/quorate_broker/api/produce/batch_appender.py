@@ -4,9 +4,9 @@
 
 Most batches are appended immediately. An expensive validation (of compressed records) runs in a
 thread, and later batches for the same partition wait until that validation ends. This keeps batches
-in their order of arrival, which pipelining and idempotent producers depend on. The total size of
-the waiting batches is limited. A batch that would take the total above the limit is rejected with a
-retriable error.
+in their order of arrival, which matters to producers that are idempotent or have several requests
+in flight. The total size of the waiting batches is limited. A batch that would take the total above
+the limit is rejected with a retriable error.
 Next: `partition.admission`, which validates, then `partition.partition`, which appends.
 """
 
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 MAX_WAITING_BYTES = 64 * 1024 * 1024
 """The limit on the total size of the batches that wait for validation in a thread."""
 MAX_CACHED_RULES = 1_000
-"""Limit on cached rules, one entry per topic."""
+"""The maximum number of topics whose append rules are cached."""
 PAUSE_S = 0.000_05
 """The time for which a validation thread sleeps to release the GIL. Without this pause, the event
 loop would wait 5 ms for the GIL."""
@@ -125,7 +125,7 @@ class ValidatingAppender:
 
     @contextlib.contextmanager
     def reserve(self, size: int) -> Iterator[None]:
-        """Count `size` bytes that the caller has queued against `MAX_WAITING_BYTES`.
+        """Count `size` bytes against `MAX_WAITING_BYTES` until the `with` block ends.
 
         Raises KafkaError if the limit is reached.
         """
@@ -160,7 +160,7 @@ class ValidatingAppender:
     def _advance(self, context: PartitionContext, place: tuple[uuid.UUID, int]) -> None:
         """Append the validated batches at the head of the queue."""
         queue = self._queues.get(place)
-        if queue is None:  # an earlier call has appended this batch, too
+        if queue is None:  # an earlier call has already emptied the queue
             return
         while queue and queue[0].admitted.done():
             waiting = queue.popleft()

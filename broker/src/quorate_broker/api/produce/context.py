@@ -9,7 +9,7 @@ from quorate_broker.api.produce.produce_gate import ProduceGate
 
 
 class ProduceContext(PartitionContext, QuotaContext, Protocol):
-    """Extends the context with appending batches and verifying their transactions."""
+    """Extends the context with the components that append batches and verify transactions."""
 
     @property
     def batch_appender(self) -> BatchAppender:

@@ -1,6 +1,6 @@
 """InitProducerId (22): assign an id and an epoch to a producer.
 
-Without a transactional id every request gets a new producer id with epoch 0, as in Kafka. With a
+Without a transactional id, every request gets a new producer id with epoch 0, as in Kafka. With a
 transactional id, the transaction coordinator fences the previous producer and aborts its
 transaction.
 
@@ -42,8 +42,8 @@ async def handle(
     try:
         producer_id = await context.new_producer_id()
     except KafkaError as error:
-        # Return COORDINATOR_NOT_AVAILABLE, which clients retry. Clients do not retry all of the
-        # transient errors that the metadata leader can return.
+        # Clients treat some transient errors of the metadata leader as fatal. Report every
+        # transient error as COORDINATOR_NOT_AVAILABLE, which clients retry.
         code = ErrorCode.COORDINATOR_NOT_AVAILABLE if error.code.retriable else error.code
         return failed(call, request, code)
     return init_producer_id.InitProducerIdResponse(

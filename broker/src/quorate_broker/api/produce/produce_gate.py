@@ -1,10 +1,11 @@
 """Makes Produce requests wait while disk space is being freed.
 
-With `storage.full.policy=drop-oldest` a producer may write faster than old records are deleted.
-While the gate is closed, Produce requests stay as bytes in the receive buffers of their connections
-(`net.clients.connection`), and the broker stops reading from a connection whose buffer is full. The
-clients wait, and no request is rejected. Other requests continue, except those that follow a
-Produce request on the same connection. `node.maintenance.disk_space` closes and opens the gate.
+With `storage.full.policy=drop-oldest`, a producer may write faster than old records are deleted.
+The broker then closes the `ProduceGate`. While the gate is closed, Produce requests stay as bytes
+in the receive buffers of their connections (`net.clients.connection`), and the broker stops reading
+from a connection whose buffer is full. The clients wait, and no request is rejected. Other requests
+continue, except those that follow a Produce request on the same connection.
+`node.maintenance.disk_space` closes and opens the gate.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Transactional batches in Produce (0): verifies a partition before its first batch is appended.
+"""Checks that a partition is part of the producer's transaction before Produce (0) writes to it.
 
-A partition must be added to a transaction before the transaction can write to it. Clients of
+A partition must be added to a transaction before the transaction can write to it. Clients that use
 transaction version 2 (Produce v12) let the broker add the partition; older clients add the
 partition themselves, and the broker asks the coordinator to verify that they did. The connection's
 next Produce request starts only after the coordinator has replied, so that a producer's batches
@@ -102,10 +102,10 @@ def _find_unverified(
 ) -> tuple[Unverified, dict[Place, KafkaError]]:
     """Return the partitions that need verification, and those that are refused.
 
-    A partition that this broker does not lead is refused immediately. Otherwise the broker might
-    become the partition's leader while it waits for the coordinator, and then append a batch that
-    was never verified. Partitions of unknown, internal or unauthorized topics are skipped here,
-    because `append` refuses them later.
+    A partition that this broker does not lead is refused immediately. If that check came later, the
+    broker could become the leader while it waits for the coordinator, and append an unverified
+    batch. Partitions of unknown, internal or unauthorized topics are skipped here, because `append`
+    refuses them later.
     """
     found: Unverified = {}
     refused: dict[Place, KafkaError] = {}
@@ -142,7 +142,8 @@ def _without(refused: Refused, context: ProduceContext, append: Append) -> Appen
 def _copy_records(request: produce.ProduceRequest) -> int:
     """Copy the records, and return their total size.
 
-    The connection reuses its buffer while the request waits for the coordinator.
+    The copy is needed because the connection reuses its buffer while the request waits for the
+    coordinator.
     """
     size = 0
     for data in request.topic_data:
@@ -219,6 +220,7 @@ def _translate(error: KafkaError, version: int) -> KafkaError:
         case _ if error.code.retriable:
             return KafkaError(
                 ErrorCode.NOT_ENOUGH_REPLICAS,
-                f"the transaction coordinator did not confirm the partition: {error.code.name}",
+                "the transaction coordinator did not confirm that the partition is in the "
+                f"transaction: {error.code.name}",
             )
     return error

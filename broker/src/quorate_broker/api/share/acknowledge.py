@@ -131,12 +131,12 @@ def _translate(
         elif len(types) not in (1, last - first + 1) or not {*types} <= {*Type}:
             problem = f"acknowledge types {[*types][:10]} are invalid for this offset range"
         elif Type.RENEW in types and not may_renew:
-            problem = "a renewal needs IsRenewAck"
+            problem = "the acknowledge type RENEW requires IsRenewAck to be set in the request"
         else:
             found.append(Acknowledgement(first, last, types))
             continue
         raise KafkaError(
-            ErrorCode.INVALID_REQUEST, f"acknowledgement of {first} to {last}: {problem}"
+            ErrorCode.INVALID_REQUEST, f"acknowledgement of offsets {first} to {last}: {problem}"
         )
     return found
 

@@ -1,4 +1,4 @@
-"""ShareFetch (78): acquire records for one member of a share group, exclusively (KIP-932).
+"""ShareFetch (78): fetch records and lock them for one member of a share group (KIP-932).
 
 Acknowledgements in the request are applied first. The response then waits until a partition of the
 session has available records: new records, records that another member has released, or records

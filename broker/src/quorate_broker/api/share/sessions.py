@@ -5,9 +5,10 @@ epoch and lists only the changes. Epoch -1 or the end of the connection closes t
 member's acquired records become available again.
 
 An administrator may reset or delete a group while it has no members. The partition leaders are not
-notified of this, so each broker checks the group's state with the coordinator when a member starts
-a session. The broker also checks when a member has sent no request for `PAUSE_MS`, because the
-member may have been removed from the group in that time. Next: `fetch`.
+notified of this. When a member starts a session, the broker therefore compares its copy of the
+group's state with the coordinator's copy. The broker compares them again when a member returns
+after a pause of at least `PAUSE_MS`, because the member may have been removed from the group in
+that time. Next: `fetch`.
 """
 
 from __future__ import annotations
@@ -35,7 +36,8 @@ has to start a new session."""
 MAX_PARTITIONS = 20_000
 """The limit on the partitions of all sessions together."""
 PAUSE_MS = 5_000
-"""After a pause of this length between two requests, the group's state is checked again."""
+"""If a member pauses this long between two requests, the broker compares its copy of the group's
+state with the coordinator's copy again."""
 _LAST = 0x7FFFFFFF
 
 Partition = tuple[uuid.UUID, int]
@@ -136,7 +138,10 @@ class ShareSessions:
             and sum(len(one.partitions) for one in self._sessions.values()) > MAX_PARTITIONS
         ):
             self.end(session)
-            raise KafkaError(ErrorCode.SHARE_SESSION_LIMIT_REACHED, "too many partitions")
+            raise KafkaError(
+                ErrorCode.SHARE_SESSION_LIMIT_REACHED,
+                f"a broker's share sessions may have at most {MAX_PARTITIONS} partitions in total",
+            )
 
     def end(self, session: Session) -> None:
         """End a session, and release the member's acquired records to other members."""
@@ -159,7 +164,7 @@ class ShareSessions:
             self.end(session)
 
     async def run(self) -> None:
-        """Save, in the background, the changes that no request is waiting for."""
+        """Save the changes that no request saves, such as expired locks. Runs in the background."""
         while True:
             await self._has_unsaved.wait()
             self._has_unsaved.clear()

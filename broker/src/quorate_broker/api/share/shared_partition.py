@@ -1,7 +1,7 @@
-"""A share-partition: one partition as consumed by one share group, on the partition's leader.
+"""A share-partition: the delivery state of one share group in one partition.
 
-The share-partition loads its state from the group coordinator and delivers records to members. The
-coordinator persists each acknowledgement before the client gets its response. A new leader
+The partition's leader loads this state from the group coordinator and delivers records to members.
+The coordinator persists each acknowledgement before the client gets its response. A new leader
 continues from the persisted state, and redelivers the records that members had acquired but not
 acknowledged. Other changes, such as an expired lock, are written soon after they happen. Next:
 `sessions`.
@@ -66,7 +66,7 @@ class Delivery:
 
 
 def rules_of(context: ShareStateContext, group_id: str) -> Rules:
-    """Return the group's delivery limits: its overrides, or else the broker's settings."""
+    """Return the group's delivery limits. The group's settings override the broker's."""
     settings = context.settings
     defaults = {
         group_configs.SHARE_LOCK_DURATION: settings.group_share_record_lock_duration_ms,
@@ -252,7 +252,7 @@ class SharedPartition:
     def _take(self, state: ShareState, epoch: int) -> None:
         try:
             self._deliveries = Deliveries(state.start, state.deliveries)
-        except ValueError:  # a newer format: redeliver all records from the start offset on
+        except ValueError:  # unknown, newer format: redeliver from the start offset
             self._deliveries = Deliveries(state.start)
         self._version, self._epoch = state.version, epoch
 
@@ -267,7 +267,8 @@ class SharedPartition:
             while True:
                 if self._epoch == -1 or deliveries is not self._deliveries:
                     raise KafkaError(
-                        ErrorCode.FENCED_STATE_EPOCH, "the group's state had to be read again"
+                        ErrorCode.FENCED_STATE_EPOCH,
+                        "cannot save the group's state, because the state had to be reloaded",
                     )
                 state = SaveShareState(
                     self.place.group_id,

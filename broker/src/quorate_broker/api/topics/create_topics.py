@@ -85,8 +85,8 @@ def _validate(context: TopicContext, call: Call, topic: create_topics.CreatableT
     except KafkaError as error:
         if topic.name not in context.image.topics:
             raise
-        # TOPIC_ALREADY_EXISTS takes precedence over invalid settings. Applications that create
-        # their topics at every start rely on this error.
+        # If the topic exists, report TOPIC_ALREADY_EXISTS even if the requested settings are
+        # invalid. Applications that create their topics at every start rely on this error.
         message = f"Topic '{topic.name}' already exists."
         raise KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, message) from error
 

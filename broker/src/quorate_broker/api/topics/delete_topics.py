@@ -88,9 +88,9 @@ def _check(context: TopicContext, call: Call, one: _TopicRef, times: int) -> Non
         raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     name = one.name if topic is None else topic.name
     if name is None:
-        # Without the topic's name, the permission cannot be checked. The request must not be
-        # forwarded either: the metadata leader may know the id, and would delete the topic without
-        # a check.
+        # This broker does not know the topic id, so it has no topic name to check the ACLs for. The
+        # request must not be forwarded either: the metadata leader may know the id, and would
+        # delete the topic without a check.
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
     if not lookup.allowed(context, call, Operation.DELETE, name):
         if topic is None:

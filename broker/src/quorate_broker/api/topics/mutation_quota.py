@@ -1,9 +1,9 @@
 """The quota `controller_mutation_rate` for requests that create or delete partitions (KIP-599).
 
 A client that exceeds the quota gets THROTTLING_QUOTA_EXCEEDED for each further topic, with the time
-after which to try again. Clients that send older versions do not know this error: the broker
-applies their changes, and then mutes their connection for that time. Each broker counts the
-requests that it receives. Next: `quotas.mutation_rates`, which measures the rate, and
+after which to try again. Older request versions do not have this error. For clients that use them,
+the broker applies their changes, and then mutes their connection for that time. Each broker counts
+only the requests that it receives. Next: `quotas.mutation_rates`, which measures the rate, and
 `net.clients.throttling`, which mutes connections.
 """
 
@@ -19,7 +19,7 @@ class MutationQuota:
     """Applies the client's mutation quota to one request."""
 
     def __init__(self, context: QuotaContext, call: Call, refuses_since: int) -> None:
-        """`refuses_since` is the first request version that is rejected when over the quota."""
+        """`refuses_since` is the first request version that supports THROTTLING_QUOTA_EXCEEDED."""
         self._rates = context.quota_manager.mutations
         self._clock = context.clock
         self._client = call.client.principal.name, call.client_id or ""
@@ -43,8 +43,8 @@ class MutationQuota:
     def throttle_ms(self) -> int:
         """Return the throttle time for the response.
 
-        A request that arrived within the quota is not throttled, however many partitions it
-        created.
+        For request versions that support THROTTLING_QUOTA_EXCEEDED, the time is 0 unless a topic
+        was rejected, however many partitions the request created.
         """
         if self._refuses and not self._has_refused:
             return 0

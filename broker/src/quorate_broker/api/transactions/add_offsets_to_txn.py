@@ -1,6 +1,6 @@
 """AddOffsetsToTxn (25): prepare a transaction to commit the offsets of a group.
 
-The group's partition of `__consumer_offsets` becomes part of the transaction. Clients of
+The group's partition of `__consumer_offsets` becomes part of the transaction. Clients that use
 transaction version 2 skip this request, because TxnOffsetCommit adds the partition. Next:
 `txn_offset_commit`.
 """

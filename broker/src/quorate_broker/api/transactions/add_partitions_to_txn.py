@@ -1,8 +1,9 @@
 """AddPartitionsToTxn (24): add partitions to a producer's transaction.
 
-Clients send versions up to 3, for one transaction. Versions 4 and later are for brokers, which
-batch many transactions in one request or only verify the partitions (KIP-890). Quorate's brokers
-use `context.transactions.verify` instead. If any partition is rejected, no partition is added.
+Clients use versions 0 to 3, in which a request covers one transaction. Versions 4 and later are for
+Kafka's brokers, which batch many transactions in one request or only verify the partitions
+(KIP-890). Quorate's brokers use `context.transactions.verify` instead. If any partition is
+rejected, no partition is added.
 Next: `add_offsets_to_txn`.
 """
 

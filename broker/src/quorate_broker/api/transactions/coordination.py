@@ -25,8 +25,8 @@ _RETRIED = frozenset(
         ErrorCode.CONCURRENT_TRANSACTIONS,
     }
 )
-"""The coordinator errors that producers retry. `coordinate` replaces other transient errors with
-COORDINATOR_NOT_AVAILABLE, because producers treat some of them as fatal."""
+"""The errors after which producers retry. Producers treat some other transient errors as fatal, so
+`coordinate` replaces all other transient errors with COORDINATOR_NOT_AVAILABLE."""
 
 
 def allowed(context: Context, call: Call, operation: Operation, transactional_id: str) -> bool:

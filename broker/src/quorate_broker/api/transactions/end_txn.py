@@ -1,8 +1,8 @@
 """EndTxn (26): commit or abort a transaction.
 
-The response is sent once the decision is committed; the markers are written after that. From
-version 5 on the response has the producer's id and epoch for the next transaction (KIP-890). Next:
-`describe_transactions`.
+The response is sent once the decision to commit or abort is replicated in `__transaction_state`.
+The transaction markers are written afterwards. In version 5 and later, the response has the
+producer's id and epoch for the next transaction (KIP-890). Next: `describe_transactions`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """ListTransactions (66): list the transactions that this broker coordinates.
 
-Clients send the request to every broker. From version 2 on it may have a regular expression that
-must match the whole transactional id (KIP-1152). The syntax is the same as for topic patterns.
+Clients send the request to every broker. In version 2 and later, the request may have a regular
+expression that must match the whole transactional id (KIP-1152). The syntax is the same as for
+topic patterns.
 """
 
 from __future__ import annotations

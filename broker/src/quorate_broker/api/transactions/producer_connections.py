@@ -2,9 +2,9 @@
 
 A TxnOffsetCommit may be delayed in the network. Meanwhile, the client reconnects, retries the
 request, ends the transaction and begins the next transaction. The delayed request then arrives on
-the old connection, and would rewind the group's offsets. Producers of transaction version 1 have
-the same epoch in both transactions, so only the connection shows which request is late. Requests on
-one connection stay in order, and clients never return to an older connection.
+the old connection, and would rewind the group's offsets. With transaction version 1, the producer
+has the same epoch in both transactions, so only the connection shows which request is late.
+Requests on one connection stay in order, and clients never return to an older connection.
 Next: `txn_offset_commit`.
 """
 

@@ -2,10 +2,10 @@
 
 Like OffsetCommit, this request goes to the group coordinator. The coordinator first makes sure that
 its partition of `__consumer_offsets` is part of the transaction, so that the partition gets the
-transaction's marker. Up to version 4 the client has added the partition (AddOffsetsToTxn); from
-version 5 on this handler adds it (KIP-890). Up to version 4, a request that was delayed in the
-network could overwrite newer offsets. To prevent this, the broker closes the connection instead of
-applying the delayed request (see `producer_connections`). Next: `end_txn`.
+transaction's marker. Up to version 4, the client adds the partition beforehand with
+AddOffsetsToTxn. In later versions, this handler adds it (KIP-890). Up to version 4, a request that
+was delayed in the network could overwrite newer offsets. To prevent this, the broker closes the
+connection instead of applying the delayed request (see `producer_connections`). Next: `end_txn`.
 """
 
 from __future__ import annotations

@@ -21,7 +21,8 @@ _RETRIED = {
     ErrorCode.NOT_COORDINATOR: ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS: ErrorCode.NOT_LEADER_OR_FOLLOWER,
 }
-"""Maps the errors of `__consumer_offsets` partitions to those of ordinary partitions."""
+"""Writing a marker to `__consumer_offsets` can fail with a group coordinator's error. This table
+maps those errors to the code that any other partition would return."""
 
 
 async def handle(
