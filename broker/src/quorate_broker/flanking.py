@@ -6,9 +6,10 @@ registration to the metadata leader (Kafka's controller). A registration expires
 removed immediately on a clean shutdown.
 
 The node runs next to users' containers, so the brokers do not trust it. The node's own principal
-has only the permission to register. If the brokers require authentication, the node authenticates
-with the credentials that each client sent. The node needs no credentials to become ready. Read
-next: `admin.flanking_registry` (the registrations), `proxy.remote_users`.
+has only the permission to register. If the brokers require authentication, the node uses the
+credentials of each HTTP client for that client's requests. The node becomes ready as soon as it
+reaches a broker, which requires no credentials. Read next: `admin.flanking_registry` (the
+registrations), `proxy.remote_users`.
 """
 
 from __future__ import annotations
@@ -177,7 +178,7 @@ class FlankingNode:
                 if attempts % ATTEMPTS_PER_WARNING == 0:
                     servers = ", ".join(self.settings.bootstrap_servers)
                     reason = error.message
-                    log.warning("No broker of %s is reachable: %s; retrying", servers, reason)
+                    log.warning("Cannot reach any broker at %s: %s; retrying", servers, reason)
                 attempts += 1
                 await asyncio.sleep(RETRY_SECONDS)
             else:

@@ -2,10 +2,9 @@
 limits.
 
 A setting has Kafka's name if Kafka has the setting. The setting's alias is the name in Redpanda's
-Admin API. `setting.Scope` says where a value is stored, and `needs_restart` says whether a change
-needs a restart. `Settings` inherits the fields of `node_settings`, `client_settings`,
-`security_settings`, `storage_settings`, `topic_config`, `transaction_settings`,
-`consumer_group_settings` and `share_group_settings`.
+Admin API. `setting.Scope` says where a value is stored. `Settings` inherits the fields of
+`node_settings`, `client_settings`, `security_settings`, `storage_settings`, `topic_config`,
+`transaction_settings`, `consumer_group_settings` and `share_group_settings`.
 Read next: `load`, then `dynamic_config`.
 """
 

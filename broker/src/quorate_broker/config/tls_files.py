@@ -21,7 +21,7 @@ class TlsFiles:
     key: str = ""
     """The private key, or "" if the key is in `keystore`."""
     truststore: str = ""
-    """The CAs that sign the peer's certificate."""
+    """The CAs against which the peer's certificate is verified."""
     client_auth: str = "none"
     """Whether a server asks for a client certificate: none, requested or required."""
     versions: str = DEFAULT_VERSIONS

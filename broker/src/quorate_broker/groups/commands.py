@@ -1,8 +1,8 @@
 """The commands of a group coordinator, and their replies.
 
-`api.groups` translates all versions of Kafka's requests to the same commands. An error is returned
-as a `KafkaError`, which is raised in the code that waits for the reply. Next: `coordinator`, which
-handles the commands.
+`api.groups` translates all versions of Kafka's requests to the same commands. A note such as "from
+version 4" refers to the version of the Kafka request. If a command fails, the code that waits for
+the reply gets a `KafkaError` exception. Next: `coordinator`, which handles the commands.
 """
 
 from __future__ import annotations
@@ -136,7 +136,7 @@ class CommittedOffset(NamedTuple):
     topic_id: uuid.UUID = ZERO_UUID
     """The id of the topic that had this name at the time of the commit; zero if unknown."""
     is_stable: bool = True
-    """False if the coordinator withheld the offset, which an open transaction may still replace."""
+    """False if the offset is withheld because an open transaction may still replace it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,7 +257,7 @@ class MoveDeletedOffsets(GroupCommand[None]):
 class FindReadOffsets(GroupCommand["ReadOffsets"]):
     """Find the lowest offset that any group of this coordinator has committed for these topics.
 
-    Offsets of an earlier topic of the same name do not count.
+    If a topic was deleted and recreated, the offsets of the deleted topic are ignored.
     """
 
     topics: Mapping[str, uuid.UUID]

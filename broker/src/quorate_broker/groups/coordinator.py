@@ -150,7 +150,7 @@ class Coordinator:
         return result.build(self.timers.next_ms())
 
     def handle(self, ticket: int, command: object, now_ms: int) -> Outcome:
-        """Handle one command; an error changes nothing."""
+        """Handle one command. A rejected command changes no state."""
         result = OutcomeBuilder(now_ms, self._wall_ms())
         try:
             self._dispatch(result, ticket, command)

@@ -4,8 +4,8 @@
             ^                                         |
             +---------- topic restored, possibly under another name
 
-Moving the offsets to another key lets the same groups consume a new topic with the same name. A
-group cannot renew these offsets by committing them again, so they are exempt from expiry.
+The offsets move to another key, so that commits for a new topic with the same name do not overwrite
+them. The moved offsets do not expire, because a group cannot renew them by committing again.
 
 In the key, ID is the topic id, and VERSION is the metadata version at which the offsets were moved.
 A coordinator whose metadata is older than VERSION might not know of the deletion yet, so it leaves
@@ -67,7 +67,8 @@ class DeletedTopicOffsets:
         return [key for key in self._kept if key.group_id == group_id]
 
     def move(self, wall_ms: int) -> list[batch.Record]:
-        """Returns the next records that move the offsets of deleted, restored or purged topics."""
+        """Return up to `MAX_RECORDS` records that move or delete offsets (see the diagram
+        above)."""
         now = self._cluster.deleted_topics
         changes = list(islice(self._changes(wall_ms), MAX_RECORDS))
         if len(changes) < MAX_RECORDS:

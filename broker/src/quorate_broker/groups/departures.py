@@ -9,8 +9,9 @@ Since version 5 of LeaveGroup (KIP-800) a client can say why it leaves, but few 
     franz-go               has no such limit                          "… per normal operation"
     Sarama                 has no such limit                          leaves without a reason
 
-Static members send no LeaveGroup request in either case. They are removed when their session times
-out. Next: `history`, which infers the reason if a client gives none.
+Static members send no LeaveGroup request, whether they exceed the poll interval or are closed. They
+are removed when their session times out. Next: `history`, which infers the reason if a client gives
+none.
 """
 
 from __future__ import annotations

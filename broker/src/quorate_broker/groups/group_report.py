@@ -1,6 +1,6 @@
 """Reports a group's members, offsets and rebalance progress for the `explain` command.
 
-The coordinator knows the group's offsets but not the log end offsets, which `node` adds. All times
+The report has the group's committed offsets. The `node` package adds the log end offsets. All times
 are wall-clock milliseconds. Next: `departures`, for the history.
 """
 
@@ -70,8 +70,7 @@ class MemberReport(msgspec.Struct, frozen=True):
     heartbeat_ms: int = -1
     """The time since the member's last heartbeat or other request; -1 if unknown."""
     is_away: bool = False
-    """Whether this is a static member that has stopped, and keeps its partitions until it
-    returns."""
+    """Whether this is a static member that has left temporarily and still has its partitions."""
     delays_rebalance: bool = False
     """Whether the other members wait for this member."""
 

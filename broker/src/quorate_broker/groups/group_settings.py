@@ -74,7 +74,7 @@ class GroupSettings:
     max_groups: int = 100_000
     """The maximum number of groups on one partition of `__consumer_offsets`."""
     max_pending_members: int = 10_000
-    """The maximum number of member ids in one group that were assigned and not yet used."""
+    """The maximum number of clients per group that have received a member id but not joined yet."""
     max_group_bytes: int = 16 * 1024 * 1024
     """The maximum size of a group's subscriptions and assignments, which form one record."""
 

@@ -6,9 +6,9 @@ infers a poll timeout if the member had unread records but was idle for that lon
 the time since the member last joined the group or advanced a committed offset.
 
 The history of a group is stored in a header of the group's metadata record. Kafka's tools and older
-brokers ignore this header. A new coordinator loads the history from the log. Only the events of an
-unfinished rebalance are lost, because a classic group writes its record when the rebalance is
-complete. Next: `departures`, which defines the stored data.
+brokers ignore this header. A new coordinator loads the history from the log. A classic group writes
+its record only at the end of a rebalance, so the events of an unfinished rebalance are lost when
+the coordinator changes. Next: `departures`, which defines the stored data.
 """
 
 from __future__ import annotations
@@ -68,9 +68,9 @@ class Idle(NamedTuple):
     partition: int = -1
     offset: int = -1
     is_certain: bool = False
-    """Whether the member was definitely expected to read the unread records. Without a committed
-    offset, a member reads older records only if it has `auto.offset.reset=earliest`, and the broker
-    does not know that setting."""
+    """Whether the member certainly should have read these records. This is uncertain if the group
+    has no committed offset and the records predate the member's last known poll. The answer then
+    depends on the client's `auto.offset.reset`, which the broker does not know."""
 
 
 class GroupHistories:
@@ -93,7 +93,7 @@ class GroupHistories:
         """The time at which this broker became coordinator."""
 
     def start_leading(self, wall_ms: int, group_ids: Iterable[str]) -> None:
-        """Note the start of leadership. `group_ids` are the groups that have a record."""
+        """Record when this broker became coordinator. `group_ids` are the groups in the log."""
         self.since_ms = wall_ms
         self._unknown = frozenset(group_ids) - frozenset(map(_group_of, self._stored))
 
@@ -241,7 +241,7 @@ def _shorten(name: str) -> str:
 
 
 def _keys(group_id: str) -> tuple[bytes, bytes]:
-    """Returns the keys of the group's metadata record in both protocols."""
+    """Return the two keys that the group's metadata record can have: classic and consumer."""
     return (
         group_records.encode_key(group_records.GroupMetadataKey(group=group_id)),
         group_records.encode_key(

@@ -43,7 +43,7 @@ class MemberLeft(NamedTuple):
 class MemberActive(NamedTuple):
     """A member's application has polled.
 
-    Clients join and revoke partitions only during a poll, so these actions prove that the
+    Clients join a group or revoke partitions only during a poll, so these actions prove that the
     application polled. A heartbeat does not prove that.
     """
 

@@ -4,8 +4,8 @@
     consumer ── only members with the classic protocol are left ──▶ classic
 
 Members keep their partitions: classic members are made to join again and report the partitions that
-they own. The coordinator converts a group when it handles a member's next request, because all
-earlier records of the group have been replayed by then. Next: `consumer.classic_members`, for
+they own. A conversion requires that all earlier records of the group have been replayed. A
+downgrade therefore waits for the next request from a member. Next: `consumer.classic_members`, for
 groups with both kinds of members.
 """
 

@@ -159,9 +159,9 @@ def find_expired(
 ) -> list[Partition]:
     """The partitions whose offset has expired.
 
-    An offset that was committed with its own expiry time uses that time. For other offsets, the
-    retention period begins when the group became empty (`group.emptied_wall_ms`). If the group does
-    not report that time, the period begins at the commit.
+    If the commit request specified a retention time, the offset expires after that time. For other
+    offsets, the retention period begins when the group became empty (`group.emptied_wall_ms`). If
+    that value is None, the period begins at the commit.
 
     A group with members always keeps the offsets of the topics that it subscribes to. If those
     topics are unknown, for example during a rebalance, the group keeps all of its offsets.

@@ -1,8 +1,9 @@
 """The interface between the coordinator and the group protocols.
 
 A group id belongs to one protocol at a time: `classic` (JoinGroup and SyncGroup, where a member
-assigns the partitions) or `consumer` (ConsumerGroupHeartbeat, where the coordinator assigns them).
-The coordinator itself handles committed offsets, and the requests that list or delete groups.
+assigns the partitions), `consumer` (ConsumerGroupHeartbeat, where the coordinator assigns them) or
+`share` (ShareGroupHeartbeat). The coordinator itself handles committed offsets, and the requests
+that list or delete groups.
 Next: `coordinator`.
 """
 

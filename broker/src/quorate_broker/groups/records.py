@@ -76,10 +76,9 @@ class OffsetValue:
     expire_wall_ms: int = -1
     """The expiry time, or -1 if the broker's retention applies."""
     topic_id: uuid.UUID = ZERO_UUID
-    """The topic id. It is zero if unknown, for example in a value that has its own expiry time."""
+    """The topic id, or zero if unknown. A record with an expiry time does not store the id."""
     moved_wall_ms: int = -1
-    """The time at which the group first committed this offset, or -1 if this is the first
-    commit."""
+    """The time at which the group first committed this offset; -1 if the offset is new."""
 
     @property
     def reached_wall_ms(self) -> int:
@@ -143,7 +142,7 @@ def group_record(group_id: str, value: GroupValue | None) -> batch.Record:
 
 
 def parse(record: batch.Record) -> Entry | None:
-    """Decode a record; None for keys of other kinds. Raises RecordError."""
+    """Decode a record, or return None if its key type is unknown. Raises RecordError."""
     if record.key is None:
         raise RecordError("a record without a key")
     if (usual := _parse_usual_offset(record.key, record)) is not None:
@@ -165,7 +164,7 @@ def parse(record: batch.Record) -> Entry | None:
 
 
 def check_length(name: str, code: ErrorCode) -> None:
-    """Raise KafkaError if the id is too long to store. Ids in requests can exceed that limit."""
+    """Raise KafkaError if an id from a request is too long to store in a record."""
     if len(name) * 4 > MAX_STRING_BYTES and len(name.encode()) > MAX_STRING_BYTES:
         raise KafkaError(code, f"id longer than {MAX_STRING_BYTES} bytes")
 
@@ -202,7 +201,7 @@ def find_header(record: batch.Record, name: str) -> bytes | None:
 
 
 def _parse_usual_offset(key: bytes, record: batch.Record) -> Entry | None:
-    """Decodes a well-formed offset in the usual layout. Returns None if the codec is needed."""
+    """Decode an offset record with the layout `_USUAL_VALUE`. Return None for other records."""
     if record.value is None or len(record.value) != _USUAL_VALUE.size:
         return None
     version, offset, epoch, metadata, wall_ms, tag, topic_id = _USUAL_VALUE.unpack(record.value)

@@ -1,9 +1,9 @@
 """The deadlines of one coordinator, optimized for thousands of sessions that are extended often.
 
 The deadlines are kept in a dict, and ordered by a heap. A heartbeat costs only one dict write,
-because extending a deadline does not update the heap. If the outdated entry reaches the top of the
-heap, it is reinserted with the new deadline. This module reads no clock; the caller passes the time
-to `due`. Next: `classic.rebalance`, which sets deadlines.
+because extending a deadline does not update the heap. When the entry with the old deadline reaches
+the top of the heap, it is reinserted with the new deadline. This module reads no clock; the caller
+passes the time to `due`. Next: `classic.rebalance`, which sets deadlines.
 """
 
 from __future__ import annotations

@@ -35,7 +35,7 @@ class ClusterTopics(Protocol):
     def topics_version(self) -> int: ...
     @property
     def deleted_topics(self) -> Container[uuid.UUID]:
-        """The deleted topics that can be restored; each change produces a new object."""
+        """The deleted topics that can be restored. Callers can detect a change with `is`."""
         ...
 
     @property

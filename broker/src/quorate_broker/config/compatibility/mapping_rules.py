@@ -73,8 +73,9 @@ def _read(found: re.Match[str]) -> MappingRule:
 def _read_replacement(text: str, pattern: JavaPattern) -> tuple[str | int, ...]:
     """Parses a rule's replacement.
 
-    References to missing groups are interpreted as in Kafka. In a pattern with three groups, for
-    example, `$12` means group 1 followed by the digit 2, and `$4` is literal text.
+    A reference to a capture group that does not exist is interpreted as in Kafka. In a pattern with
+    three groups, for example, `$12` means group 1 followed by the digit 2, and `$4` is literal
+    text.
     """
     parts: list[str | int] = []
     for part in _PART.finditer(text):

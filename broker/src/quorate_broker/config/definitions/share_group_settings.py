@@ -57,7 +57,7 @@ class ShareGroupSettings(ConsumerGroupSettings):
         "group.share.partition.max.record.locks",
         2_000,
         "Maximum number of in-flight records per partition for a share group. A record is in"
-        " flight while a member has acquired it or while it is waiting for redelivery",
+        " flight while it is locked by a member or while it is waiting for redelivery",
         minimum=100,
         maximum=10_000,
     )

@@ -31,7 +31,7 @@ class StorageSettings(SecuritySettings):
         "default.replication.factor",
         -1,
         "Default replication factor of a new topic. If -1, the replication factor is the number"
-        " of brokers in the cluster, but at most 3. This number includes offline brokers, but not"
+        " of brokers in the cluster, but at most 3. Offline brokers are counted, but not"
         " brokers that are being removed or were declared lost",
         alias="default_topic_replications",
         minimum=-1,

@@ -313,7 +313,7 @@ _TOPIC_ONLY = (
         default=MAX_INT64,
         doc=(
             "Number of bytes that can accumulate in memory before the broker starts to sync them"
-            " to disk. Applies only if write.caching=true. The broker waits for at most 1 MiB,"
+            " to disk. Applies only if write.caching=true. The limit is at most 1 MiB,"
             " even if the value is higher"
         ),
         scope=Scope.TOPIC,
@@ -321,5 +321,5 @@ _TOPIC_ONLY = (
     ),
 )
 TOPIC_ONLY = {row.name: row for row in _TOPIC_ONLY}
-"""The topic settings for write caching, which have the same names as in Redpanda. They have no
-cluster-wide default, so users must reduce durability explicitly for each topic."""
+"""The topic settings for write caching, which have the same names as in Redpanda. Write caching
+reduces durability. It has no cluster-wide setting, so users must enable it for each topic."""

@@ -1,4 +1,4 @@
-"""Validates settings together, and fills in values that depend on the node.
+"""Checks for conflicts between settings, and fills in values that depend on the node.
 
 Read next: `load`, which omits errors that are only a consequence of another error.
 """
@@ -35,7 +35,7 @@ class Inconsistency:
 def complete(
     settings: Settings, in_file: Collection[str] = ()
 ) -> tuple[Settings, list[Inconsistency]]:
-    """Fill in the values that depend on the node, and check all settings together.
+    """Fill in the values that depend on the node, and check for conflicts between settings.
 
     `in_file` has the names of the settings whose value comes from the configuration file.
     """
@@ -275,7 +275,7 @@ def _check_consumer_groups(settings: Settings) -> Iterator[str]:
 
 
 def _check_ports(settings: Settings) -> Iterator[Inconsistency]:
-    """Find settings that use the same port. Binding would fail later with a less clear error."""
+    """Find settings that use the same port. Otherwise, `bind` would fail with a vague error."""
     ports: list[tuple[str, int, int | None]] = [
         (f"listeners ({listener.name})", listener.port, index)
         for index, listener in enumerate(settings.listeners)

@@ -170,7 +170,7 @@ class _LoadState:
                 self.listener_lines = [one.line for one in node.value]
 
     def _add_fault(self, name: str, fault: located.Fault) -> str:
-        """Report a syntax error; returns the setting that it concerns, if known."""
+        """Report a syntax error, and return the name of the affected setting, if known."""
         place = Origin(Source.FILE, fault.line, name)
         key = fault.key
         while key and key not in SETTINGS:

@@ -70,8 +70,7 @@ class Document:
 
     @property
     def is_yaml(self) -> bool:
-        """Whether the text looks like YAML: nothing was parsed, and a colon appears in place of
-        `=`.
+        """Whether the text looks like YAML: it has no valid setting, and uses `:` instead of `=`.
 
         A YAML file gets one error message instead of one per line.
         """
@@ -266,7 +265,7 @@ class _Parser:
         return True
 
     def runs_on(self, before: int, closing: str, *, more: bool) -> bool:
-        """Whether an unclosed list or table runs into the next statement.
+        """Whether the next statement begins here, although a list or table is still open.
 
         `more` means that an element is expected, after a comma or the opening bracket.
         """

@@ -7,11 +7,11 @@ refuses to start if one of these three checks finds a problem:
   a port without TLS.
 - `find_misplaced` finds broker settings in the configuration file of a flanking node (a stateless
   HTTP Proxy node), and vice versa.
-- `find_forgotten` finds restrictions whose feature has not been enabled, such as `super.users`
+- `find_forgotten` finds settings that depend on a disabled security feature, such as `super.users`
   without an authorizer.
 
-The fourth check, `find_unused`, only causes a warning. It finds harmless leftovers, such as the
-settings of a disabled feature. Settings for the other node role also count as harmless if they come
+The fourth check, `find_unused`, only causes a warning. It finds harmless leftovers, such as a
+keystore on a node without TLS. Settings for the other node role also count as harmless if they come
 from the environment, from `--set`, or from a file that both roles share.
 
 Read next: `complete`.
@@ -44,15 +44,15 @@ _RESTRICTIONS = (
     (
         "super.users",
         "authorizer.class.name",
-        "every client has all permissions; set it to "
+        "every client has all permissions; set authorizer.class.name to "
         "org.apache.kafka.metadata.authorizer.StandardAuthorizer, or to an empty string if that is "
         "intended",
     ),
     (
         "rpc.ssl.",
         "rpc.ssl.mode",
-        "brokers accept each other without TLS; set it to allow, prefer or require, or to disabled "
-        "if that is intended",
+        "brokers accept each other without TLS; set rpc.ssl.mode to allow, prefer or require, "
+        "or to disabled if that is intended",
     ),
 )
 """Settings that restrict access only if a feature is enabled. Each entry has three parts: the name
@@ -102,7 +102,7 @@ def _check_http_port(settings: Settings, port: str) -> Iterator[str]:
 
 
 def find_misplaced(settings: Settings, in_file: Collection[str]) -> Iterator[str]:
-    """Yield a message for each setting in the file that only applies to the other node role.
+    """Yield a message for each broker setting in a flanking node's file, and vice versa.
 
     Nothing is reported if brokers and flanking nodes share the file.
 
@@ -115,7 +115,7 @@ def find_misplaced(settings: Settings, in_file: Collection[str]) -> Iterator[str
 
 
 def find_forgotten(settings: Settings) -> Iterator[str]:
-    """Yield a message for each access restriction whose feature has not been enabled.
+    """Yield a message for each setting that depends on a security feature that is not enabled.
 
     For example, `super.users` has no effect without `authorizer.class.name`. All clients can still
     connect, so the administrator might not notice that the broker is unprotected. Nothing is
@@ -133,7 +133,7 @@ def find_forgotten(settings: Settings) -> Iterator[str]:
         for name in _changed(settings, ("ssl.principal.mapping.rules",)):
             yield (
                 f"{name}: has no effect without ssl.client.auth, so clients connect without a "
-                "certificate; set it to required, or to none if that is intended"
+                "certificate; set ssl.client.auth to required, or to none if that is intended"
             )
 
 

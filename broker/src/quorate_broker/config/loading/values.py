@@ -109,7 +109,7 @@ def _try(row: Setting, value: object, line: int) -> list[InvalidValue]:
 
 
 def _show(value: object) -> str:
-    """Format a value as in the file, with a hint if it should not be quoted."""
+    """Format a value for an error message. Add a hint if it is a quoted integer or boolean."""
     if value is None:
         return "null"
     if isinstance(value, str) and re.fullmatch(r"-?\d+|true|false", value.strip()):

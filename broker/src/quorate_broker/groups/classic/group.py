@@ -4,8 +4,9 @@ The methods of `Group` only keep its fields consistent with each other; `rebalan
 replies and timeouts. States change according to `states.TRANSITIONS`.
 
 A group is written to the log only while it is Stable or Empty (see `Group.value`). A change of
-coordinator therefore loses waiting requests, unused member ids and any unfinished rebalance. A
-ticket is the number that identifies a request until its reply is sent.
+coordinator therefore loses waiting requests, any unfinished rebalance, and the member ids that new
+clients have received but not used yet. A ticket is the number that identifies a request until its
+reply is sent.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ class Member:
     protocols: tuple[Protocol, ...]
     assignment: bytes = b""
     is_new: bool = False
-    """Whether the member waits for its first generation and cannot send heartbeats yet."""
+    """Whether the member is waiting to complete its first join. It sends no heartbeats yet."""
     join_ticket: int | None = None
     sync_ticket: int | None = None
 
@@ -303,8 +304,8 @@ class Group:
         """Among the protocols that all members support, return the one that most members prefer.
 
         In a tie the current protocol wins, so that the restart of a static member causes no
-        rebalance. If the current protocol is not part of the tie, the preference of the member that
-        joined first wins.
+        rebalance. In a tie between other protocols, the vote of the member that joined earliest
+        decides.
         """
         assert self.members, "an empty group has no protocol"
         votes: Counter[str] = Counter()

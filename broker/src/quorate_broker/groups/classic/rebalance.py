@@ -296,7 +296,7 @@ class Rebalancer:
         self._set(result, Kind.SYNC, group, group.rebalance_timeout_ms)
 
     def _drop_assignments(self, result: OutcomeBuilder, group: Group, code: ErrorCode) -> None:
-        """Fail the waiting SyncGroup requests of a generation that ends without assignments."""
+        """Fail the waiting SyncGroup requests, because this generation will get no assignments."""
         if group.state is not State.COMPLETING_REBALANCE:
             return
         for member in group.members.values():
@@ -368,7 +368,7 @@ class Rebalancer:
             result.answer(ticket, None)
 
     def extend_session(self, result: OutcomeBuilder, group: Group, member: Member) -> None:
-        """Restart a member's session timeout, except while it waits for its first generation."""
+        """Restart a member's session timeout if the member has completed its first join."""
         if not member.is_new:
             self._restart_session(result, group, member)
 
@@ -433,12 +433,13 @@ class Rebalancer:
             self._complete(result, group)
 
     def expire_sync(self, result: OutcomeBuilder, group: Group) -> None:
-        """Remove members that have not sent SyncGroup, because nobody consumes their partitions."""
+        """Remove members that did not send SyncGroup in time, so that others get their
+        partitions."""
         missing = [group.members[member_id] for member_id in sorted(group.unsynced)]
         for member in missing:
             self._evict(result, group, member, Reason.REBALANCE_TIMEOUT)
         if missing:
-            detail = f"{len(missing)} members did not sync"
+            detail = f"{len(missing)} members did not send SyncGroup in time"
             self._prepare(result, group, Reason.REBALANCE_TIMEOUT, detail)
 
     def load(self, result: OutcomeBuilder, group: Group) -> None:

@@ -1,9 +1,9 @@
 """Server-side assignors, which decide which member should own which partition.
 
 `uniform` gives every member the same number of partitions, plus or minus one, as far as
-subscriptions allow. `range` gives each member the same share of every topic, which lets
-applications join co-partitioned topics. Both keep as much as possible of the previous assignment,
-and are deterministic: they process members in the order of their ids.
+subscriptions allow. `range` divides each topic evenly among its subscribers, which supports joins
+of co-partitioned topics. Both keep as much as possible of the previous assignment, and are
+deterministic: they process members in the order of their ids.
 
 The assignors have the same names and guarantees as Kafka's assignors, but may give a particular
 partition to a different member than Kafka would. Next: `manager`, which stores the result.

@@ -4,7 +4,7 @@ The coordinator assigns the partitions of these members too, so there is no grou
 epoch serves as its generation id, and REBALANCE_IN_PROGRESS notifies the member that its assignment
 has changed. The classic requests work as follows:
 
-    JoinGroup   reports the subscription and the owned partitions, like a full heartbeat
+    JoinGroup   reports the subscription and the owned partitions, like ConsumerGroupHeartbeat
     SyncGroup   gets the assignment
     Heartbeat   makes the member join again when it has partitions to revoke or to receive
 

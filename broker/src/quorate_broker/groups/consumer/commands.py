@@ -15,7 +15,8 @@ def _allow_all(topic: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ConsumerHeartbeat(GroupCommand["ConsumerHeartbeatReply"]):
-    """Join, stay in or leave a group. A field that is None is the same as in the last heartbeat."""
+    """Join, stay in or leave a group. None means that a field is unchanged since the last
+    heartbeat."""
 
     group_id: str
     member_id: str

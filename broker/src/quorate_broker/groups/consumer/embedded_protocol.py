@@ -45,8 +45,9 @@ def read_subscription(metadata: bytes, cluster: ClusterTopics) -> Subscription:
 def read_assignment(assignment: bytes, cluster: ClusterTopics) -> frozenset[Partition]:
     """Decode an assignment.
 
-    Raises KafkaError INCONSISTENT_GROUP_PROTOCOL if the assignment is malformed. It raises the same
-    error for user data from a custom assignor, because the coordinator cannot preserve that data.
+    Raises KafkaError INCONSISTENT_GROUP_PROTOCOL if the assignment is malformed. An assignment with
+    user data from a custom assignor causes the same error, because the coordinator cannot preserve
+    that data.
     """
     if not assignment:
         return frozenset()
@@ -90,7 +91,7 @@ def write_assignment(
 def _version(data: bytes) -> int:
     """The version in which to decode `data`.
 
-    A newer, unknown version starts with the same fields as the newest known version.
+    An unknown version is decoded as the newest known version, since it starts with the same fields.
     """
     return min(int.from_bytes(data[:_VERSION_SIZE], "big", signed=True), _NEWEST)
 
@@ -99,7 +100,7 @@ def _decode(cls: type[T], data: bytes) -> T:
     try:
         return codec.decode(cls, _version(data), memoryview(data), _VERSION_SIZE)[0]
     except codec.WireError as error:
-        raise _inconsistent(f"the data of a member cannot be read: {error}") from error
+        raise _inconsistent(f"cannot decode a subscription or assignment: {error}") from error
 
 
 def _partitions(found: Iterable[TopicPartition], cluster: ClusterTopics) -> frozenset[Partition]:

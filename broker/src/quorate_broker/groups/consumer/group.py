@@ -1,8 +1,9 @@
-"""The state of a consumer group, as its records describe it.
+"""The state of a consumer group, which is built from its records in `__consumer_offsets`.
 
 The state changes only in `replay`: `manager` writes records, and the code that runs the state
-machine replays them immediately. The last five fields of `ConsumerGroup` are kept only in memory,
-to avoid repeating work, and are reset when the coordinator changes. Next: `manager`.
+machine replays them immediately. The `_ms` and `_version` fields of `ConsumerGroup` record when
+work was last done, so that the work is not repeated. These fields are kept only in memory, and are
+reset when the coordinator changes. Next: `manager`.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ A heartbeat does up to four things, each by writing records:
 1. It creates or updates the member.
 2. If subscriptions or subscribed topics have changed, it increases the group's epoch.
 3. If the target assignment is older than that epoch, it computes a new target assignment.
-4. It takes the member one step towards the target (`reconciliation`).
+4. It moves the member's assignment one step towards the target assignment (`reconciliation`).
 
 `membership` implements these steps, including for members that still use the classic protocol
 (`classic_members`).

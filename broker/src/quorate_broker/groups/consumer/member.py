@@ -75,7 +75,7 @@ class Member:
     """The partitions that the member must revoke."""
 
     def is_reconciled_to(self, epoch: int) -> bool:
-        """Whether the member owns the target assignment of that epoch."""
+        """Whether the member has reached its target assignment for `epoch`."""
         return self.state is MemberState.STABLE and self.epoch == epoch
 
     def subscription(self) -> tuple[object, ...]:

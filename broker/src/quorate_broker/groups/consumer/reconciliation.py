@@ -49,8 +49,8 @@ def reconcile(
         case MemberState.UNREVOKED_PARTITIONS:
             if _still_owns(member.revoking, owned):
                 return _revoke_more(member, target)
-            # Advance by one epoch. If the target assignment has changed during the revocation, the
-            # member is then still behind the target's epoch.
+            # The revocation is complete. Advance by only one epoch, because the target assignment
+            # may have changed meanwhile and may require another revocation.
             epoch = min(member.epoch + 1, target.epoch)
         case MemberState.UNRELEASED_PARTITIONS:
             epoch = member.epoch

@@ -202,7 +202,7 @@ class _Parser:
                 can_repeat = item is not None
                 parts += [] if item is None else [item]
             elif not can_repeat:
-                raise SyntaxProblem("a repetition of nothing, or of another repetition")
+                raise SyntaxProblem("*, +, ? or {n} must follow a character, class or group")
             else:
                 self._take("?")  # a lazy quantifier matches the same names as a greedy one
                 parts[-1] = Repeat(parts[-1], *times)

@@ -22,15 +22,15 @@ from quorate_broker.groups.outcome_builder import OutcomeBuilder
 from quorate_broker.groups.topics import ClusterTopics
 
 REGEX_INTERVAL_MS = 10_000
-"""Topic changes cause a group's regular expressions to be evaluated at most once per interval. The
-value is the same as in Kafka."""
+"""When topics change, a group's regular expressions are evaluated again, but at most once in this
+interval. The value is the same as in Kafka."""
 REGEX_REFRESH_MS = 600_000
 """The interval at which regular expressions are evaluated again even if no topic has changed. The
 result also depends on the topics' ACLs, which may have changed."""
 
 
 def preferred_assignor(members: Iterable[Member], assignors: Sequence[str]) -> str:
-    """Returns the permitted assignor that most members request, or else the default assignor."""
+    """Return the most requested of `assignors`, or the first if none of them is requested."""
     votes = Counter(member.assignor for member in members if member.assignor in assignors)
     return min(votes, key=lambda name: (-votes[name], str(name)), default=None) or assignors[0]
 
@@ -62,7 +62,7 @@ class Planner:
     """The minimum time between two target assignments."""
 
     def resolve_regexes(self, may_see: Callable[[str], bool]) -> dict[str, ResolvedRegex]:
-        """Match new regular expressions, and periodically match all of them again."""
+        """Find the topics that new regular expressions match. Refresh older results when due."""
         group, now_ms = self.group, self.result.now_ms
         used = {member.regex for member in self.members.values() if member.regex}
         found = {regex: kept for regex, kept in group.regexes.items() if regex in used}

@@ -2,9 +2,9 @@
 
 The syntax is that of RE2J, which Kafka uses. It is Perl's syntax without back references and
 look-around, because these two features can take exponential time. The whole name must match, so
-neither greediness nor groups affect the result. Topic names use only 65 different characters, so a
-character class is stored as a small set even if it covers much of Unicode. docs/design/groups.md
-explains why the broker uses neither `re` nor RE2.
+neither greediness nor capture groups affect the result. Topic names use only 65 different
+characters, so a character class is stored as a small set even if it covers much of Unicode.
+docs/design/groups.md explains why the broker uses neither `re` nor RE2.
 
 `regex_syntax` parses the expression, and Thompson's construction turns the result into a
 nondeterministic automaton, whose nodes are called steps here. Matching builds the equivalent
@@ -25,7 +25,8 @@ from quorate_broker.groups.consumer.regex_syntax import ALPHABET, WORD, Assertio
 MAX_LENGTH = 10_000
 """The maximum number of characters in one expression."""
 MAX_COMPARISONS = 1_000_000
-"""The limit on the expression's length times the alphabet's size. It bounds the cost of parsing."""
+"""Limits the cost of parsing, which is the expression's length multiplied by the alphabet's
+size."""
 MAX_STEPS = 10_000
 """The maximum number of steps in the automaton; `(a{100}){10}` has 1,000."""
 MAX_CACHED = 10_000
@@ -94,7 +95,8 @@ class _Automaton:
         return len(self._next) - 1
 
     def _build(self, node: Node, after: int) -> int:
-        """Add a node's steps so that they lead to the step `after`; return the first new step."""
+        """Add the steps that match `node` and then lead to the step `after`. Return the first
+        one."""
         match node:
             case regex_syntax.Sequence(parts):
                 for part in reversed(parts):

@@ -1,7 +1,7 @@
 """The commands of share groups, and their replies. Next: `manager`.
 
-The commands for a partition's share state come from the partition's leader, which may be another
-broker, so they are serializable.
+The commands for a partition's share state are serializable, because the partition's leader sends
+them and may be on a different broker than the coordinator.
 """
 
 from __future__ import annotations
@@ -98,8 +98,9 @@ class ShareState(msgspec.Struct, frozen=True):
     start: int
     deliveries: str = ""
     version: int = 0
-    """The state's version, which increases when an administrator changes `start`. Its initial value
-    is the creation time, so a group that is deleted and created again gets a different version."""
+    """The state's version, which increases when an administrator changes `start`. The first version
+    is the timestamp of the state's creation, so a group that is deleted and created again gets a
+    different version."""
 
 
 StateCommand = OpenShareState | SaveShareState

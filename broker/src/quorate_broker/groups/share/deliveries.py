@@ -10,8 +10,8 @@ Every offset in between has a state; adjacent offsets with the same state form a
 
 Records that were first delivered together form an in-flight batch and are redelivered together, as
 in Kafka. Once a batch has used half of its delivery attempts, it is delivered in smaller and
-smaller parts. Otherwise one failing record would cause its whole batch to be archived. Times are
-monotonic. Next: `api.share.shared_partition`, which calls this module.
+smaller parts. Without this splitting, one failing record would cause its whole batch to be
+archived. Times are monotonic. Next: `api.share.shared_partition`, which calls this module.
 """
 
 from __future__ import annotations
@@ -30,9 +30,8 @@ from quorate_broker.errors import ErrorCode, KafkaError
 _FIRST = attrgetter("first")
 _LAST = attrgetter("last")
 MAX_OVERSHOOT = 10_000
-"""The maximum number of extra records in a delivery. A delivery may exceed its record limit so that
-it ends at the end of a producer's batch. The value is librdkafka's default limit on the records in
-a batch."""
+"""A delivery may exceed its record limit by this many records, to avoid splitting a producer's
+batch. The value is librdkafka's default limit on the records in a batch."""
 
 
 class State(enum.Enum):

@@ -1,4 +1,4 @@
-"""The state of a share group, as its records describe it.
+"""The state of a share group, which is built from its records in `__consumer_offsets`.
 
 The assignments and the member epochs are kept in memory only, and are reset when the coordinator
 changes. Next: `manager`.
