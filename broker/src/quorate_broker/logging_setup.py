@@ -72,7 +72,7 @@ class TemporaryLevels:
 
     @contextlib.contextmanager
     def suspended(self) -> Iterator[None]:
-        """Lift the overrides during a `with` block, so that it can change the configured levels."""
+        """Suspend the overrides, so that a `with` block can change the configured levels."""
         temporary = _swap_levels(self._configured)
         try:
             yield

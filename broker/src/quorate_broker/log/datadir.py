@@ -3,7 +3,7 @@
     LOCK                             held (flock) by the one process that may write here
     node.json                        format, cluster id, node id, incarnation, phase, genesis
     raft/state.log                   terms and votes of all groups: `journal`
-    appends/                         small writes, maybe not yet in the segments: `append_journal`
+    appends/                         small writes that the segments may lack: `append_journal`
     groups/<topic-uuid>-<partition>/ segments, indexes and checkpoint of one replica: `log`
     deleting/                        the folder of one replica, while its files are deleted
     retired/                         quarantined data: never used again, and never deleted
@@ -90,9 +90,8 @@ class DataDir:
         self.path = path
         self.node = node
         self.copied = copied
-        """The original's identity if the directory is a copy. `node` is then a new identity that is
-        not stored yet.
-        """
+        """If the directory is a copy, this is the identity of the original. `node` is then a new
+        identity that is not stored yet."""
         self._disk = disk
         self._lock = lock
 
@@ -154,7 +153,8 @@ class DataDir:
             StateJournal.open(self._disk, self.journal_path).close()
 
     def allow_append_journal(self) -> None:
-        """Raise the format in node.json; call it before the append journal is created. Blocking."""
+        """Upgrade the format in node.json. Call this before creating the append journal.
+        Blocking."""
         if self.node.format < APPEND_JOURNAL_FORMAT:
             self.save(replace(self.node, format=APPEND_JOURNAL_FORMAT))
 

@@ -4,7 +4,7 @@ Everything durable goes through this protocol, so that the simulator can substit
 `quorate_testkit.broker.fakes.simdisk.SimDisk`, which injects power cuts, torn writes and errors
 from a random seed. Every method may raise `OSError`. Handles are small integers. Paths are strings
 with `/`. `log.log` uses the disk for segments, `log.journal` for votes and `log.datadir` for the
-identity.
+node's identity.
 """
 
 from __future__ import annotations
@@ -80,7 +80,8 @@ class Disk(Protocol):
         ...
 
     def preallocate(self, handle: int, at: int, size: int) -> None:
-        """Reserve space; the file grows to at least `at + size` and reads zeros there."""
+        """Reserve space. The file grows to at least `at + size` bytes, and the new bytes are
+        zeros."""
         ...
 
     def truncate(self, handle: int, size: int) -> None:

@@ -24,7 +24,7 @@ class LogError(Exception):
 
 
 class CorruptLogError(LogError):
-    """Synced bytes differ from what was written, so this replica must not vote or serve."""
+    """Synced bytes differ from what was written, so this replica must not vote or serve data."""
 
 
 class BelowLogStartError(LogError):

@@ -86,8 +86,8 @@ class Flusher:
 
     @property
     def only_appends(self) -> bool:
-        """Whether no truncation, reset or roll is pending, and a running job only appends to the
-        active segment."""
+        """Whether the log only appends to its active segment. False while a truncation, a reset or
+        a roll is pending or running."""
         if self._cut or self._reset or self._unsealed != [self._layout.active]:
             return False
         if self.job is None:

@@ -1,6 +1,6 @@
 """The jobs that write a log's pending changes to disk, in a crash-safe order.
 
-`log.Log.take_job` fills a `Job` with a snapshot of all pending changes. A disk thread runs the job,
+`log.Log.take_job` fills a `Job` with all changes that are pending. A disk thread runs the job,
 and the event loop applies its result with `Log.job_done`. A log runs one job at a time. The thread
 modifies only the job, and reads only those fields of a `Segment` that cannot change meanwhile. A
 job has these steps:
@@ -11,8 +11,8 @@ job has these steps:
 3. Truncation: write a checkpoint that covers only what will remain, delete the later segments
    (newest first), then truncate and sync. In this order, a crash cannot leave a gap in the log, or
    a checkpoint that refers to missing bytes.
-4. Write the segments in order, and sync each before starting the next, so that entries in a later
-   segment prove that the earlier segment is complete. Each modified file needs one `fdatasync`.
+4. Write the segments in order, and sync each before starting the next. A segment is therefore
+   complete if a later segment has entries. Each modified file needs one `fdatasync`.
 5. Swap (install compacted segments): write a checkpoint that lists the planned renames, then rename
    the files. If the broker crashes in between, recovery completes the renames.
 6. Write the checkpoint last, because it covers all of the above. Then delete the files that the

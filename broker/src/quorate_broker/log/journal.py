@@ -38,7 +38,7 @@ _MAX_PAYLOAD = 64 << 20
 
 
 class Vote(NamedTuple):
-    """The candidate that got the vote; the same two fields as `raft`'s Peer."""
+    """The candidate that got the vote. It has the same two fields as `Peer` in `raft`."""
 
     node_id: int
     incarnation: str
@@ -125,7 +125,7 @@ class StateJournal:
     def open(cls, disk: Disk, path: str) -> StateJournal:
         """Read the journal and rewrite it, or create it if there is none. Blocking.
 
-        Raises JournalError if a synced block is missing, and OSError.
+        Raises JournalError if a synced block is missing, or OSError if a disk operation fails.
         """
         disk.mkdirs(posixpath.dirname(path))
         return cls(disk, path, read_states(disk, path) or {})
@@ -154,8 +154,8 @@ class StateJournal:
     def take_job(self) -> JournalJob | None:
         """Returns the next job.
 
-        Returns None while a job is running, when nothing is pending, and permanently after an
-        error.
+        Returns None while a job is running or nothing is pending. After an error, it always returns
+        None.
         """
         if self._job is not None or not self._pending:
             return None
@@ -185,7 +185,7 @@ class StateJournal:
         self._size = len(job.content) if job.rewrite else self._size + len(job.content)
 
     def close(self) -> None:
-        """Write what is pending, close the file. Blocking; no job may be running."""
+        """Write pending changes and close the file. Blocking; no job may be running."""
         if self.failed is None:
             if self._job is not None and self._job.done:
                 self.job_done(self._job)

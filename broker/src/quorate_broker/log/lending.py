@@ -8,9 +8,9 @@ only the first part of the log:
 
 The extension reports entries once they are on disk, either as whole batches or as a summary without
 the records. At the recall, it reports all remaining entries. During the loan, the log serves reads
-and writes checkpoints as usual, but only the extension may change the end of the log. A write of
-the extension may still be running when the loan ends. Python waits until that write has ended, and
-then writes the same entries again. Next: `partition.lending`.
+and writes checkpoints as usual, but only the extension may change the end of the log. The extension
+may still be writing entries when the loan ends. Python waits for that write to finish, and then
+writes the same entries again. Next: `partition.lending`.
 """
 
 from __future__ import annotations

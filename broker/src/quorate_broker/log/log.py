@@ -9,10 +9,10 @@ methods divide the work as follows:
     take_job -> Job.run() in a thread      writes all pending changes, one fdatasync per file
     job_done                               advances `synced_index`
 
-Only entries up to `synced_index` may be acknowledged. A failed job stops the log permanently: no
-further job is started, and nothing is synced again, because after a failed sync the kernel may
-report success for pages that it dropped. A `corrupt` log is permanently read-only: its replica does
-not vote and gets a new log from the leader.
+Only entries up to `synced_index` may be acknowledged. A failed job stops the log permanently, so no
+further job is started. A failed sync is not retried, because the kernel may report success for
+pages that it dropped. A `corrupt` log is permanently read-only: its replica does not vote, and gets
+a new log from the leader.
 
 Where to read next: `view` (reading), `flushing` (creating jobs), `layout` (the segments), `jobs`
 (the work of a disk thread), `recovery` (opening), `lending` (the native data path).
@@ -261,8 +261,8 @@ class Log(LogView):
     def put_state(self, index: int, content: bytes) -> None:
         """Store the state machine's snapshot at the committed `index`.
 
-        Call this method before the `advance_start` or `reset` that deletes the entries that the
-        snapshot replaces. The next job then writes the snapshot before it deletes anything.
+        The snapshot replaces old entries. Call this method before `advance_start` or `reset`
+        deletes them. The next job then writes the snapshot before it deletes anything.
         """
         self._state = (index, content)
         self._flusher.schedule_snapshot(index, content)
@@ -346,7 +346,7 @@ class Log(LogView):
 
     @property
     def swapping(self) -> bool:
-        """Whether the next compaction must wait for the files of the last one."""
+        """Whether the last compaction's files are still being renamed or deleted."""
         return self._flusher.swapping
 
     @property
@@ -357,8 +357,8 @@ class Log(LogView):
     def take_job(self) -> Job | None:
         """Returns the next job.
 
-        Returns None while a job is running, when there is nothing to do, and permanently after an
-        error.
+        Returns None while a job is running or there is nothing to do. After an error, it always
+        returns None.
         """
         if self._flusher.job is not None or self.corrupt is not None:
             return None
@@ -399,9 +399,9 @@ class Log(LogView):
         layout = self._layout
         if self.pending_entries or self._lent_write_runs:
             return None
-        # During a loan, the log must neither roll nor move its start offset. That excludes an empty
-        # log, which the next checkpoint would roll, and a log with a pending change of its start
-        # offset.
+        # During a loan, the log must neither roll nor move its start offset. A log is therefore not
+        # lent while a change of its start offset is pending. An empty log is not lent either,
+        # because the next checkpoint would roll it.
         if self.failed or self.corrupt or self.starts or self.start_offset == self.next_offset:
             return None
         if not self._flusher.only_appends:
@@ -492,7 +492,7 @@ class Log(LogView):
     def end_loan(self, writing_to: int | None) -> None:
         """Ends the loan, after the log has received all of the extension's entries.
 
-        `writing_to` is the end position of the extension's write, if one is still running.
+        If the extension is still writing, `writing_to` is the file position where that write ends.
         """
         self.is_lent = False
         if writing_to is not None:

@@ -44,6 +44,6 @@ def decode(data: bytes) -> tuple[int, bytes]:
 
 
 def load(disk: Disk, path: str) -> tuple[int, bytes] | None:
-    """The state in folder `path`, None if there is none. Raises CorruptLogError."""
+    """Returns the snapshot in folder `path`, or None if there is none. Raises CorruptLogError."""
     data = read_if_there(disk, f"{path}/{NAME}")
     return None if data is None else decode(data)

@@ -119,8 +119,8 @@ class LogView:
 
     @property
     def pair(self) -> bytes:
-        """If this replica has lost its log in a group of two voters, that group's encoded
-        membership. It is kept while the log is `recovering`. See `recovery.quarantine`."""
+        """The group's encoded membership, if the group has two voters and this replica has lost its
+        log. It is kept while the log is `recovering`. See `recovery.quarantine`."""
         return self._layout.pair
 
     @property
@@ -182,8 +182,8 @@ class LogView:
         return self.newest_ms(self._layout.segment_of_offset(offset))
 
     def sealed_segments(self, begin_offset: int, end_offset: int) -> Iterator[tuple[Segment, int]]:
-        """Yield each sealed (no longer active) segment and its end offset, if
-        `begin_offset < end offset <= end_offset`."""
+        """Yield the sealed (no longer active) segments that end after `begin_offset` but not after
+        `end_offset`. Each comes with the offset at which it ends."""
         for segment, end in self._ends():
             if not segment.sealed or end > end_offset:
                 return
@@ -361,7 +361,7 @@ class LogView:
         for found in self._files.reader(segment).entries(index, size, taken):
             yield found
         if found is None:  # otherwise `walk` would loop forever
-            raise CorruptLogError(f"{segment.name}: its index leads past index {index}")
+            raise CorruptLogError(f"{segment.name}: the index file leads past Raft index {index}")
 
     def _raise_if_corrupt(self) -> None:
         if self.corrupt is not None:

@@ -259,7 +259,7 @@ class Broker:
             self._topics[topic_id] = topic.name, len(topic.partitions)
 
     def _restore_leaders(self, groups: list[str]) -> None:
-        """Announce the partition leaders of a deleted topic that has been restored.
+        """Announce a topic's partition leaders, in case the topic was deleted and is now restored.
 
         Leaders are normally announced after an election. If the topic's replicas were never closed,
         no election takes place, so their leaders are announced here.
@@ -298,8 +298,8 @@ class Broker:
     # -- messages and connections of other brokers
 
     def receive(self, sender: Peer, body: memoryview) -> None:
-        """Apply another broker's gossip, the periodic message that lists the partitions it
-        leads."""
+        """Apply another broker's periodic status message (gossip), which lists the partitions that
+        the sender leads."""
         before = self._replicas.leaders.version
         try:
             address = self._gossip.receive(sender.node_id, body)

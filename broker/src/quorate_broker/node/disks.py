@@ -142,7 +142,7 @@ class Disks:
     def _schedule_callback(self, callback: Callable[..., None], *arguments: object) -> None:
         """Schedule a callback on the event loop, unless the loop is closed.
 
-        The loop is woken only once for all jobs that end before it runs the callbacks.
+        If several jobs end before the loop runs their callbacks, the loop is woken only once.
         """
         self._ended.append((callback, arguments))
         if not self._is_woken:

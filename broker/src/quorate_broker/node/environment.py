@@ -77,8 +77,8 @@ class Environment:
 
 
 def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | None:
-    """Returns None for a simulated clock or disk, because the extension's threads always use the
-    system's clock and disk."""
+    """Returns the dependencies of the native data path. Returns None if the clock or disk is
+    simulated, because the extension's threads can use only the real ones."""
     if type(clock) is not SystemClock or type(disk) is not OsDisk:
         return None
 

@@ -1,5 +1,4 @@
-"""Gossip: announces to other brokers which Raft groups this broker leads, and applies their
-announcements.
+"""Gossip: the status messages in which brokers announce the Raft groups that they lead.
 
 Changes are sent at the end of the event loop iteration. The full state, which lists all groups that
 this broker leads, is sent every few seconds and on a new connection. An empty message is sent twice

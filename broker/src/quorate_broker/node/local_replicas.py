@@ -100,8 +100,8 @@ class LocalReplicas:
 
         `founders` lists the initial voters of a new cluster, and is None for an existing cluster.
 
-        If the disk is full, this method retries instead of failing. The broker needs the metadata
-        to delete topics and so free space.
+        If the disk is full, this method retries instead of failing. Without the metadata, the
+        broker could not delete topics to free space.
         """
         settings = self._resources.dynamic_config.current
         wanted = ReplicaSpec(

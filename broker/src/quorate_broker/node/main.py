@@ -356,8 +356,8 @@ class Node:
         return datadir
 
     def _trim_journal(self) -> bool:
-        """Free the preallocated space of the journal of terms and votes. Returns False if the
-        directory is locked.
+        """Free the preallocated space in the vote journal. Returns False if the data directory is
+        locked.
 
         On a full disk, the broker normally gets space by shrinking the ballast file, which it has
         allocated for that purpose. This method is the fallback if the ballast is used up, or if an

@@ -121,7 +121,7 @@ def test_an_index_of_another_segment_is_reported(log: Log) -> None:
     log.disk.pwrite(handle, [other], 0)
     log.disk.close(handle)
     (damage,) = round_of(log)
-    assert "as indexed" in damage.what or "does not match the index" in damage.what
+    assert "does not match the index" in damage.what
 
 
 def test_a_truncated_or_missing_segment_is_reported(log: Log) -> None:

@@ -123,9 +123,9 @@ def test_moved_replicas_and_members_that_come_and_go(bench: Bench) -> None:
     bench.events.brokers_changed([1, 2, 3], [2, 3])
     assert bench.lines() == [
         "orders-3: replicas are on brokers 1, 2, 4 (were on 1, 2, 3)",
-        "Broker 2 joined the cluster: brokers 1, 2",
+        "Broker 2 joined the cluster, which now has brokers 1, 2",
         "Broker 2 has a new data directory; re-replicating its partitions",
-        "Broker 2 left the cluster: brokers 1",
+        "Broker 2 left the cluster, which now has brokers 1",
         "Broker 1 is no longer reachable",
     ]
 

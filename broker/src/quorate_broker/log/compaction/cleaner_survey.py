@@ -61,8 +61,8 @@ def entries(
                 break
             if terms.at(found.place.index) not in (None, found.header.leader_epoch):
                 raise CorruptLogError(
-                    f"{segment.name} at {end}: term {found.header.leader_epoch} where the term "
-                    "table says otherwise"
+                    f"{segment.name} at {end}: term {found.header.leader_epoch} does not match "
+                    "the term table"
                 )
             end = found.end_position
             spent(found.header.size)
@@ -120,8 +120,7 @@ class Transactions:
 
     @property
     def is_full(self) -> bool:
-        """Whether the memory limit is reached, so that later segments wait for the next
-        cleaning."""
+        """Whether the memory limit is reached. If so, later segments wait for the next cleaning."""
         return self._aborts + len(self._open) >= self._capacity
 
     def note(self, found: SegmentEntry) -> None:

@@ -64,7 +64,7 @@ class BallastDisk(DiskLayer):
         super().__init__(inner)
         self.on_full: Callable[[], None] = _do_nothing
         self.on_written: Callable[[], None] = _do_nothing
-        """Called from any thread after the number of bytes set by `report_after` was written."""
+        """Called from any thread when the written bytes reach the size given to `report_after`."""
         self._unreported_bytes = _UNLIMITED
         self._folder = folder
         self._max_bytes = max_bytes
@@ -233,7 +233,7 @@ class BallastDisk(DiskLayer):
 
     @contextlib.contextmanager
     def _handle_full_disk(self) -> Iterator[None]:
-        """Handles a full disk during a sync, since some file systems allocate space only when they
+        """Handles a full disk during a sync. Some file systems allocate space only when they
         sync."""
         try:
             yield

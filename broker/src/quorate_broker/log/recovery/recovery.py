@@ -294,11 +294,11 @@ class _Recovery:
         place = BatchLocation(layout.next_offset, layout.next_index, source.end)
         if not is_invalid_on_disk(self.disk, source.handle, place, layout.terms.last):
             name = f"{self.path}/{segment_name(source.base_offset)}"
-            raise OSError(errno.EIO, f"reads differ at {source.end}", name)
+            raise OSError(errno.EIO, f"two reads differ at byte {source.end}", name)
 
     def _was_copied(self, source: _Source, later: _Source) -> bool:
         """Whether this tail was already copied to the next file. That happens when a power cut
-        interrupts step 4."""
+        interrupts step 4 of the module docstring."""
         if source.begin == 0 or later.base_offset != self.layout.next_offset:
             return False
         mine = self.disk.pread(source.handle, HEADER_SIZE, source.begin)
@@ -375,7 +375,7 @@ class _Recovery:
                 self.disk.drop_pages(handle)
 
     def _settle_in_place(self, sources: list[_Source]) -> Steps[None]:
-        """Recovers each tail in its own file, and truncates the torn write after it."""
+        """Keeps each tail in the file where it was found, and truncates any torn write after it."""
         kept = self._live_base_offsets()
         staying = [source for source in sources if source.base_offset in kept]
         for source in staying:

@@ -6,11 +6,11 @@ The aim is to find corruption while the other replicas still have intact copies.
     while scrub.step(1 << 20) is not None: ...   in a disk thread, at the caller's pace
     scrub.is_current(damage)                     on the event loop, before acting on damage
 
-The scrub checks each segment's length, and the CRC, offset and term of every batch. For the index
-file, it checks the CRC of every entry, the positions that the entries point to, and the CRC over
-the batch headers between those positions. A damaged index is harmless, because it is rebuilt on its
-next use, but it is still reported. Damage is returned as a `Damage` object, not raised. The caller
-must handle `OSError`. Next: `cleaner_survey`, which reads segments in the same way.
+The scrub checks each segment's length, and the CRC, offset and term of every batch. It also checks
+every index entry: its CRC, its file position, and its checksum of the batch headers. A damaged
+index is harmless, because it is rebuilt on its next use, but it is still reported. Damage is
+returned as a `Damage` object, not raised. The caller must handle `OSError`. Next: `cleaner_survey`,
+which reads segments in the same way.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Damage:
     what: str
     """A sentence for the administrator that names the file, the position and the problem."""
     harmless: bool = False
-    """Whether only the index is damaged, which can be rebuilt from the segment."""
+    """Whether only the index is damaged. An index can be rebuilt from its segment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +165,7 @@ class _Headers:
             return None
         if self._due < len(self._index):
             position = self._index.entry(self._due).position
-            return f"{self._segment.name} ends before {position}, as indexed"
+            return f"{self._segment.name} does not match the index: it ends before byte {position}"
         return self._check(tail.header_crc, self._segment.size)
 
     def _check(self, expected: int, position: int) -> str | None:

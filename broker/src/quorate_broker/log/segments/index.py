@@ -150,11 +150,11 @@ class SparseIndex:
         return self.entry(max(0, after - 1))
 
     def cut(self, position: int) -> BatchLocation | None:
-        """Remove the last index entry before `position`, and all later entries. Returns the place
-        that the first removed entry pointed to.
+        """Remove the last index entry before `position`, and all later entries. Returns the
+        location of the batch that the first removed entry pointed to.
 
-        The caller adds the batches between that place and `position` again, to restore the CRC and
-        the timestamp.
+        The caller must index the batches from that location up to `position` again, to restore
+        `header_crc` and `max_timestamp`.
         """
         numbers = range(len(self))
         keep = bisect_left(numbers, position, key=lambda at: self.entry(at).position) - 1

@@ -115,8 +115,8 @@ class Layout:
         self.recovering = False
         """Whether the log may lack entries that this replica once acknowledged."""
         self.pair = b""
-        """If this replica has lost its log in a group of two voters, that group's encoded
-        membership. It is kept while the log is `recovering`. See `recovery.quarantine`."""
+        """The group's encoded membership, if the group has two voters and this replica has lost its
+        log. It is kept while the log is `recovering`. See `recovery.quarantine`."""
 
     @property
     def first_index(self) -> int:
@@ -140,8 +140,8 @@ class Layout:
 
     @property
     def may_roll(self) -> bool:
-        """Whether the active segment holds an offset. Otherwise a new segment would get the same
-        file name."""
+        """Whether the active segment holds a record. If it holds none, a new segment would get the
+        same file name."""
         return not self.segments or self.next_offset > self.active.base_offset
 
     def must_roll(self, header: BatchHeader, segment_bytes: int, segment_ms: int) -> bool:

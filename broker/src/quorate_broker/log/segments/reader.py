@@ -1,8 +1,8 @@
 """Reads batches from a segment file and verifies them.
 
 The sparse index gives the start position. The reader checks each batch's CRC, offset and term. For
-Raft's internal entries, which have no offset, it also checks the Raft index. The sparse index
-stores a further CRC over the batch headers, which is checked too.
+Raft's internal entries, which have no offset, it also checks the Raft index. Finally, it compares
+the batch headers with a checksum that the sparse index stores.
 
 The data was synced, so any mismatch raises `CorruptLogError`. Read next: `recovery`, which reads
 bytes that may not have been synced.

@@ -24,7 +24,7 @@ class MemoryBudget:
 
     @property
     def has_waiters(self) -> bool:
-        """Whether any connection is waiting for memory, so that others should free unused
+        """Whether any connection is waiting for memory. If so, the others should free their unused
         buffers."""
         return bool(self._waiting)
 

@@ -45,8 +45,8 @@ LEAST_REQUESTS, MOST_REQUESTS = 8, 512
 loan, up to `MOST_REQUESTS`."""
 SHORT_LOAN_MS = 1_000
 PAUSE_MS_PER_REQUEST = 5
-"""After a short loan, a connection is lent again only when its client is busy or a pause has
-passed. The pause is `PAUSE_MS_PER_REQUEST` times the current threshold for a busy client."""
+"""After a short loan, lending pauses unless the client becomes busy. The pause lasts this long for
+each request in the current threshold (see `LEAST_REQUESTS`)."""
 REQUEST_BYTES = 32 << 10
 """A Produce request counts as one additional request for every `REQUEST_BYTES` of its size. A Fetch
 request whose offsets have advanced also counts as several requests."""
@@ -126,9 +126,8 @@ class ConnectionLoan:
         self._topics: BoundedMap[uuid.UUID, None] = BoundedMap(MAX_TOPICS)
         self._offsets: Offsets = BoundedMap(MAX_PARTITIONS)
         self._requests_before_return: int | None = None
-        """The number of requests that the data path answered during the last loan. It is set only
-        if the data path returned an unhandled request, and only until Python counts that
-        request."""
+        """The number of requests that the data path answered during the last loan, if that loan
+        ended with an unhandled request. The next call of `count` resets it to None."""
         self._declines_sessions = False
         self._transactional_id: str | None = None
         self._grant: grants.Grant | grants.ReadGrant | None = None
@@ -166,7 +165,7 @@ class ConnectionLoan:
         known = len(self._offsets)
         moved = self._record_offsets(request)
         adds_partition = len(self._offsets) > known
-        if adds_partition and answered:  # the last loan was short for a harmless reason
+        if adds_partition and answered:  # the last loan ended just to add a partition
             self._end_backoff()
         self._add(ApiKey.FETCH, call, 2 * moved)
         if answered is None:
@@ -191,8 +190,8 @@ class ConnectionLoan:
     def _may_lend_quiet(self) -> bool:
         """Whether the connection may be lent although its client is not busy.
 
-        The connection of a client with quotas is lent only if the client is busy, because Python
-        has to renew the data path's share of each quota ten times a second.
+        A client with quotas must be busy before its connection is lent. Such a loan is expensive,
+        because Python has to renew the data path's share of each quota ten times a second.
         """
         if self._context.clock.monotonic_ms() < self._paused_until_ms:
             return False

@@ -1,4 +1,4 @@
-"""Handles requests that were received before their client disconnected.
+"""Handles the requests that are still waiting when their client disconnects.
 
 An exiting client may send a last request and disconnect without waiting for the response. Examples
 are a Produce with acks=0, an OffsetCommit and a LeaveGroup. As in Kafka, the broker still handles
@@ -44,8 +44,8 @@ MUTATING = frozenset(
         ApiKey.ALTER_USER_SCRAM_CREDENTIALS,
     }
 )
-"""The APIs whose effect matters even if the client never reads the response. Other APIs, such as
-Fetch, are dropped, partly because they may wait for a long time."""
+"""The APIs whose effect matters even if the client never reads the response. Requests of other
+APIs, such as Fetch, are dropped, partly because they may wait for a long time."""
 
 
 async def handle_all(

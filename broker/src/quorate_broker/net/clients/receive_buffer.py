@@ -31,8 +31,8 @@ class FrameError(Exception):
 
 
 class ReceiveBuffer:
-    """A receive buffer. The transport writes into `space`, and `peek` and `consume` take frames
-    out."""
+    """A receive buffer. The transport writes into `space`. The connection reads frames with `peek`
+    and `consume`."""
 
     __slots__ = (
         "_buffer",

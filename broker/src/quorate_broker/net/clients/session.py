@@ -106,8 +106,9 @@ class Session:
         """The SASL identity, or None until the client has authenticated with SASL."""
         self.client = Client(principal, host)
         self._last_deletion = self._context.authenticator.last_deletion(principal)
-        """The result of `last_deletion` for this user when the client authenticated. A higher
-        result means that the user has been deleted since, which revokes the session."""
+        """The result of `last_deletion` for this user when the client authenticated. If a later
+        call returns a higher value, the user has been deleted in the meantime and the session is
+        revoked."""
         self.expects_token = False
         """Whether the next frame is a SASL token without a header."""
 

@@ -132,8 +132,8 @@ class ConnectionThrottle:
 
     @types.coroutine
     def measure_steps(self, coroutine: Coroutine[Any, Any, T]) -> Generator[Any, Any, T]:
-        """Await `coroutine`, and charge the time that it runs to the client's quota. Waiting is not
-        charged."""
+        """Await `coroutine`, and charge its running time to the client's quota. Time spent waiting
+        is not charged."""
         step: Callable[[], Any] = functools.partial(coroutine.send, None)
         while True:
             try:

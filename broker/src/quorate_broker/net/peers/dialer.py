@@ -3,11 +3,11 @@
 Every connection attempt (a "dial") resolves the host name again, since a broker's address may have
 changed. After a failed attempt, the dialer backs off for up to a second. For several seconds after
 a pod has started, DNS may return an old address or no address. The dialer therefore alternates
-between the DNS result and the IP address from which the other broker has connected to this one.
+between the DNS result and the source IP address of the other broker's inbound connections.
 
 The `bulk` connection carries appends, and the `control` connection carries everything else. The
-loss of a control connection is reported to the node immediately. Read next: `acceptor`, the other
-end.
+loss of a control connection is reported to this broker's `Handler` immediately. Read next:
+`acceptor`, the other end.
 """
 
 from __future__ import annotations

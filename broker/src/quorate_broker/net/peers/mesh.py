@@ -9,11 +9,11 @@ carried the request. The native data path also replies to an append on the conne
 it. Both ends know each other's node id and incarnation, which is the random id of a broker's data
 directory. A Raft message is dropped if it was meant for a different incarnation of the broker.
 
-When a control connection is lost, the node is notified immediately, and the peer does not count as
-alive until there is new traffic. TCP may show a connection as open although the peer's machine or
-address is gone. A broker therefore also reconnects when the peer has restarted, or when the peer's
-gossip stops arriving. It resolves the peer's name again each time. Read next: `peer_connections`
-(state), `dialer`, `acceptor`, `rpc_requests`.
+When a control connection is lost, this broker's `Handler` is notified immediately, and the peer
+does not count as alive until there is new traffic. TCP may show a connection as open although the
+peer's machine or address is gone. A broker therefore also reconnects when the peer has restarted,
+or when the peer's gossip stops arriving. It resolves the peer's name again each time. Read next:
+`peer_connections` (state), `dialer`, `acceptor`, `rpc_requests`.
 """
 
 from __future__ import annotations

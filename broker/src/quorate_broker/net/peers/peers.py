@@ -1,8 +1,8 @@
-"""The interface to other brokers, which tests and simulators replace.
+"""The interface for talking to other brokers. Tests and simulators have their own implementations.
 
-A node sends through `Peers`; `mesh.Mesh` implements it over TCP. Received messages go to a
-`Handler`, which is the node. Calls do not block. Raft messages and periodic status messages
-(gossip) are dropped while the peer is not connected, because both are sent again later. Only
+A broker sends through `Peers`, which `mesh.Mesh` implements over TCP. To receive messages, the
+broker implements `Handler`. Calls do not block. Raft messages and periodic status messages (gossip)
+are dropped while the peer is not connected. That is safe, because both are sent again later. Only
 requests get a response.
 
 A broker's *incarnation* is the random id of its data directory. It changes when the disk is
@@ -83,8 +83,8 @@ class Peers(Protocol):
         ...
 
     def send(self, to: Peer, group: str, message: Message) -> None:
-        """Send one Raft message. The message is dropped if the peer is not connected, because Raft
-        retries."""
+        """Send one Raft message. If the peer is not connected, the message is dropped, and Raft
+        retries later."""
         ...
 
     def broadcast(self, body: bytes) -> None:

@@ -1,4 +1,4 @@
-"""Collects a consumer group's state and lag for the Admin API's explanation of that group.
+"""Collects a consumer group's state and lag, so that the Admin API can explain why it is stalled.
 
 Any broker accepts the request and forwards it to the group coordinator. The coordinator combines
 the group's state with log offsets that it requests from the partition leaders. Read next:

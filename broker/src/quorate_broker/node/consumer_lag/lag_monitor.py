@@ -26,7 +26,7 @@ from quorate_broker.node.consumer_lag.unread_records import Query, UnreadRecords
 
 INTERVAL_S = 30
 MAX_POSITIONS = 10_000
-"""The maximum number of committed offsets that are measured in total for all groups."""
+"""The maximum number of committed offsets whose lag is measured, across all groups."""
 MAX_GROUPS = 100
 TIMES_PER_GROUP = 5
 """The number of partitions per group whose oldest unread record is looked up. The partitions that

@@ -1,7 +1,7 @@
 """Asks partition leaders how many records follow an offset, and how long those records are
 retained.
 
-A query stays unanswered if the leader times out or its version does not support these queries.
+A query stays unanswered if the request times out, or if the leader's version does not support it.
 Finding an unread record's timestamp may require a disk read, so the leader does this only if the
 query asks for it. Next: `lag_monitor`.
 """

@@ -44,8 +44,8 @@ _VERIFY_TIMEOUT_MS = 5_000
 
 
 class VerifyTransaction(msgspec.Struct, frozen=True):
-    """Asks the coordinator whether partitions belong to a transaction. Success is an empty
-    response."""
+    """Asks the coordinator whether partitions belong to a transaction. If they do, the response is
+    empty."""
 
     transactional_id: str
     producer_id: int

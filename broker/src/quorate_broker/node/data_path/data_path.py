@@ -3,9 +3,9 @@
 Python *lends* a log to the extension, which then appends to the log and sends *reports* about the
 new entries. A *recall* ends the loan. This module acts on three occasions:
 
-- Every 100 ms, it runs a *round*. The round renews the extension's lease, without which the
-  extension stops serving, and gives the extension new shares of the clients' quotas. It also sends
-  each broker one heartbeat, and applies the reports that are due.
+- Every 100 ms, it runs a *round*. The round renews the extension's lease; the extension stops
+  serving if that lease expires. The round also gives the extension new shares of the clients'
+  quotas, sends each broker one heartbeat, and applies the reports that are due.
 
 - When the extension signals an event, this module handles urgent reports, returned sockets and
   finished writes.
@@ -13,9 +13,9 @@ new entries. A *recall* ends the loan. This module acts on three occasions:
 - When the metadata or the settings change, `review` takes back the affected logs and connections.
 
 Python's work per round does not grow with the number of lent logs. Logs are lent only while the
-disk has ample space. On an almost full disk, Python must count every write when it starts, but
-Python learns of the extension's writes only afterwards. Next: `partition.lending`,
-`client_lending`.
+disk has ample space. On an almost full disk, Python must count every write when it starts. That is
+impossible for a lent log, because the extension reports its writes only afterwards. Next:
+`partition.lending`, `client_lending`.
 """
 
 from __future__ import annotations
@@ -62,8 +62,8 @@ SPACE_MARGIN_BYTES = 256 << 20
 """Logs are lent only while the free space is at least this margin plus twice the disk's reserve
 (`storage.min.free.bytes`). A broker cannot write this much between two checks of the free space."""
 HUNG_DISK_MS = 2_000
-"""The disk counts as hung if a write of the extension is still running this long after the
-recall."""
+"""The disk counts as hung if the extension is still writing to a log this long after Python has
+recalled that log."""
 MAX_AUTOMATIC_THREADS = 16
 RETRIED = frozenset({*FULL, errno.EMFILE, errno.ENFILE})
 """If a write of the extension fails with one of these errors, Python repeats the write."""
@@ -198,8 +198,8 @@ class DataPath:
         return link
 
     def _find_last_frame_ms(self, node_id: int) -> int:
-        """Return when the last frame from a broker arrived, even if the event loop was busy
-        then."""
+        """Return when the last frame from a broker arrived. This includes frames that the extension
+        received while the event loop was busy."""
         links = (link for link, other in self._links.items() if other == node_id)
         times = map(self._path.find_received_ms, links)
         return max([self._mesh.find_last_traffic_ms(node_id), *times])
@@ -337,8 +337,8 @@ class DataPath:
 
     def _apply(self, reports: list[Report]) -> None:
         """Apply the reports to their replicas. The resulting I/O and failures are handled only
-        after the last report, because a recall or a newer report must not overtake these
-        reports."""
+        after the last report. Otherwise a recall or a newer report could take effect before the
+        remaining reports."""
         now_ms = self._parts.clock.monotonic_ms()
         failures = []
         for report in reports:

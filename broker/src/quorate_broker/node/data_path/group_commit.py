@@ -89,8 +89,8 @@ class GroupCommit:
             self._submit(self.journal.reuse_full_files)
 
     async def stop(self) -> None:
-        """Stop the journal. Call this before the logs close, because each log would otherwise have
-        to write a journal record that cancels its earlier records."""
+        """Stop the journal. Call this before the logs close. Otherwise each log would have to write
+        one more record to the journal, to cancel its earlier records there."""
         self._may_start = False
         if self._job is not None:
             await self._job

@@ -128,9 +128,13 @@ class PartitionEvents:
         old = {one.node_id for one in before}
         new = {one.node_id for one in now}
         for node_id in sorted(new - old):
-            log.info("Broker %d joined the cluster: brokers %s", node_id, _join_ids(new))
+            log.info(
+                "Broker %d joined the cluster, which now has brokers %s", node_id, _join_ids(new)
+            )
         for node_id in sorted(old - new):
-            log.info("Broker %d left the cluster: brokers %s", node_id, _join_ids(new))
+            log.info(
+                "Broker %d left the cluster, which now has brokers %s", node_id, _join_ids(new)
+            )
         for one in sorted({*now} - {*before}):
             if one.node_id in old:
                 log.info(

@@ -53,8 +53,8 @@ def find_expired(
 def choose_oldest(
     deleted: Iterable[uuid.UUID], sizes: Mapping[uuid.UUID, int], wanted_bytes: int
 ) -> list[uuid.UUID]:
-    """Return the oldest deleted topics whose sizes add up to at least `wanted_bytes`. If their
-    total size is smaller, return all deleted topics that have files on this disk."""
+    """Choose deleted topics, oldest first, until their sizes add up to `wanted_bytes` or no topic
+    is left. Topics without files on this disk are skipped."""
     chosen: list[uuid.UUID] = []
     for topic_id in deleted:
         if wanted_bytes <= 0:

@@ -26,7 +26,7 @@ no such protection; Redpanda rejects producers in the same way. Read next:
 With `storage.full.policy=drop-oldest`, produce requests are delayed before the reserve is reached
 (`api.produce.produce_gate`). While less than twice the reserve is free, the requests wait for
 `space_reclaimer` to delete old records. The requests stop waiting after 10 seconds, or if there is
-nothing to delete. They are then accepted until disk space is low.
+nothing to delete. The broker then accepts them as long as the reserve is still free.
 """
 
 from __future__ import annotations
