@@ -2,7 +2,7 @@
 # Its build context is made by `quorate-testbed context broker DIRECTORY`:
 #   dependencies/  the locked third-party packages, for the image's Python
 #   package/       our own wheel, unpacked, and the native extension; the only layer that changes daily
-#   bin/           the console script
+#   bin/           the console scripts
 # Any base with Python 3.13 will do.
 ARG BASE=python:3.13-slim
 FROM ${BASE}

@@ -91,6 +91,9 @@ def check_broker(programs: pathlib.Path, folder: pathlib.Path) -> str:
         assert process.stdout is not None
         try:
             line = process.stdout.readline()
+            quorate = (programs / "quorate", f"--brokers=127.0.0.1:{options.port}")
+            assert "Created" in run(*quorate, "topics", "create", "orders", folder=folder)
+            assert not run(*quorate, "consume", "orders", "--until-end", folder=folder)
         finally:
             process.send_signal(signal.SIGTERM)
         printed = process.communicate()[1]

@@ -37,7 +37,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import NoReturn, TypeAlias
 
 from quorate_broker import config, logging_setup
-from quorate_broker.cli.printing import prepare_output, printing
+from quorate_broker.cli.printing import Version, prepare_output, printing
 from quorate_broker.clock import SystemClock
 from quorate_broker.config.compatibility import kafka_settings
 from quorate_broker.config.loading import unused_security
@@ -340,16 +340,6 @@ def show_completion(parser: argparse.ArgumentParser, chosen: argparse.Namespace)
 # -- the arguments
 
 
-class _Version(argparse.Action):
-    """Reads the version only when it is requested."""
-
-    def __call__(self, *_: object) -> NoReturn:
-        import importlib.metadata
-
-        print(f"quorate-broker {importlib.metadata.version('quorate-broker')}")
-        sys.exit()
-
-
 def _int_between(least: int, most: int = MAX_NODES) -> Callable[[str], int]:
     def count(text: str) -> int:
         number = int(text) if text.isdecimal() else -1
@@ -370,7 +360,7 @@ def _node_ids(text: str) -> tuple[int, ...]:
 def _parser() -> argparse.ArgumentParser:
     about = "A Kafka-compatible message broker that replicates with Raft."
     parser = argparse.ArgumentParser("quorate-broker", description=about, allow_abbrev=False)
-    parser.add_argument("--version", action=_Version, nargs=0, help="Print the version.")
+    parser.add_argument("--version", action=Version, nargs=0, help="Print the version.")
     commands = parser.add_subparsers(metavar="COMMAND", required=True)
 
     def command(

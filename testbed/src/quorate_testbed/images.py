@@ -11,6 +11,7 @@ import os
 import re
 import shutil
 import threading
+import tomllib
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
@@ -29,7 +30,7 @@ REGISTRY = "docker.io/library"
 SCRIPT = """#!/opt/quorate/bin/python3
 import sys
 
-from {package}.__main__ import main
+from {module} import main
 
 sys.exit(main())
 """
@@ -185,13 +186,14 @@ def make_context(image: Image, directory: Path, machine: str = native.MACHINE) -
     if image.project:
         _copy_tree(_dependencies(image, machine), directory / "dependencies")
     if image.package:
-        _install(
-            directory / "package", [str(paths.REPOSITORY / image.package.split("_")[1])], machine
-        )
-        script = directory / "bin" / image.project
-        script.parent.mkdir()
-        script.write_text(SCRIPT.format(package=image.package))
-        script.chmod(0o755)
+        source = paths.REPOSITORY / image.package.split("_")[1]
+        _install(directory / "package", [str(source)], machine)
+        (directory / "bin").mkdir()
+        project = tomllib.loads((source / "pyproject.toml").read_text())["project"]
+        for name, entry in project["scripts"].items():
+            script = directory / "bin" / name
+            script.write_text(SCRIPT.format(module=entry.removesuffix(":main")))
+            script.chmod(0o755)
     if image.has_extension:
         native.install(directory / "package", machine)
     for path in [directory, *directory.rglob("*")]:

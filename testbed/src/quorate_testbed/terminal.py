@@ -1,7 +1,7 @@
 """Sets up the shell that the guides assume, for users and for tests.
 
 Its PATH has kubectl and helm, which `binaries.py` provides, the plugin `kubectl quorate` with its
-completion, and `quorate-broker`.
+completion, `quorate` and `quorate-broker`.
 """
 
 import os
@@ -15,6 +15,7 @@ from quorate_testbed import binaries, cluster, kube, paths
 SCRIPTS = Path(sys.executable).parent
 PROGRAMS = (
     SCRIPTS / "kubectl-quorate",
+    SCRIPTS / "quorate",
     SCRIPTS / "quorate-broker",
     paths.REPOSITORY / "examples" / "kubectl_complete-quorate",
 )

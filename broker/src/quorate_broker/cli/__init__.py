@@ -1,4 +1,5 @@
-"""The commands of `quorate-broker` that call the Admin API, and the output of all commands.
+"""The `quorate` command, and the commands of `quorate-broker` that call the Admin API.
 
-`quorate_broker.__main__` parses the command line.
+`main` runs `quorate`: `grammar` defines its arguments, `connection` reaches the cluster, and
+`commands` does the work. `quorate_broker.__main__` parses the arguments of `quorate-broker`.
 """

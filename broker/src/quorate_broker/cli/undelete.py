@@ -1,4 +1,4 @@
-"""`quorate-broker topics`: lists deleted topics, and restores one.
+"""Lists deleted topics and restores one, for `quorate-broker topics` and `quorate topics`.
 
 The command is a client of the Admin API (`admin.deleted_topics`) of any broker in the cluster. The
 restore request names the topic by id, and is repeated if the response is lost.
@@ -6,11 +6,12 @@ restore request names the topic by id, and is repeated if the response is lost.
 
 from __future__ import annotations
 
+import functools
 import json
 import sys
 import urllib.parse
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
@@ -45,48 +46,51 @@ def main(options: Options) -> NoReturn:
     """Run the command and exit."""
     try:
         found = request(options, "GET", PATH)
-        print("\n".join(_undelete(options, found) if options.topic else _list(options, found)))
+        if options.topic:
+            post = functools.partial(request_repeatedly, options, "POST")
+            result, text = restore("quorate-broker", post, found, options.topic, options.new_name)
+        else:
+            result, text = found, "\n".join(table(found))
+        print(json.dumps(result, indent=2) if options.as_json else text)
     except (RefusedError, UnreachableError) as error:
         print(f"quorate-broker: {error}", file=sys.stderr)
         sys.exit(EXIT_FAILED)
     sys.exit()
 
 
-def _list(options: Options, found: Sequence[Json]) -> Iterator[str]:
-    if options.as_json:
-        yield json.dumps(found, indent=2)
-        return
+def table(found: Sequence[Json]) -> Iterator[str]:
     yield f"{'deleted at':<22}{'kept until':<22}{'id':<38}topic"
     for one in found:
         yield f"{one['deleted_at']:<22}{one['kept_until']:<22}{one['id']:<38}{one['name']}"
 
 
-def _undelete(options: Options, found: Sequence[Json]) -> Iterator[str]:
-    """Restore a topic. If several have the same name, restore the one that was deleted last."""
-    chosen = [one for one in found if options.topic in (one["name"], one["id"])]
+def restore(
+    program: str, post: Callable[[str], Json], found: Sequence[Json], topic: str, new_name: str
+) -> tuple[Json, str]:
+    """Restore a topic. If several have the same name, restore the one that was deleted last.
+
+    Returns the response, and a sentence for the user.
+    """
+    chosen = [one for one in found if topic in (one["name"], one["id"])]
     # A topic id is sent even if it is not listed, because the topic may already have been restored.
-    if not chosen and not _is_id(options.topic):
+    if not chosen and not _is_id(topic):
         raise RefusedError(
-            f"there is no deleted topic {options.topic!r} whose files are still kept; "
-            "`quorate-broker topics deleted` lists those that can be restored"
+            f"there is no deleted topic {topic!r} whose files are still kept; "
+            f"`{program} topics deleted` lists those that can be restored"
         )
-    topic_id = chosen[-1]["id"] if chosen else options.topic
-    query = urllib.parse.urlencode({"name": options.new_name} if options.new_name else {})
+    topic_id = chosen[-1]["id"] if chosen else topic
+    query = urllib.parse.urlencode({"name": new_name} if new_name else {})
     try:
-        restored = request_repeatedly(options, "POST", f"{PATH}/{topic_id}/restore?{query}")
+        restored = post(f"{PATH}/{topic_id}/restore?{query}")
     except UnreachableError as error:
         again = (
-            "the topic may have been restored; to be sure, run: quorate-broker topics undelete "
+            f"the topic may have been restored; to be sure, run: {program} topics undelete "
             f"{topic_id}"
         )
         raise UnreachableError(f"{error}\n{again}") from error
     old_name = chosen[-1]["name"] if chosen else restored["name"]
-    if options.as_json:
-        yield json.dumps(restored, indent=2)
-    elif restored["name"] == old_name:
-        yield f"topic {restored['name']} is restored"
-    else:
-        yield f"topic {old_name} is restored as {restored['name']}"
+    renamed = "" if restored["name"] == old_name else f" as {restored['name']}"
+    return restored, f"topic {old_name} is restored{renamed}"
 
 
 def _is_id(text: str) -> bool:

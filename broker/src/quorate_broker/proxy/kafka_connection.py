@@ -1,4 +1,4 @@
-"""A Kafka client connection from a flanking node (a proxy node without storage) to a broker.
+"""A connection to a broker, from a flanking node (a proxy node without storage) or from `quorate`.
 
 Several requests may be in flight, and their responses come in the same order. API versions are not
 negotiated, because every broker release supports the versions in `VERSIONS`. Read next: `sign_in`,
@@ -12,11 +12,10 @@ import ssl
 import struct
 from collections import deque
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Protocol
 
-from quorate_broker.config.network import Address
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.tcp import tls, writing
+from quorate_broker.tcp import writing
 from quorate_broker.wire import frames
 from quorate_broker.wire.apis import BY_REQUEST
 from quorate_broker.wire.messages import api_versions, describe_cluster, metadata, produce, sasl
@@ -33,6 +32,16 @@ CONNECT_SECONDS = 5.0
 MAX_RESPONSE_BYTES = 64 * 1024 * 1024
 """The maximum size of a response. It is large enough for the metadata of a million partitions."""
 _SIZE = struct.Struct(">I")
+
+
+class Address(Protocol):
+    """A broker's address. Importing `config.Address` would slow down the start of `quorate`."""
+
+    @property
+    def host(self) -> str: ...
+
+    @property
+    def port(self) -> int: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,11 +67,12 @@ class KafkaConnection(asyncio.Protocol):
         self.is_open = False
         self.lost_reason = "it closed the connection"
 
-    async def ask(self, request: object) -> Any:
+    async def ask(self, request: object, version: int | None = None) -> Any:
         """Send a request and return its response. Raises KafkaError NETWORK_EXCEPTION."""
         if not self.is_open:
             raise self._error()
-        api, version = BY_REQUEST[type(request)], VERSIONS[type(request)]
+        api = BY_REQUEST[type(request)]
+        version = VERSIONS[type(request)] if version is None else version
         self._last_id += 1
         sent = _Sent(self._last_id, api.key, version, asyncio.get_running_loop().create_future())
         self._sent.append(sent)
@@ -151,6 +161,8 @@ async def connect(
                 loop = asyncio.get_running_loop()
                 await loop.create_connection(lambda: connection, *host_and_port)
             else:
+                from quorate_broker.tcp import tls  # slow to import, like `config`
+
                 await tls.connect(connection, context, host_and_port, lambda _: None, note)
     except TimeoutError:
         connection.lost_reason = f"no connection within {CONNECT_SECONDS:.0f} s"

@@ -40,6 +40,11 @@ async def sign_in(
     if isinstance(credential, CheckToken):
         await _send_token(connection, credential.token)
         return
+    if mechanism == "PLAIN":  # only if a user of the `quorate` command asks for it
+        await _exchange(
+            connection, b"\0".join((b"", credential.name.encode(), credential.password))
+        )
+        return
     exchange = ScramClient(BY_SASL_NAME[mechanism], credential, nonce)
     challenge = await _exchange(connection, exchange.first)
     final = await _exchange(connection, await asyncio.to_thread(exchange.answer, challenge))

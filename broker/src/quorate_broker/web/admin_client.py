@@ -3,7 +3,8 @@
 `AdminClient` sends one request. `request` and `request_repeatedly` build on that class for the
 command line: they read the files that are given in the options, and turn failures into messages for
 the user. The client uses blocking I/O, so it does not depend on an event loop. It ignores the
-environment variable `http_proxy`.
+environment variable `http_proxy`. The package `config` is imported only where files are read,
+because it would slow down the start of `quorate`.
 """
 
 from __future__ import annotations
@@ -13,15 +14,12 @@ import contextlib
 import http.client
 import json
 import pathlib
+import socket
 import ssl
 import time
 import urllib.parse
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
-
-from quorate_broker.config.loading import users_file
-from quorate_broker.config.tls_files import TlsFiles
-from quorate_broker.tcp import certificates
 
 ANSWER_S: Final = 60.0
 REPEAT_S: Final = 60.0
@@ -77,6 +75,10 @@ class AdminClient:
     tls: ssl.SSLContext | None = None
     credentials: str = field(default="", repr=False)
     """`name:password` for HTTP Basic authentication, or the empty string."""
+    token: str = field(default="", repr=False)
+    """A bearer token, as an alternative to `credentials`."""
+    via: tuple[str, int] | None = None
+    """A forwarded port that leads to the node. The certificate must still match `host`."""
 
     def send(
         self, method: str, path: str, body: str | None = None, timeout_s: float = ANSWER_S
@@ -89,6 +91,8 @@ class AdminClient:
         if self.credentials:
             encoded = base64.b64encode(self.credentials.encode()).decode()
             headers["Authorization"] = f"Basic {encoded}"
+        elif self.token:
+            headers["Authorization"] = f"Bearer {self.token}"
         try:
             with contextlib.closing(self._connect(timeout_s)) as connection:
                 connection.request(method, path, body, headers)
@@ -98,6 +102,12 @@ class AdminClient:
             raise ConnectionError(str(error)) from error
 
     def _connect(self, timeout_s: float) -> http.client.HTTPConnection:
+        if self.via is not None:
+            connection = http.client.HTTPConnection(*self.via, timeout=timeout_s)
+            connection.sock = socket.create_connection(self.via, timeout_s)
+            if self.tls is not None:
+                connection.sock = self.tls.wrap_socket(connection.sock, server_hostname=self.host)
+            return connection
         if self.tls is None:
             return http.client.HTTPConnection(self.host, self.port, timeout=timeout_s)
         return http.client.HTTPSConnection(
@@ -107,6 +117,9 @@ class AdminClient:
 
 def _make_client(access: Access) -> AdminClient:
     """Raises OSError or ValueError if the address or one of the files cannot be used."""
+    from quorate_broker.config.tls_files import TlsFiles
+    from quorate_broker.tcp import certificates
+
     admin = access.admin
     address = urllib.parse.urlsplit(admin if "//" in admin else f"http://{admin}")
     host, port = address.hostname or "127.0.0.1", address.port or 9644
@@ -118,6 +131,8 @@ def _make_client(access: Access) -> AdminClient:
 
 def _read_credentials(path: str) -> str:
     """Return the first `name:password` of the file. Raises ValueError."""
+    from quorate_broker.config.loading import users_file
+
     try:
         entry = users_file.read_first(pathlib.Path(path))
     except ValueError as error:

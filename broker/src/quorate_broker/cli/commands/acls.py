@@ -1,0 +1,136 @@
+"""`quorate acls`: lists, creates and deletes ACLs through the Kafka API."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from typing import NamedTuple
+
+from quorate_broker.cli import output
+from quorate_broker.cli.connection.kafka import Kafka
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json, counted
+from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.wire.messages import acls
+
+_ANY = 1
+_LITERAL, _PREFIXED = 3, 4
+_DENY, _ALLOW = 2, 3
+
+
+class _Acl(NamedTuple):
+    """An ACL, with the field names of CreateAcls."""
+
+    principal: str
+    resource_type: int
+    resource_name: str
+    resource_pattern_type: int
+    operation: int
+    permission_type: int
+    host: str
+
+    def row(self) -> Json:
+        return {
+            "principal": self.principal,
+            "permission": "deny" if self.permission_type == _DENY else "allow",
+            "operation": Operation(self.operation).name.lower().replace("_", "-"),
+            "resource": ResourceType(self.resource_type).name.lower().replace("_", "-"),
+            "name": self.resource_name,
+            "pattern": "prefix" if self.resource_pattern_type == _PREFIXED else "literal",
+            "host": self.host,
+        }
+
+
+def _resources(chosen: Namespace) -> list[tuple[int, str]]:
+    names = {
+        ResourceType.TOPIC: chosen.topic,
+        ResourceType.GROUP: chosen.group,
+        ResourceType.TRANSACTIONAL_ID: chosen.transactional_id,
+        ResourceType.CLUSTER: [CLUSTER_NAME] if chosen.on_cluster else [],
+    }
+    return [(kind, name) for kind in names for name in names[kind]]
+
+
+def _operations(chosen: Namespace) -> list[int]:
+    return [Operation[name.upper().replace("-", "_")] for name in chosen.operation]
+
+
+def _principal(name: str) -> str:
+    return "User:" + name.removeprefix("User:")
+
+
+def _matching(kafka: Kafka, chosen: Namespace) -> list[_Acl]:
+    request = acls.DescribeAclsRequest(
+        resource_type_filter=_ANY,
+        pattern_type_filter=_PREFIXED if chosen.prefix else _ANY,
+        principal_filter=chosen.principal and _principal(chosen.principal),
+        host_filter=chosen.host,
+        operation=_ANY,
+        permission_type=_DENY if chosen.deny else _ANY,
+    )
+    resources, operations = _resources(chosen), _operations(chosen)
+    return sorted(
+        _Acl(
+            one.principal,
+            on.resource_type,
+            on.resource_name,
+            on.pattern_type,
+            one.operation,
+            one.permission_type,
+            one.host,
+        )
+        for on in kafka.call("list the ACLs", request, 3).resources
+        if not resources or (on.resource_type, on.resource_name) in resources
+        for one in on.acls
+        if not operations or one.operation in operations
+    )
+
+
+def list_all(session: Session, chosen: Namespace) -> None:
+    rows = [one.row() for one in _matching(session.kafka, chosen)]
+    output.show(chosen, rows, output.table(rows, "No ACLs found."))
+
+
+def create(session: Session, chosen: Namespace) -> None:
+    if not (chosen.principal and chosen.operation and _resources(chosen)):
+        raise CommandError(
+            "an ACL needs --principal, --operation, and one of --topic, --group, "
+            "--transactional-id and --on-cluster"
+        )
+    pattern, permission = _PREFIXED if chosen.prefix else _LITERAL, _DENY if chosen.deny else _ALLOW
+    principal, host = _principal(chosen.principal), chosen.host or "*"
+    wanted = [
+        _Acl(principal, kind, name, pattern, operation, permission, host)
+        for kind, name in _resources(chosen)
+        for operation in _operations(chosen)
+    ]
+    request = acls.CreateAclsRequest(
+        creations=[acls.AclCreation(**one._asdict()) for one in wanted]
+    )
+    session.kafka.call("create all the ACLs", request, 3, lambda response: response.results)
+    rows = [one.row() for one in wanted]
+    output.show(chosen, rows, [*output.table(rows), f"Created {counted(len(rows), 'ACL')}."])
+
+
+def delete(session: Session, chosen: Namespace) -> None:
+    """Delete exactly the ACLs of the preview, even if more have been created since."""
+    if not chosen.principal and not _resources(chosen):
+        raise CommandError("choose the ACLs with --principal, or with a resource such as --topic")
+    found = _matching(session.kafka, chosen)
+    rows, amount = [one.row() for one in found], counted(len(found), "ACL")
+    filters = [
+        acls.DeleteAclsFilter(
+            resource_type_filter=one.resource_type,
+            resource_name_filter=one.resource_name,
+            pattern_type_filter=one.resource_pattern_type,
+            principal_filter=one.principal,
+            host_filter=one.host,
+            operation=one.operation,
+            permission_type=one.permission_type,
+        )
+        for one in found
+    ]
+    if filters:
+        output.confirm(chosen, f"Delete {amount}?", output.table(rows))
+        request = acls.DeleteAclsRequest(filters=filters)
+        session.kafka.call("delete the ACLs", request, 3, lambda response: response.filter_results)
+    output.show(chosen, rows, [*output.table(rows if chosen.yes else []), f"Deleted {amount}."])

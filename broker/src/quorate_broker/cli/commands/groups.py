@@ -1,0 +1,284 @@
+"""`quorate groups`, for classic groups, consumer groups (KIP-848) and share groups.
+
+These commands use the Kafka API, so ACLs on the group and its topics suffice.
+"""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from typing import Any
+
+from quorate_broker.cli import output
+from quorate_broker.cli.connection import offsets
+from quorate_broker.cli.connection.kafka import Kafka, check
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json, counted
+from quorate_broker.errors import ErrorCode
+from quorate_broker.wire import codec, frames
+from quorate_broker.wire.messages import (
+    consumer_group_describe,
+    consumer_protocol,
+    delete_groups,
+    describe_groups,
+    list_groups,
+    offset_commit,
+    offset_fetch,
+    share_group_describe,
+    share_group_offsets,
+)
+
+Offsets = dict[str, dict[int, int]]
+"""A number for each topic and partition."""
+_ABSENT = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
+
+
+def fetch_all(kafka: Kafka) -> list[Json]:
+    """Each broker lists only the groups that it coordinates."""
+
+    def attempt() -> list[Json]:
+        kafka.metadata([])
+        found = {}
+        for node_id, address in kafka.brokers.items():
+            response = kafka.ask(address, list_groups.ListGroupsRequest(), 5)
+            check("list the groups", response)
+            for one in response.groups:
+                found[one.group_id] = {
+                    "name": one.group_id,
+                    "type": one.group_type.lower(),
+                    "state": one.group_state,
+                    "coordinator": node_id,
+                }
+        return [found[name] for name in sorted(found)]
+
+    return kafka.retry(attempt)
+
+
+def list_all(session: Session, chosen: Namespace) -> None:
+    rows = fetch_all(session.kafka)
+    output.show(chosen, rows, output.table(rows, "No groups found."))
+
+
+def _find(kafka: Kafka, name: str) -> tuple[str, Any]:
+    """Return the type and the description of a group, or ("", None) if it does not exist."""
+    for kind, request, version in (
+        ("consumer", consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[name]), 0),
+        ("classic", describe_groups.DescribeGroupsRequest(groups=[name]), 5),
+        ("share", share_group_describe.ShareGroupDescribeRequest(group_ids=[name]), 1),
+    ):
+        (found,) = kafka.call(
+            f"describe group {name!r}",
+            request,
+            version,
+            lambda response: [one for one in response.groups if one.error_code not in _ABSENT],
+            name,
+        ).groups
+        if not found.error_code and found.group_state != "Dead":
+            return kind, found
+    return "", None
+
+
+def _assigned(kind: str, group: Any, member: Any) -> list[tuple[str, int]]:
+    if kind != "classic":
+        topics = member.assignment.topic_partitions
+        return [(one.topic_name, index) for one in topics for index in one.partitions]
+    if group.protocol_type != "consumer":
+        return []
+    try:  # all versions have the same fields after the two bytes of the version
+        found, _ = codec.decode(
+            consumer_protocol.ConsumerProtocolAssignment,
+            0,
+            memoryview(member.member_assignment)[2:],
+        )
+    except frames.WireError:  # the assignment is empty during a rebalance
+        return []
+    return [(one.topic, index) for one in found.assigned_partitions for index in one.partitions]
+
+
+def _partitions(topics: Any) -> list[Any]:
+    return [one for topic in topics for one in topic.partitions]
+
+
+def _committed(kafka: Kafka, name: str, kind: str) -> tuple[Offsets, Offsets]:
+    """Return a group's offsets, and the lag that the coordinator of a share group reports."""
+    request: object = offset_fetch.OffsetFetchRequest(
+        groups=[offset_fetch.OffsetFetchRequestGroup(group_id=name, topics=None)]
+    )
+    if kind == "share":
+        request = share_group_offsets.DescribeShareGroupOffsetsRequest(
+            groups=[share_group_offsets.DescribedGroup(group_id=name, topics=None)]
+        )
+    (found,) = kafka.call(
+        f"read the offsets of group {name!r}",
+        request,
+        1 if kind == "share" else 8,
+        lambda response: [*response.groups, *_partitions(response.groups[0].topics)],
+        name,
+    ).groups
+
+    def collect(topic_field: str, field: str) -> Offsets:
+        return {
+            getattr(topic, topic_field): {
+                one.partition_index: number
+                for one in topic.partitions
+                if (number := getattr(one, field)) >= 0
+            }
+            for topic in found.topics
+        }
+
+    if kind == "share":
+        return collect("topic_name", "start_offset"), collect("topic_name", "lag")
+    return collect("name", "committed_offset"), {}
+
+
+def _ends(kafka: Kafka, topics: set[str]) -> Offsets:
+    """Return the end offsets of the partitions that have a leader and that the user may see."""
+    found = {}
+    for topic in kafka.metadata(sorted(topics)).topics:
+        led = [one.partition_index for one in topic.partitions if one.leader_id >= 0]
+        if topic.name and led:
+            found[topic.name] = offsets.look_up(kafka, topic.name, led, offsets.LATEST)
+    return found
+
+
+def describe(session: Session, chosen: Namespace) -> None:
+    kafka, name = session.kafka, chosen.group
+    kind, group = _find(kafka, name)
+    if group is None:
+        raise CommandError(f"there is no group {name!r}; `quorate groups` lists the groups")
+    committed, lags = _committed(kafka, name, kind)
+    owners: dict[tuple[str, int], list[str]] = {
+        (topic, index): [] for topic, indexes in committed.items() for index in indexes
+    }
+    members, rows = [], []
+    for one in group.members:
+        assigned = _assigned(kind, group, one)
+        for place in assigned:
+            owners.setdefault(place, []).append(one.member_id)
+        members.append(
+            {
+                "member_id": one.member_id,
+                "client_id": one.client_id,
+                "host": one.client_host.removeprefix("/"),
+                "partitions": len(assigned),
+            }
+        )
+    ends, total = _ends(kafka, {topic for topic, _ in owners}), 0
+    for (topic, index), owned_by in sorted(owners.items()):
+        offset, end, lag = (each.get(topic, {}).get(index) for each in (committed, ends, lags))
+        if lag is None and offset is not None and end is not None:
+            lag = max(0, end - offset)
+        total += lag or 0
+        rows.append(
+            {
+                "topic": topic,
+                "partition": index,
+                "offset": offset,
+                "end_offset": end,
+                "lag": lag,
+                "members": owned_by,
+            }
+        )
+    summary = {"name": name, "type": kind, "state": group.group_state, "lag": total}
+    lines = [*output.table([summary]), "", *output.table(rows, "The group has no offsets.")]
+    lines += ["", *output.table(members, "The group has no members.")]
+    output.show(chosen, summary | {"partitions": rows, "members": members}, lines)
+
+
+def reset(session: Session, chosen: Namespace) -> None:
+    if (chosen.to is None) == (chosen.shift is None):
+        raise CommandError("give the new position with either --to or --shift")
+    kafka, name = session.kafka, chosen.group
+    kind, group = _find(kafka, name)
+    if group and group.members and not chosen.dry_run:
+        raise CommandError(
+            f"group {name!r} has {counted(len(group.members), 'member')}: stop its consumers first"
+        )
+    old, _ = _committed(kafka, name, kind)
+    new = {topic: _plan(kafka, chosen, topic, old.get(topic, {})) for topic in chosen.topic or old}
+    rows = [
+        {
+            "topic": topic,
+            "partition": index,
+            "old_offset": old.get(topic, {}).get(index),
+            "new_offset": offset,
+        }
+        for topic in sorted(new)
+        for index, offset in sorted(new[topic].items())
+    ]
+    if not rows:
+        raise CommandError(
+            f"group {name!r} has no offsets to change: check its name, or use --topic with --to"
+        )
+    lines, amount = output.table(rows), counted(len(rows), "offset")
+    if chosen.dry_run:
+        lines.append("Nothing was changed, because of --dry-run.")
+    else:
+        subject = f"{amount} of {'group' if group else 'the new group'} {name}"
+        output.confirm(chosen, f"Set {subject}?", lines)
+        (_commit_shared if kind == "share" else _commit)(kafka, name, new)
+        lines = [*(lines if chosen.yes else []), f"Set {subject}."]
+    output.show(chosen, {"name": name, "applied": not chosen.dry_run, "partitions": rows}, lines)
+
+
+def _plan(kafka: Kafka, chosen: Namespace, topic: str, old: dict[int, int]) -> dict[int, int]:
+    partitions = kafka.partitions(topic, chosen.partition)
+    if not chosen.topic or chosen.to is None:
+        partitions = [index for index in partitions if index in old]
+    ends = offsets.look_up(kafka, topic, partitions, offsets.LATEST)
+    if chosen.to is not None:
+        return offsets.resolve(kafka, topic, chosen.to, ends)
+    return offsets.clamp(kafka, topic, {index: old[index] + chosen.shift for index in ends}, ends)
+
+
+def _commit(kafka: Kafka, name: str, new: Offsets) -> None:
+    topics = [
+        offset_commit.OffsetCommitRequestTopic(
+            name=topic,
+            partitions=[
+                offset_commit.OffsetCommitRequestPartition(
+                    partition_index=index, committed_offset=offset
+                )
+                for index, offset in new[topic].items()
+            ],
+        )
+        for topic in new
+    ]
+    request = offset_commit.OffsetCommitRequest(group_id=name, topics=topics)
+    kafka.call(
+        f"set all offsets of group {name!r}",
+        request,
+        8,
+        lambda response: _partitions(response.topics),
+        name,
+    )
+
+
+def _commit_shared(kafka: Kafka, name: str, new: Offsets) -> None:
+    topics = [
+        share_group_offsets.AlteredTopic(
+            topic_name=topic,
+            partitions=[
+                share_group_offsets.AlteredPartition(partition_index=index, start_offset=offset)
+                for index, offset in new[topic].items()
+            ],
+        )
+        for topic in new
+    ]
+    request = share_group_offsets.AlterShareGroupOffsetsRequest(group_id=name, topics=topics)
+    kafka.call(
+        f"set all offsets of group {name!r}",
+        request,
+        0,
+        lambda response: [response, *_partitions(response.responses)],
+        name,
+    )
+
+
+def delete(session: Session, chosen: Namespace) -> None:
+    name = chosen.group
+    output.confirm(chosen, f"Delete group {name} and its offsets?")
+    request = delete_groups.DeleteGroupsRequest(groups_names=[name])
+    session.kafka.call(
+        f"delete group {name!r}", request, 2, lambda response: response.results, name
+    )
+    output.show(chosen, {"name": name, "deleted": True}, [f"Deleted group {name}."])

@@ -1,0 +1,165 @@
+"""`quorate topics`. These commands use the Kafka API, so ACLs on single topics suffice."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from quorate_broker.cli import output
+from quorate_broker.cli.connection import offsets
+from quorate_broker.cli.connection.kafka import BROKER_TIMEOUT_MS, Kafka
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json, counted
+from quorate_broker.errors import ErrorCode
+from quorate_broker.wire.messages import (
+    create_partitions,
+    create_topics,
+    delete_topics,
+    describe_configs,
+)
+from quorate_broker.wire.messages import incremental_alter_configs as alter_configs
+
+_TOPIC_RESOURCE = 2
+_SET, _DELETE = 0, 1
+_SOURCES = {1: "topic", 2: "broker", 3: "cluster", 4: "broker"}
+
+
+def list_all(session: Session, chosen: Namespace) -> None:
+    rows = [
+        {
+            "name": topic.name,
+            "partitions": len(topic.partitions),
+            "replicas": min((len(one.replica_nodes) for one in topic.partitions), default=0),
+            "leaderless": sum(one.leader_id < 0 for one in topic.partitions),
+            "under_replicated": sum(
+                len(one.isr_nodes) < len(one.replica_nodes) for one in topic.partitions
+            ),
+        }
+        for topic in sorted(session.kafka.metadata().topics, key=lambda one: one.name or "")
+        if chosen.internal or not topic.is_internal
+    ]
+    empty = "No topics found. Create one with `quorate topics create NAME`."
+    output.show(chosen, rows, output.table(rows, empty))
+
+
+def describe(session: Session, chosen: Namespace) -> None:
+    kafka, name = session.kafka, chosen.topic
+    partitions = kafka.topic(name)
+    led = [one.partition_index for one in partitions if one.leader_id >= 0]
+    starts = offsets.look_up(kafka, name, led, offsets.EARLIEST)
+    ends = offsets.look_up(kafka, name, led, offsets.LATEST)
+    rows = [
+        {
+            "partition": one.partition_index,
+            "leader": one.leader_id if one.leader_id >= 0 else None,
+            "epoch": one.leader_epoch,
+            "replicas": list(one.replica_nodes),
+            "in_sync": list(one.isr_nodes),
+            "start_offset": starts.get(one.partition_index),
+            "end_offset": ends.get(one.partition_index),
+        }
+        for one in partitions
+    ]
+    settings = _settings(kafka, name, chosen.all_settings)
+    below = ["Reading the settings requires the permission describe-configs on the topic."]
+    if settings is not None:
+        below = output.table(settings, "The topic overrides no settings (see --all-settings).")
+    result = {"name": name, "partitions": rows, "settings": settings}
+    output.show(chosen, result, [*output.table(rows), "", *below])
+
+
+def _settings(kafka: Kafka, name: str, everything: bool) -> list[Json] | None:
+    """Return the settings, the topic's own first, or None if the user may not read them."""
+    resource = describe_configs.DescribeConfigsResource(
+        resource_type=_TOPIC_RESOURCE, resource_name=name
+    )
+    denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    (found,) = kafka.call(
+        f"read the settings of topic {name!r}",
+        describe_configs.DescribeConfigsRequest(resources=[resource]),
+        4,
+        lambda response: [one for one in response.results if one.error_code != denied],
+    ).results
+    if found.error_code:
+        return None
+    rows = [
+        {
+            "setting": one.name,
+            "value": one.value,
+            "source": _SOURCES.get(one.config_source, "default"),
+        }
+        for one in sorted(found.configs, key=lambda one: (one.config_source, one.name))
+    ]
+    return [one for one in rows if everything or one["source"] == "topic"]
+
+
+def create(session: Session, chosen: Namespace) -> None:
+    name = chosen.topic
+    topic = create_topics.CreatableTopic(
+        name=name,
+        num_partitions=chosen.partitions or -1,
+        replication_factor=chosen.replicas or -1,
+        configs=[
+            create_topics.CreatableTopicConfig(name=key, value=value) for key, value in chosen.set
+        ],
+    )
+    accepted = ErrorCode.TOPIC_ALREADY_EXISTS if chosen.if_not_exists else ErrorCode.NONE
+    (made,) = session.kafka.call(
+        f"create topic {name!r}",
+        create_topics.CreateTopicsRequest(topics=[topic], timeout_ms=BROKER_TIMEOUT_MS),
+        5,
+        lambda response: [one for one in response.topics if one.error_code != accepted],
+    ).topics
+    text = f"Topic {name} already exists" if made.error_code else f"Created topic {name}"
+    if made.num_partitions > 0:
+        text += f" with {counted(made.num_partitions, 'partition')}"
+        text += f" and {counted(made.replication_factor, 'replica')}"
+    output.show(chosen, {"name": name, "created": not made.error_code}, [f"{text}."])
+
+
+def alter(session: Session, chosen: Namespace) -> None:
+    changes = [
+        alter_configs.IncrementalAlterableConfig(
+            name=key, config_operation=_DELETE if value is None else _SET, value=value
+        )
+        for key, value in [*chosen.set, *((key, None) for key in chosen.unset)]
+    ]
+    if not changes and not chosen.partitions:
+        raise CommandError("there is nothing to change: add --set, --unset or --partitions")
+    kafka, name = session.kafka, chosen.topic
+    count = len(kafka.topic(name))
+    wanted = chosen.partitions or count
+    if wanted < count:
+        raise CommandError(f"partitions cannot be removed: --partitions must be at least {count}")
+    if changes:
+        resource = alter_configs.IncrementalAlterConfigsResource(
+            resource_type=_TOPIC_RESOURCE, resource_name=name, configs=changes
+        )
+        request = alter_configs.IncrementalAlterConfigsRequest(resources=[resource])
+        kafka.call(f"change topic {name!r}", request, 1, lambda response: response.responses)
+    if wanted > count:
+        growth = create_partitions.CreatePartitionsRequest(
+            topics=[create_partitions.CreatePartitionsTopic(name=name, count=wanted)],
+            timeout_ms=BROKER_TIMEOUT_MS,
+        )
+        what = f"add partitions to topic {name!r}" + (
+            " after changing its settings" if changes else ""
+        )
+        kafka.call(what, growth, 2, lambda response: response.results)
+    result = {"name": name, "partitions": wanted, "set": dict(chosen.set), "unset": chosen.unset}
+    output.show(chosen, result, [f"Changed topic {name}."])
+
+
+def delete(session: Session, chosen: Namespace) -> None:
+    kafka, name = session.kafka, chosen.topic
+    output.confirm(
+        chosen, f"Delete topic {name} with {counted(len(kafka.topic(name)), 'partition')}?"
+    )
+    gone = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION  # the response to an earlier attempt was lost
+    kafka.call(
+        f"delete topic {name!r}",
+        delete_topics.DeleteTopicsRequest(topic_names=[name], timeout_ms=BROKER_TIMEOUT_MS),
+        5,
+        lambda response: [one for one in response.responses if one.error_code != gone],
+    )
+    text = f"Deleted topic {name}. `quorate topics deleted` lists the topics that can be restored."
+    output.show(chosen, {"name": name, "deleted": True}, [text])

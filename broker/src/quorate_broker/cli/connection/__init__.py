@@ -1,0 +1,1 @@
+"""Finds a cluster and sends requests to it, for the `quorate` command. Read next: `session`."""

@@ -1,0 +1,192 @@
+"""Reaches the brokers of a BrokerCluster through the user's own kubectl.
+
+Each broker that a command needs gets a `kubectl port-forward`, so the command works wherever
+kubectl works. Clients keep using the advertised addresses, and verify certificates against them.
+The names of the Kubernetes objects are those in docs/reference/objects.md.
+"""
+
+from __future__ import annotations
+
+import base64
+import functools
+import json
+import os
+import pathlib
+import re
+import ssl
+import subprocess
+import tempfile
+import threading
+import time
+
+from quorate_broker.cli.connection import target
+from quorate_broker.cli.connection.profile import Profile
+from quorate_broker.cli.connection.target import Address, Login, Target
+from quorate_broker.cli.output import CommandError, Json
+
+POLL_S = 0.02
+MAX_OUTPUT_BYTES = 16 * 1024
+_CREDENTIALS = {
+    "none": "no credentials",
+    "scram": "--broker-user or --user",
+    "tls": "--broker-user or --cert",
+    "oauth": "--token-file",
+}
+
+
+class BrokerCluster:
+    """A BrokerCluster resource, and the ports that are forwarded to its pods."""
+
+    def __init__(self, profile: Profile, login: Login, timeout_s: float) -> None:
+        self._profile, self._login, self._timeout_s = profile, login, timeout_s
+        flags = {"namespace": profile.namespace, "context": profile.context}
+        self._kubectl = ["kubectl", *(f"--{key}={one}" for key, one in flags.items() if one)]
+        self._lock = threading.Lock()
+        self._processes: list[subprocess.Popen[bytes]] = []
+        self._forwarded: dict[tuple[int, int], tuple[subprocess.Popen[bytes], Address]] = {}
+        self._resource = self._get("brokerclusters.quorate.dev", profile.cluster)
+        self._user = self._read_user(profile.broker_user) if profile.broker_user else {}
+        if "password" in self._user:
+            self._login = Login(*(self._user[key].decode() for key in ("username", "password")))
+
+    def close(self) -> None:
+        for process in self._processes:
+            process.kill()
+            process.wait()
+
+    def kafka_target(self) -> Target:
+        listeners = self._resource["spec"]["listeners"]
+        listener = choose_listener(listeners, self._profile.listener, self._authentication)
+        reported = self._resource.get("status", {}).get("listeners", [])
+        known = {one["name"]: one.get("addresses", []) for one in reported}.get(listener["name"])
+        if not known:
+            raise CommandError(
+                f"listener {listener['name']} has no addresses yet; "
+                f"`kubectl quorate explain {self._profile.cluster}` shows why"
+            )
+        addresses, tls = target.parse_addresses(",".join(known), listener["port"]), None
+        if listener.get("tls"):
+            authority = b"" if self._profile.cacert else self._user.get("ca.crt", b"")
+            if not (authority or self._profile.cacert or listener.get("certificate")):
+                authority = self._read_authority()
+            tls = self._load_tls(authority, self._user, "user")
+        return self._target(addresses, tls, listener["port"])
+
+    def admin_target(self) -> Target:
+        """Without credentials, the operator's certificate is used, as by `kubectl quorate`."""
+        name, spec, tls = self._profile.cluster, self._resource["spec"], None
+        domain = f"{name}-brokers.{self._resource['metadata']['namespace']}.svc"
+        hosts = [f"{name}-broker-{ordinal}.{domain}" for ordinal in range(spec["replicas"])]
+        if spec.get("tls", {}).get("enabled"):
+            if self._authentication == "none":
+                secret = self._read_secret(f"{name}-operator")
+                tls = self._load_tls(secret["ca.crt"], secret, "tls")
+            else:
+                tls = self._load_tls(self._read_authority(), self._user, "user")
+        return self._target(
+            [Address(one, target.ADMIN_PORT) for one in hosts], tls, target.ADMIN_PORT
+        )
+
+    def _target(self, addresses: list[Address], tls: ssl.SSLContext | None, port: int) -> Target:
+        forward = functools.partial(self._forward, tuple(addresses), port)
+        return Target(addresses, tls, self._login, forward)
+
+    @property
+    def _authentication(self) -> str:
+        """The type of listener that the credentials are for."""
+        if self._login.user:
+            return "scram"
+        if self._login.token_file:
+            return "oauth"
+        return "tls" if self._profile.cert or "user.crt" in self._user else "none"
+
+    def _load_tls(self, authority: bytes, secret: dict[str, bytes], stem: str) -> ssl.SSLContext:
+        """Python loads keys only from files, so they are briefly kept in a private directory."""
+        identity = b"\n".join(secret.get(f"{stem}.{kind}", b"") for kind in ("key", "crt"))
+        files: Json = {}
+        with tempfile.TemporaryDirectory() as folder:
+            for option, content in (("cacert", authority), ("cert", identity)):
+                if content.strip():
+                    files[option] = os.path.join(folder, option)
+                    pathlib.Path(files[option]).write_bytes(content)
+            return target.load_tls(self._profile._replace(**files))
+
+    def _read_authority(self) -> bytes:
+        return str(self._get("configmap", f"{self._profile.cluster}-ca")["data"]["ca.crt"]).encode()
+
+    def _read_user(self, name: str) -> dict[str, bytes]:
+        binding = self._get("brokerusers.quorate.dev", name).get("status", {}).get("binding")
+        if not binding:
+            raise CommandError(
+                f"BrokerUser {name} has no Secret yet; see `kubectl describe brokeruser {name}`"
+            )
+        return self._read_secret(binding["name"])
+
+    def _read_secret(self, name: str) -> dict[str, bytes]:
+        data = self._get("secret", name).get("data", {})
+        return {key: base64.b64decode(value) for key, value in data.items()}
+
+    def _get(self, kind: str, name: str) -> Json:
+        words = [*self._kubectl, "get", f"{kind}/{name}", "--output=json"]
+        try:
+            done = subprocess.run(
+                words, stdin=subprocess.DEVNULL, capture_output=True, timeout=self._timeout_s
+            )
+        except OSError as error:
+            raise CommandError(
+                f"cannot run kubectl: {error.strerror}; install it, or use --brokers"
+            ) from None
+        except subprocess.TimeoutExpired:
+            raise CommandError(
+                f"kubectl did not respond within {self._timeout_s} s; check --context"
+            ) from None
+        if done.returncode:
+            raise CommandError(
+                f"cannot read {kind}/{name}: {_last_line(done.stderr)}; "
+                "check the name, --namespace, --context and your permissions"
+            )
+        found: Json = json.loads(done.stdout)
+        return found
+
+    def _forward(self, addresses: tuple[Address, ...], port: int, address: Address) -> Address:
+        """`addresses` is in the order of the pods. A pod's own name also identifies it."""
+        named = re.match(rf"{re.escape(self._profile.cluster)}-broker-([0-9]+)\.", address.host)
+        if not named and address not in addresses:
+            raise ConnectionError("the status of the BrokerCluster does not list this address")
+        key = (int(named[1]) if named else addresses.index(address), port)
+        with self._lock:
+            if key not in self._forwarded or self._forwarded[key][0].poll() is not None:
+                self._forwarded[key] = self._start_forwarding(*key)
+            return self._forwarded[key][1]
+
+    def _start_forwarding(self, ordinal: int, port: int) -> tuple[subprocess.Popen[bytes], Address]:
+        pod = f"pod/{self._profile.cluster}-broker-{ordinal}"
+        words = [*self._kubectl, "port-forward", "--address=127.0.0.1", pod, f":{port}"]
+        # kubectl prints a line for each connection, which would eventually fill a pipe.
+        with tempfile.TemporaryFile() as log:
+            process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self._processes = [process, *(one for one in self._processes if one.poll() is None)]
+            for _ in range(round(self._timeout_s / POLL_S)):
+                has_ended = process.poll() is not None
+                printed = os.pread(log.fileno(), MAX_OUTPUT_BYTES, 0)
+                if found := re.search(rb"Forwarding from 127\.0\.0\.1:(\d+) ", printed):
+                    return process, Address("127.0.0.1", int(found[1]))
+                if has_ended:
+                    raise ConnectionError(f"kubectl port-forward: {_last_line(printed)}")
+                time.sleep(POLL_S)
+        process.kill()
+        raise ConnectionError(f"kubectl port-forward opened no port in {self._timeout_s} s")
+
+
+def choose_listener(listeners: list[Json], name: str, authentication: str) -> Json:
+    """Return the named listener, or one with that authentication, preferably an internal one."""
+    kinds = {one["name"]: one.get("authentication", {}).get("type", "none") for one in listeners}
+    for one in sorted(listeners, key=lambda one: one.get("type", "internal") != "internal"):
+        if name in ("", one["name"]) and kinds[one["name"]] == authentication:
+            return one
+    offered = ", ".join(f"{key} takes {_CREDENTIALS[kind]}" for key, kind in kinds.items())
+    raise CommandError(f"no listener of the BrokerCluster fits the options: {offered}")
+
+
+def _last_line(printed: bytes) -> str:
+    return printed.decode(errors="replace").strip().rpartition("\n")[2]

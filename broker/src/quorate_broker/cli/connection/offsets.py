@@ -1,0 +1,56 @@
+"""Looks up the offsets that correspond to a position, such as the end of a topic or a time."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+from quorate_broker.cli.connection.kafka import Kafka
+from quorate_broker.cli.connection.target import Address
+from quorate_broker.cli.values import Position
+from quorate_broker.clock import SystemClock
+from quorate_broker.wire.messages import list_offsets
+
+LATEST, EARLIEST = -1, -2
+
+
+def look_up(
+    kafka: Kafka, topic: str, partitions: Collection[int], timestamp: int, committed: bool = False
+) -> dict[int, int]:
+    """Return an offset for each partition. With `committed`, an open transaction ends the log."""
+
+    def send(leader: Address, indexes: list[int]) -> dict[int, Any]:
+        wanted = [
+            list_offsets.ListOffsetsPartition(partition_index=index, timestamp=timestamp)
+            for index in indexes
+        ]
+        request = list_offsets.ListOffsetsRequest(
+            replica_id=-1,
+            isolation_level=int(committed),
+            topics=[list_offsets.ListOffsetsTopic(name=topic, partitions=wanted)],
+        )
+        (found,) = kafka.ask(leader, request, 6).topics
+        return {one.partition_index: one for one in found.partitions}
+
+    results = kafka.call_leaders(f"read the offsets of topic {topic!r}", topic, partitions, send)
+    return {index: one.offset for index, one in results.items()}
+
+
+def resolve(kafka: Kafka, topic: str, position: Position, ends: dict[int, int]) -> dict[int, int]:
+    """Return the offset of `position` in each partition of `ends`."""
+    kind, number = position
+    if kind == "offset":
+        wanted = dict.fromkeys(ends, number)
+    elif kind == "before_end":
+        wanted = {index: end - number for index, end in ends.items()}
+    else:
+        at_ms = number if kind == "time" else SystemClock().wall_ms() - number
+        found = look_up(kafka, topic, ends, max(0, at_ms))
+        wanted = {index: ends[index] if offset < 0 else offset for index, offset in found.items()}
+    return clamp(kafka, topic, wanted, ends)
+
+
+def clamp(kafka: Kafka, topic: str, wanted: dict[int, int], ends: dict[int, int]) -> dict[int, int]:
+    """Replace an offset outside its partition with the partition's start or end."""
+    starts = look_up(kafka, topic, wanted, EARLIEST)
+    return {index: max(starts[index], min(offset, ends[index])) for index, offset in wanted.items()}

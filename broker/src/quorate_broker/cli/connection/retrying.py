@@ -1,0 +1,37 @@
+"""Repeats a request of `quorate` while the cluster elects a leader or a broker restarts."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+from quorate_broker.cli import output
+from quorate_broker.clock import SystemClock
+
+T = TypeVar("T")
+FIRST_PAUSE_S = 0.05
+LONGEST_PAUSE_S = 1.0
+
+
+class TemporaryError(output.CommandError):
+    """The same request may succeed later."""
+
+
+def retry(attempt: Callable[[], T], timeout_s: float) -> T:
+    """Call `attempt` until it raises no TemporaryError. Raises CommandError after the timeout."""
+    clock, pause_s = SystemClock(), FIRST_PAUSE_S
+    end_ms = clock.monotonic_ms() + timeout_s * 1000
+    with output.progress() as report:
+        while True:
+            try:
+                return attempt()
+            except TemporaryError as error:
+                if clock.monotonic_ms() >= end_ms:
+                    raise output.CommandError(
+                        f"gave up after {timeout_s} s: {error}; "
+                        "check the cluster with `quorate status`, or raise --timeout"
+                    ) from None
+                report(f"Retrying: {error}")
+            time.sleep(pause_s)
+            pause_s = min(2 * pause_s, LONGEST_PAUSE_S)

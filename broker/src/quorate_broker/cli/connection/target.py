@@ -1,0 +1,140 @@
+"""The addresses, TLS context and credentials with which `quorate` reaches one API of a cluster."""
+
+from __future__ import annotations
+
+import getpass
+import json
+import os
+import ssl
+import sys
+import urllib.parse
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from quorate_broker.cli.connection.profile import Profile
+from quorate_broker.cli.output import CommandError, escape
+
+KAFKA_PORT = 9092
+ADMIN_PORT = 9644
+MAX_SECRET_BYTES = 64 * 1024
+
+
+class Address(NamedTuple):
+    """A host and a port."""
+
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """A user with a password, a file with a token, or neither."""
+
+    user: str = ""
+    password: str = field(default="", repr=False)
+    mechanism: str = ""
+    token_file: str = ""
+
+    def read_token(self) -> str:
+        """Read the token for each connection, because its issuer replaces it regularly."""
+        token = read_secret(self.token_file).strip() if self.token_file else ""
+        if not (token.isascii() and token.isprintable()):
+            raise CommandError(f"{self.token_file} must contain only a token, which is ASCII text")
+        return token
+
+
+class Target(NamedTuple):
+    """The Kafka API or the Admin API of a cluster."""
+
+    addresses: list[Address]
+    tls: ssl.SSLContext | None
+    login: Login
+    forward: Callable[[Address], Address] | None = None
+    """Returns the local address that leads to a broker's address. Raises OSError."""
+
+
+def kafka_target(profile: Profile, login: Login) -> Target:
+    if profile.admin and not profile.brokers:
+        raise CommandError("this command uses the Kafka API: give its address with --brokers")
+    addresses = parse_addresses(profile.brokers or "127.0.0.1", KAFKA_PORT)
+    return Target(addresses, load_tls(profile) if profile.uses_tls else None, login)
+
+
+def admin_target(profile: Profile, login: Login) -> Target:
+    if profile.admin:
+        addresses = parse_addresses(profile.admin, ADMIN_PORT)
+    else:
+        brokers = parse_addresses(profile.brokers or "127.0.0.1", KAFKA_PORT)
+        addresses = list(dict.fromkeys(Address(one.host, ADMIN_PORT) for one in brokers))
+    urls = profile.admin.lower()
+    uses_tls = "https://" in urls or (profile.uses_tls and "http://" not in urls)
+    return Target(addresses, load_tls(profile) if uses_tls else None, login)
+
+
+def parse_addresses(text: str, default_port: int) -> list[Address]:
+    found = []
+    for part in map(str.strip, text.split(",")):
+        try:
+            url = urllib.parse.urlsplit(part if "//" in part else f"//{part}")
+            if not url.hostname or not url.hostname.encode("idna"):
+                raise ValueError(part)
+            found.append(Address(url.hostname, url.port or default_port))
+        except ValueError:
+            raise CommandError(
+                f"{part!r} is not an address: write HOST:PORT or [IPV6]:PORT"
+            ) from None
+    return found
+
+
+def load_tls(profile: Profile) -> ssl.SSLContext:
+    from quorate_broker.config.tls_files import TlsFiles
+    from quorate_broker.tcp.certificates import client_context
+
+    try:
+        return client_context(
+            TlsFiles(keystore=profile.cert, key=profile.cert_key, truststore=profile.cacert)
+        )
+    except OSError as error:
+        raise CommandError(f"{error}; check --cacert, --cert and --cert-key") from None
+
+
+def read_login(profile: Profile, may_prompt: bool) -> Login:
+    if not profile.user:
+        return Login(token_file=profile.token_file)
+    password = os.environ.get("QUORATECLI_PASSWORD", "")
+    if profile.password_file:
+        password = read_secret(profile.password_file)
+    if not password and may_prompt:
+        password = prompt(f"Password of {profile.user}: ")
+    if not password:
+        raise CommandError(
+            f"user {profile.user!r} needs a password: use --password-file or QUORATECLI_PASSWORD"
+        )
+    return Login(profile.user, password, profile.mechanism)
+
+
+def prompt(question: str) -> str:
+    """Ask for a password. Returns the empty string if there is no terminal."""
+    try:
+        return getpass.getpass(escape(question)) if sys.stderr.isatty() else ""
+    except EOFError:
+        return ""
+
+
+def read_secret(path: str) -> str:
+    """Return the only line of a file in any Unicode encoding, or of standard input for "-"."""
+    try:
+        with open(0 if path == "-" else path, "rb", closefd=path != "-") as file:
+            data = file.read(MAX_SECRET_BYTES + 1)
+        text = data.decode(json.detect_encoding(data)).strip("\r\n")
+    except OSError as error:
+        raise CommandError(f"cannot read {path}: {error.strerror}") from None
+    except UnicodeError:
+        raise CommandError(f"cannot read {path}: save it as UTF-8") from None
+    if not text or "\n" in text or len(data) > MAX_SECRET_BYTES:
+        raise CommandError(f"{path} must contain one line of at most {MAX_SECRET_BYTES} bytes")
+    return text

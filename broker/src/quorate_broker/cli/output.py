@@ -1,0 +1,124 @@
+"""Prints the tables, JSON, questions and progress of the `quorate` command.
+
+Results go to standard output, and everything else to standard error. Clients choose names, keys and
+values, so all text passes through `escape` before it reaches a terminal.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import shutil
+import sys
+import unicodedata
+from argparse import Namespace
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
+
+from quorate_broker.clock import SystemClock
+
+Json = dict[str, Any]
+PROGRESS_MS = 200
+LOGGED_PROGRESS_MS = 5_000
+
+
+class CommandError(Exception):
+    """The command failed. The message says why, and what the user can do."""
+
+
+def escape(text: str) -> str:
+    """Replace control characters and other invisible characters with backslash escapes."""
+    if text.isprintable():
+        return text
+    return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in text)
+
+
+def counted(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def size(count: float) -> str:
+    """Format a number of bytes."""
+    for unit in ("KiB", "MiB", "GiB"):
+        count /= 1024
+        if count < 1024:
+            return f"{count:.1f} {unit}"
+    return f"{count / 1024:.1f} TiB"
+
+
+def table(rows: Sequence[Json], empty: str = "") -> list[str]:
+    """Align the rows under their keys. Without rows, the result is the sentence `empty`."""
+    if not rows:
+        return [empty] if empty else []
+    cells = [[name.upper().replace("_", "-") for name in rows[0]]]
+    cells += [[_cell(value) for value in row.values()] for row in rows]
+    widths = [max(map(_width, column)) for column in zip(*cells, strict=True)]
+    return [
+        "  ".join(one + " " * (widths[at] - _width(one)) for at, one in enumerate(row)).rstrip()
+        for row in cells
+    ]
+
+
+def _cell(value: object) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, list):
+        value = ",".join(map(str, value))
+    return "-" if value is None or value == "" else escape(str(value))
+
+
+def _width(text: str) -> int:
+    """The number of terminal columns that the text takes."""
+    if text.isascii():
+        return len(text)
+    spacing = (one for one in text if not unicodedata.combining(one))
+    return sum(2 if unicodedata.east_asian_width(one) in "WF" else 1 for one in spacing)
+
+
+def show(chosen: Namespace, value: object, lines: Iterable[str]) -> None:
+    """Print a result: `value` with `-o json`, and otherwise `lines`."""
+    if chosen.output == "json":
+        sys.stdout.write(json.dumps(value, indent=2) + "\n")
+    else:
+        sys.stdout.writelines(escape(line) + "\n" for line in lines)
+
+
+def note(*lines: str) -> None:
+    sys.stderr.writelines(escape(line) + "\n" for line in lines)
+
+
+def confirm(chosen: Namespace, question: str, preview: Sequence[str] = ()) -> None:
+    """Raise CommandError unless the user agrees, or has given --yes."""
+    if chosen.yes:
+        return
+    note(*preview)
+    if sys.stdin is None or not sys.stdin.isatty():
+        raise CommandError(f"{question} Add --yes to confirm. Nothing was changed.")
+    sys.stderr.write(f"{escape(question)} [y/N] ")
+    sys.stderr.flush()
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise CommandError("nothing was changed")
+
+
+@contextlib.contextmanager
+def progress() -> Iterator[Callable[[str], None]]:
+    """Yield a function that reports progress: in place on a terminal, and otherwise as an
+    occasional line. Work that ends quickly prints nothing."""
+    clock, is_terminal = SystemClock(), sys.stderr.isatty()
+    began_ms = shown_ms = clock.monotonic_ms()
+
+    def report(text: str) -> None:
+        nonlocal shown_ms
+        if clock.monotonic_ms() - shown_ms < (PROGRESS_MS if is_terminal else LOGGED_PROGRESS_MS):
+            return
+        shown_ms = clock.monotonic_ms()
+        line = escape(f"[{(shown_ms - began_ms) // 1000} s] {text}")
+        columns = shutil.get_terminal_size().columns - 1
+        sys.stderr.write(f"\r{line[:columns]}\x1b[K" if is_terminal else f"{line}\n")
+        sys.stderr.flush()
+
+    try:
+        yield report
+    finally:
+        if is_terminal and shown_ms != began_ms:
+            sys.stderr.write("\r\x1b[K")

@@ -1,0 +1,210 @@
+"""Converts between records and the text that `quorate produce` reads and `quorate consume` prints.
+
+Byte order marks, line endings and blank lines are not part of a record. Everything else is kept:
+a JSON line is validated but not reformatted, so its numbers keep their digits. Input that would
+need a guess is rejected with its line number. This module does no I/O.
+"""
+
+from __future__ import annotations
+
+import base64
+import codecs
+import io
+import json
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple, NoReturn
+
+from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.wire.records import Headers, Record
+
+MAX_LINE = 16 * 1024 * 1024
+_MARKS = {
+    codecs.BOM_UTF32_LE: "utf-32-le",
+    codecs.BOM_UTF32_BE: "utf-32-be",
+    codecs.BOM_UTF16_LE: "utf-16-le",
+    codecs.BOM_UTF16_BE: "utf-16-be",
+    codecs.BOM_UTF8: "utf-8",
+}
+_FIELDS = {"key", "key_base64", "value", "value_base64", "headers"}
+_IGNORED_FIELDS = {"topic", "partition", "offset", "timestamp"}
+_INVALID = "\udcff"
+"""Stands for undecodable bytes until the number of their line is known."""
+
+
+def _mark_invalid(error: UnicodeError) -> tuple[str, int]:
+    assert isinstance(error, UnicodeDecodeError)
+    return _INVALID, error.end
+
+
+codecs.register_error("quorate-mark", _mark_invalid)
+
+
+class Layout(NamedTuple):
+    """The options of `quorate produce` that describe its input."""
+
+    form: str = "lines"
+    encoding: str = "utf-8"
+    key: str | None = None
+    key_field: str | None = None
+    key_separator: str | None = None
+    headers: Headers = ()
+
+
+def read(chunks: Iterable[bytes], layout: Layout) -> Iterator[list[Record]]:
+    """Yield the records of the lines that each chunk completes.
+
+    An invalid line raises CommandError, after all records before it have been yielded.
+    """
+    is_raw = layout.form == "raw"
+    texts = (
+        (one.decode("latin-1") for one in chunks) if is_raw else _decode(chunks, layout.encoding)
+    )
+    number = 0
+    for lines in _split(texts):
+        records = []
+        for line in lines:
+            number += 1
+            try:
+                if record := _parse(line, layout):
+                    records.append(record)
+            except ValueError as error:
+                yield records
+                raise CommandError(f"line {number} ({line[:40]!r}): {error}") from None
+        yield records
+
+
+def _decode(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
+    """Decode the input, and translate CRLF and CR to LF."""
+    rest, head = iter(chunks), b""
+    for chunk in rest:
+        head += chunk
+        if not any(mark.startswith(head) for mark in _MARKS):
+            break
+    if head.startswith(b"\x1f\x8b"):
+        raise CommandError("the input is compressed with gzip: pipe it through `zcat`")
+    encoding = next((name for mark, name in _MARKS.items() if head.startswith(mark)), encoding)
+    decoder = io.IncrementalNewlineDecoder(
+        codecs.getincrementaldecoder(encoding)("quorate-mark"), translate=True
+    )
+    try:
+        yield decoder.decode(head)
+        yield from map(decoder.decode, rest)
+        yield decoder.decode(b"", final=True)
+    except UnicodeError as error:
+        raise CommandError(f"the input is not {encoding}: {error}; correct --encoding") from None
+
+
+def _split(texts: Iterable[str]) -> Iterator[list[str]]:
+    rest = ""
+    for text in texts:
+        *lines, rest = (rest + text).split("\n")
+        yield lines
+        if len(rest) > MAX_LINE:
+            break  # `_parse` rejects this line
+    if rest:
+        yield [rest]
+
+
+def _parse(line: str, layout: Layout) -> Record | None:
+    if len(line) > MAX_LINE:
+        raise ValueError(
+            f"it has more than {MAX_LINE:,} characters; put each record on its own line"
+        )
+    key = layout.key
+    if layout.form == "raw":
+        return Record(_encode(key), line.encode("latin-1"), layout.headers)
+    if _INVALID in line or "\0" in line:
+        raise ValueError(
+            f"it is not {layout.encoding} text; name the encoding, such as --encoding cp1252 or "
+            "--encoding utf-16-le, or send the bytes unchanged with --format raw"
+        )
+    line = line.lstrip("\ufeff")  # concatenated files have a byte order mark each
+    if line.strip() in ("", "\x1a"):  # Windows' `copy` ends a file with Ctrl-Z
+        return None
+    if layout.key_separator:
+        key, found, line = line.partition(layout.key_separator)
+        if not found:
+            raise ValueError(f"it does not contain the --key-separator {layout.key_separator!r}")
+    if layout.form == "records":
+        return _from_json(_load(line.strip(), _DECODER), layout)
+    if layout.form == "jsonl":
+        line = line.strip()
+        document = _load(line, _NUMBERS_AS_TEXT)
+        key = _key_of(document, layout.key_field) if layout.key_field else key
+    return Record(_encode(key), line.encode(), layout.headers)
+
+
+def _key_of(document: Any, field: str) -> str:
+    key = document.get(field) if isinstance(document, dict) else None
+    if not isinstance(key, str):
+        raise ValueError(f"it has no string or number in the --key-field {field!r}")
+    return key
+
+
+def _encode(text: str | None) -> bytes | None:
+    return None if text is None else text.encode()
+
+
+def _reject_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} is not valid JSON; write null, or use --format lines")
+
+
+_DECODER = json.JSONDecoder()
+_NUMBERS_AS_TEXT = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=_reject_constant)
+
+
+def _load(line: str, decoder: json.JSONDecoder) -> Any:
+    try:
+        return decoder.decode(line)
+    except RecursionError:
+        raise ValueError("the JSON is nested too deeply; use --format lines") from None
+    except json.JSONDecodeError as error:
+        raise ValueError(
+            f"invalid JSON at column {error.colno}: {error.msg}; each line must be one JSON value "
+            "(`jq -c .` converts indented JSON, and `jq -c '.[]'` an array)"
+        ) from None
+
+
+def _from_json(document: Any, layout: Layout) -> Record:
+    if not isinstance(document, dict) or not document.keys() & {"value", "value_base64"}:
+        raise ValueError('it has no field "value"; to send the whole line, use --format jsonl')
+    if unknown := document.keys() - _FIELDS - _IGNORED_FIELDS:
+        raise ValueError(f"the field {min(unknown)!r} is unknown; use key, value and headers")
+    listed = document.get("headers") or []
+    if not isinstance(listed, list) or not all(
+        isinstance(one, dict) and isinstance(one.get("key"), str) for one in listed
+    ):
+        raise ValueError('"headers" must be a list such as [{"key": "a", "value": "b"}]')
+    # Encoding the name here rejects unpaired surrogates while the line number is known.
+    headers = tuple((one["key"].encode().decode(), _read_field(one, "value")) for one in listed)
+    key = _encode(layout.key) or _read_field(document, "key")
+    return Record(key, _read_field(document, "value"), headers + layout.headers)
+
+
+def _read_field(document: Json, name: str) -> bytes | None:
+    field = f"{name}_base64" if f"{name}_base64" in document else name
+    text = document.get(field)
+    if text is None:
+        return None
+    if not isinstance(text, str):
+        raise ValueError(f'"{field}" must be a string or null')
+    return text.encode() if field == name else base64.b64decode(text, validate=True)
+
+
+def to_json(record: Record) -> Json:
+    """Return the form of a record that `--format records` reads back without loss."""
+    headers = [{"key": key, **_write_field("value", value)} for key, value in record.headers]
+    return {
+        **_write_field("key", record.key),
+        **_write_field("value", record.value),
+        "headers": headers,
+    }
+
+
+def _write_field(name: str, data: bytes | None) -> Json:
+    if data is None:
+        return {name: None}
+    try:
+        return {name: data.decode()}
+    except UnicodeError:
+        return {f"{name}_base64": base64.b64encode(data).decode()}

@@ -1,0 +1,77 @@
+"""Parses the values of the options of `quorate`. Each function raises ArgumentTypeError."""
+
+from __future__ import annotations
+
+import datetime
+import re
+from argparse import ArgumentTypeError
+from collections.abc import Callable
+from typing import Literal, NamedTuple
+
+MAX_NAME_BYTES = 32_767
+"""The longest string of the Kafka protocol."""
+_UNIT_MS = {"s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+
+
+class Position(NamedTuple):
+    """A place in a partition. `number` counts milliseconds for a time or an age."""
+
+    kind: Literal["offset", "before_end", "time", "age"]
+    number: int
+
+
+START, END = Position("offset", 0), Position("before_end", 0)
+
+
+def position(text: str) -> Position:
+    if named := {"start": START, "earliest": START, "end": END, "latest": END}.get(text):
+        return named
+    if re.fullmatch(r"-?[0-9]{1,18}", text):
+        return Position("before_end" if text[0] == "-" else "offset", abs(int(text)))
+    if re.fullmatch(r"[0-9]{1,9}[smhd]", text):
+        return Position("age", int(text[:-1]) * _UNIT_MS[text[-1]])
+    try:
+        moment = datetime.datetime.fromisoformat(text)
+    except ValueError:
+        raise ArgumentTypeError(
+            f"{text!r} is not a position: use start, end, an offset, -10 for the last ten offsets, "
+            "an age such as 15m, or a time such as 2026-01-31T08:00Z"
+        ) from None
+    if moment.tzinfo is None:
+        example = moment.isoformat()
+        raise ArgumentTypeError(f"{text!r} has no time zone: write {example}Z or {example}+01:00")
+    return Position("time", round(moment.timestamp() * 1000))
+
+
+def number(least: int, most: int = 2**31 - 1) -> Callable[[str], int]:
+    def parse(text: str) -> int:
+        if not re.fullmatch(r"-?[0-9]{1,19}", text) or not least <= int(text) <= most:
+            raise ArgumentTypeError(f"{text} is not a number from {least} to {most}")
+        return int(text)
+
+    return parse
+
+
+def name(text: str) -> str:
+    try:
+        length = len(text.encode())
+    except UnicodeError:
+        raise ArgumentTypeError(f"{text!r} is not valid UTF-8") from None
+    if not 0 < length <= MAX_NAME_BYTES:
+        raise ArgumentTypeError(f"it has {length} bytes, but must have 1 to {MAX_NAME_BYTES}")
+    return text
+
+
+def pair(text: str) -> tuple[str, str]:
+    key, sign, value = name(text).partition("=")
+    if not key or not sign:
+        raise ArgumentTypeError(f"{text!r} does not have the form KEY=VALUE")
+    return key, value
+
+
+def encoding(text: str) -> str:
+    try:
+        "a".encode(text)
+    except (LookupError, UnicodeError):
+        raise ArgumentTypeError(f"{text!r} is not an encoding, such as cp1252") from None
+    return text
