@@ -17,6 +17,7 @@ from quorate_testbed import install, kube, product
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import BrokerCluster, Json
 from quorate_testbed.shell import CommandError
+from quorate_testbed.terminal import Shell
 
 SOON_S = 90
 LISTENERS = [
@@ -137,6 +138,19 @@ def test_a_client_needs_the_three_resources_and_the_secret_and_nobody_else_gets_
         deadline_s=SOON_S,
         what="its Secret gone",
     )
+
+
+def test_the_quorate_command_finds_the_listener_and_the_credentials_of_a_user(secure: BrokerCluster, tmp_path: Path) -> None:
+    acls = [{"resource": {"type": "topic", "name": "typed"}, "operations": ["All"]}]
+    secure.kubectl.apply(user(secure, "writer", acls=acls))
+    secure.kubectl.apply(user(secure, "reader", acls=acls, authentication=TLS))
+    for name in ("writer", "reader"):
+        ready(secure, "brokeruser", name)
+    run, quorate = Shell(secure.kubectl, tmp_path).run, f"quorate --cluster {secure.name}"
+    assert "writer" in run(f"{quorate} users")
+    run(f"{quorate} --broker-user writer topics create typed")
+    run(f"echo hello | {quorate} --broker-user writer produce typed")
+    assert run(f"{quorate} --broker-user reader consume typed --until-end") == "hello\n"
 
 
 def test_the_api_server_refuses_what_no_user_can_be(secure: BrokerCluster) -> None:

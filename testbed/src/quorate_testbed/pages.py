@@ -40,6 +40,7 @@ GUIDES = (
 """The guides in the order in which a newcomer needs them. The last one replaces the installation of
 the first."""
 ON_THEIR_OWN = {
+    "command-line": "tests/broker/cli/test_with_brokers.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",
     "test-applications": "tests/plugin/test_guide.py",
     "without-kubernetes": "tests/docs/test_without_kubernetes.py",

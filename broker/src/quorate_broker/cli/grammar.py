@@ -93,7 +93,7 @@ GLOBAL = (
     ),
     Option("-o --output", "FORMAT", "Output format (default: table).", choices=("table", "json")),
 )
-GLOBAL_DEFAULTS = {"profile": "", "timeout": 30, "output": "table"}
+GLOBAL_DEFAULTS = {"timeout": 30, "output": "table"}
 
 _TOPIC = Option("topic", "TOPIC", "Name of the topic.")
 _GROUP = Option("group", "GROUP", "Name of the group.")

@@ -113,5 +113,3 @@ def _add(add: Callable[..., object], option: grammar.Option) -> None:
     if option.metavar:
         kind = {"metavar": option.metavar, "type": str if option.metavar == "FILE" else values.name}
     add(*option.flags, help=grammar.describe(option), **(kind | option.more))
-
-

@@ -1,0 +1,126 @@
+"""The parts of `quorate` that need no cluster: arguments, profiles, completion and output."""
+
+import pkgutil
+import shlex
+import subprocess
+import sys
+
+import pytest
+
+from quorate_broker.cli import grammar, output, parsing
+from quorate_broker.cli.connection import broker_cluster, profile
+from quorate_testbed import pages
+from quorate_testkit.broker.processes import free_port
+
+SLOW = {"aiokafka", "aiohttp", "rich", "starlette", "cryptography", "quorate_broker.config"}
+
+
+@pytest.mark.parametrize(
+    ("line", "also_absent"),
+    [
+        ("--help", {"asyncio", "ssl", "dataclasses", "quorate_broker.wire"}),
+        ("status --admin 127.0.0.1:{}", {"asyncio", "quorate_broker.wire"}),
+        ("topics --brokers 127.0.0.1:{}", {"http.client", "zstandard"}),
+    ],
+)
+def test_a_command_imports_only_what_it_needs(line: str, also_absent: set[str]) -> None:
+    program = "import atexit, sys; atexit.register(lambda: print(*sys.modules))\n"
+    program += "from quorate_broker.cli.main import main; main()"
+    words = [sys.executable, "-c", program, *line.format(free_port()).split()]
+    done = subprocess.run(words, capture_output=True, text=True)
+    assert "usage: quorate" in done.stdout or "; check that" in done.stderr, done.stderr
+    assert set(done.stdout.splitlines()[-1].split()) & (SLOW | also_absent) == set()
+
+
+def test_every_command_has_help_a_function_and_a_valid_example(quorate) -> None:
+    for name, command in grammar.COMMANDS.items():
+        assert command.about in quorate(f"{name} --help")
+        assert callable(pkgutil.resolve_name(f"quorate_broker.cli.commands.{command.function}"))
+        assert parsing.parse(f"{name} {command.example.partition('>')[0]}".split())[0] is command
+
+
+def test_the_commands_in_all_guides_are_valid() -> None:
+    lines = [line for page in (*pages.GUIDES, *pages.ON_THEIR_OWN) for line in pages.commands(page)]
+    ours = [shlex.split(one.partition(">")[0])[1:] for one in lines if one.startswith("quorate ")]
+    assert len([parsing.parse(words) for words in ours]) > 20
+
+
+def test_options_may_stand_before_and_between_the_other_words() -> None:
+    _, chosen = parsing.parse(shlex.split("-ojson --cluster topics produce orders -k a file"))
+    assert (chosen.output, chosen.cluster, chosen.file) == ("json", "topics", "file")
+    assert parsing.parse(shlex.split("acls --topic create"))[0].function == "acls.list_all"
+    assert parsing.parse(shlex.split("groups describe -- -odd"))[1].group == "-odd"
+
+
+@pytest.mark.parametrize(
+    ("line", "code", "message"),
+    [
+        ("topics lst", 2, "use list, describe"),
+        ("topics create a -p 99999999999", 2, "not a number from 1"),
+        ("topics create a --set b", 2, "KEY=VALUE"),
+        ("consume a --from 2026-01-02T03:04", 2, "no time zone"),
+        ("consume a --from 01/02/2026", 2, "not a position"),
+        ("topics --profile nope", 1, "no profile 'nope'"),
+        ("topics --cluster a", 1, "either --cluster or --brokers"),
+        ("topics --user a", 1, "--password-file"),
+        ("topics --cacert missing.pem", 1, "missing.pem"),
+        ("status --admin 127.0.0.1:x", 1, "not an address"),
+        ("produce a missing.txt", 1, "cannot read missing.txt"),
+        ("acls delete --yes", 1, "choose the ACLs"),
+    ],
+)
+def test_a_mistake_is_reported_with_a_remedy(quorate, line: str, code: int, message: str) -> None:
+    assert message in quorate(f"{line} --brokers 127.0.0.1:{free_port()}", code)
+
+
+def test_the_credentials_of_a_profile_are_not_used_for_another_cluster(quorate, tmp_path) -> None:
+    def resolve(line: str) -> profile.Profile:
+        return profile.resolve(parsing.parse(["status", *line.split()])[1])
+
+    quorate("profiles save one --brokers one --user ann --password-file secret")
+    quorate("profiles save two --cluster two")
+    assert resolve("") == profile.Profile(cluster="two")
+    quorate("profiles use one")
+    assert resolve("").password_file == str(tmp_path / "secret")
+    assert resolve("--brokers other") == profile.Profile(brokers="other")
+    assert resolve("--user bob") == profile.Profile(brokers="one", user="bob")
+    assert resolve("--profile one --brokers other").user == "ann"
+    quorate("profiles delete one")
+    assert resolve("") == profile.Profile()
+    assert quorate.complete("status --profile ") == ["two"]
+    profile.Store().path.write_text('{"current": "", "profiles": {"a": {"tls": "no"}}}')
+    assert "correct or delete the file" in quorate("profiles", 1)
+
+
+def test_commands_options_and_choices_are_completed(quorate) -> None:
+    assert quorate.complete("pro") == ["produce", "profiles"]
+    assert quorate.complete("-o json groups re") == ["reset"]
+    assert quorate.complete("consume a --un") == ["--until-end"]
+    assert quorate.complete("status -o ") == ["json", "table"]
+    assert quorate.complete("consume 'unclosed") == []
+    script = quorate("completion bash") + "complete -p quorate"
+    assert b"quorate __complete" in subprocess.check_output(["bash", "-c", script])
+
+
+def test_tables_escape_control_characters_and_align_wide_ones() -> None:
+    rows = [{"name": "\x1b\x9b\n\u202e", "n": 0}, {"name": "注文", "n": None}]
+    assert output.table(rows)[1:] == [r"\x1b\x9b\n\u202e  0", "注文" + " " * 14 + "-"]
+
+
+def test_long_work_reports_its_progress_occasionally(monkeypatch, capsys) -> None:
+    now_ms = [0]
+    monkeypatch.setattr(output.SystemClock, "monotonic_ms", lambda _: now_ms[0])
+    with output.progress() as report:
+        for second in range(12):
+            now_ms[0] = second * 1000
+            report("Working")
+    assert capsys.readouterr() == ("", "[5 s] Working\n[10 s] Working\n")
+
+
+def test_a_listener_is_chosen_by_the_credentials() -> None:
+    scram = {"authentication": {"type": "scram"}}
+    listeners = [{"name": "out", "type": "nodeport", **scram}, {"name": "in", **scram}]
+    assert broker_cluster.choose_listener(listeners, "", "scram")["name"] == "in"
+    assert broker_cluster.choose_listener(listeners, "out", "scram")["name"] == "out"
+    with pytest.raises(output.CommandError, match="in takes --broker-user or --user"):
+        broker_cluster.choose_listener(listeners, "", "none")

@@ -1,0 +1,70 @@
+"""`quorate produce` reads files as editors, shells and exports save them."""
+
+import gzip
+import json
+
+import pytest
+
+from quorate_broker.cli import record_text
+from quorate_broker.cli.output import CommandError
+from quorate_broker.cli.record_text import Layout
+from quorate_broker.wire.records import Record
+
+LINES = ['{"id": 1.10, "city": "Köln\u2028"}', '{"id":"ß","n":12345678901234567890123}']
+
+
+def read(data: bytes, step: int = 1 << 20, **layout: str) -> list[Record]:
+    chunks = (data[at : at + step] for at in range(0, len(data), step))
+    return [one for records in record_text.read(chunks, Layout(**layout)) for one in records]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le"])
+@pytest.mark.parametrize("between", ["\n", "\r\n", "\r", " \n\t\n\n", "\n\ufeff"])
+def test_encodings_and_line_endings_do_not_change_the_records(encoding: str, between: str) -> None:
+    expected = [Record(b"1.10", LINES[0].encode()), Record("ß".encode(), LINES[1].encode())]
+    for end, step in (("", 1), (between, 3), ("\r\n\x1a", 1000)):
+        data = f"\ufeff{between.join(LINES)}{end}".encode(encoding)
+        assert read(data, step, form="jsonl", key_field="id") == expected
+
+
+def test_text_keeps_its_spaces_and_raw_lines_keep_all_bytes() -> None:
+    assert read(b"k\t a\tb \r\n", key_separator="\t") == [Record(b"k", b" a\tb ")]
+    assert read(b"\x80", encoding="cp1252") == [Record(None, "€".encode())]
+    assert [one.value for one in read(b"\xff\xfe\r\n\n\0", form="raw")] == [
+        b"\xff\xfe\r",
+        b"",
+        b"\0",
+    ]
+
+
+def test_printed_records_are_read_back_without_loss() -> None:
+    records = [Record(b"\xff", None, (("a", b"\xfe"), ("a", None))), Record(b"", b"\0\n\x1b")]
+    text = "\n".join(json.dumps(record_text.to_json(one)) for one in records)
+    assert read(text.encode(), form="records") == records
+
+
+@pytest.mark.parametrize(
+    ("data", "layout", "message"),
+    [
+        (b"a\n\nK\xf6ln", {}, "line 3 .*--encoding cp1252"),
+        ("a\n".encode("utf-16-le"), {}, "line 1 .*utf-16-le"),
+        (gzip.compress(b"a", mtime=0), {}, "zcat"),
+        (b"a", {"key_separator": ":"}, "--key-separator ':'"),
+        (b'[\n{"a": 1}\n]', {"form": "jsonl"}, "line 1 .*jq -c"),
+        (b'{"a": NaN}', {"form": "jsonl"}, "NaN is not valid JSON"),
+        pytest.param(b"[" * 200_000, {"form": "jsonl"}, "nested too deeply", id="deep"),
+        (b'{"id": null}', {"form": "jsonl", "key_field": "id"}, "--key-field 'id'"),
+        (b'{"key": "a"}', {"form": "records"}, 'no field "value"'),
+        (b'{"value": "a", "Key": "b"}', {"form": "records"}, "'Key' is unknown"),
+        (b'{"value": 1}', {"form": "records"}, "string or null"),
+        (b'{"value": "", "headers": [1]}', {"form": "records"}, "must be a list"),
+    ],
+)
+def test_ambiguous_input_is_rejected_with_a_remedy(data: bytes, layout: dict, message: str) -> None:
+    with pytest.raises(CommandError, match=message):
+        read(data, **layout)
+
+
+def test_an_endless_line_is_rejected_at_the_limit() -> None:
+    with pytest.raises(CommandError, match="more than 16,777,216 characters"):
+        list(record_text.read(iter(lambda: b"x" * (1 << 23), None), Layout()))

@@ -1,0 +1,299 @@
+"""`quorate` against three real brokers with TLS, SCRAM and ACLs."""
+
+import contextlib
+import json
+import pty
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+
+import confluent_kafka
+import pytest
+
+from quorate_broker.cli.connection import target
+from quorate_broker.cli.connection.kafka import Kafka
+from quorate_broker.cli.connection.retrying import TemporaryError
+from quorate_broker.wire.messages.produce import ProduceRequest
+from quorate_broker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from quorate_testbed import pages
+from quorate_testkit.broker import processes
+from quorate_testkit.broker.certificates import Authority
+from quorate_testkit.broker.processes import Cluster, eventually
+
+pytestmark = pytest.mark.process
+
+PROGRAM = Path(sys.executable).with_name("quorate")
+
+
+@pytest.fixture(scope="module")
+def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SimpleNamespace]:
+    """Other clients use the listener without TLS, whose anonymous user is a super user."""
+    folder = tmp_path_factory.mktemp("secured")
+    authority = Authority(folder / "ca")
+    server = authority.issue("server")
+    (folder / "users").write_text("admin:hunter2\n")
+    settings = (
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:admin;User:ANONYMOUS",
+        f"bootstrap.users.location={folder / 'users'}",
+        "admin.protocol=HTTP,HTTPS",
+        f"ssl.keystore.location={server.certificate}",
+        f"ssl.keystore.key.location={server.key}",
+        "group.initial.rebalance.delay.ms=0",
+    )
+    cluster = Cluster(folder, 3, settings=settings)
+    mechanisms = "SCRAM-SHA-512,SCRAM-SHA-256,PLAIN"
+    brokers = cluster.add_tls_listener(
+        "users", "SASL_SSL", server, sasl_enabled_mechanisms=mechanisms
+    )
+    trust = {"ssl_truststore_location": str(authority.certificate), "ssl_client_auth": "required"}
+    signed = cluster.add_tls_listener("signed", "SSL", server, **trust)
+    admin = ",".join(f"localhost:{node.admin_port}" for node in cluster.nodes.values())
+    try:
+        cluster.start()
+        cluster.wait_ready()
+        yield SimpleNamespace(
+            cluster=cluster, brokers=brokers, signed=signed, admin=admin, authority=authority
+        )
+    finally:
+        cluster.stop()
+
+
+@pytest.fixture(autouse=True)
+def profile(quorate, secured) -> None:
+    shutil.copy(secured.authority.certificate, "ca.crt")
+    Path("admin.password").write_text("hunter2\r\n", encoding="utf-16")
+    quorate(
+        f"profiles save test --brokers {secured.brokers} --admin {secured.admin} "
+        "--cacert ca.crt --user admin --password-file admin.password"
+    )
+
+
+@contextlib.contextmanager
+def running(line: str, **streams: int) -> Iterator[subprocess.Popen[str]]:
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen([PROGRAM, *line.split()], text=True, **(pipes | streams)) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def numbers(start: int, end: int) -> str:
+    return "".join(f"{number}\n" for number in range(start, end))
+
+
+def fill(quorate, topic: str, count: int, options: str = "") -> None:
+    Path("numbers").write_text(numbers(0, count))
+    quorate(f"topics create {topic} -p 1 -r 3 {options}")
+    assert quorate.json(f"produce {topic} numbers")["records"] == count
+
+
+def test_the_commands_of_the_guide_work(quorate, secured) -> None:
+    printed = ""
+    for line in pages.commands("command-line"):
+        line = line.replace("broker.example.com:9093", f"{secured.brokers} --admin {secured.admin}")
+        if "--cluster" in line:  # see tests/kube/test_command_line.py
+            continue
+        if ">" in line or "|" in line:
+            printed += subprocess.check_output(
+                ["bash", "-c", f"PATH={PROGRAM.parent}:$PATH; {line}"], text=True
+            )
+        else:
+            printed += quorate(line.removeprefix("quorate"))
+    for shown in pages.blocks("command-line", "text"):
+        assert shown.text in printed
+
+
+def test_a_topic_is_changed_deleted_and_restored(quorate) -> None:
+    fill(quorate, "kept", 3, "--set retention.ms=3600000")
+    assert "--if-not-exists" in quorate("topics create kept", 1)
+    assert not quorate.json("topics create kept --if-not-exists")["created"]
+    assert "retention.ms" in quorate("topics alter kept --set retention.ms=soon", 1)
+    quorate("topics alter kept -p 2 --unset retention.ms --set retention.bytes=1000000")
+    found = quorate.json("topics describe kept")
+    assert [one["end_offset"] for one in found["partitions"]] == [3, 0]
+    assert [one["setting"] for one in found["settings"]] == ["retention.bytes"]
+    assert quorate.complete("consume ke") == ["kept"]
+    assert "Add --yes" in quorate("topics delete kept", 1)
+    quorate("topics delete kept --yes")
+    assert "there is no topic 'kept'" in quorate("produce kept numbers", 1)
+    assert "kept" in quorate("topics deleted")
+    assert "restored as back" in quorate("topics undelete kept --as back")
+    assert quorate("consume back -e") == numbers(0, 3)
+
+
+def test_batches_shrink_to_the_limit_and_an_invalid_file_writes_nothing(quorate) -> None:
+    fill(quorate, "small", 300, "--set max.message.bytes=1000")
+    Path("long").write_text("x" * 2000)
+    assert "raise max.message.bytes" in quorate("produce small long", 1)
+    Path("bad.jsonl").write_text("1\n{\n")
+    assert "line 2" in quorate("produce small bad.jsonl", 1)
+    assert quorate("consume small -e --from 1h") == numbers(0, 300)
+    assert quorate("consume small -e --from -2") == numbers(298, 300)
+    assert quorate("consume small --from 7 --count 2") == numbers(7, 9)
+    assert quorate("consume small -e --from 2200-01-01T00:00Z") == ""
+    for codec in ("gzip", "snappy", "lz4", "zstd"):
+        quorate(f"produce small long -z {codec}")
+    assert quorate("consume small -e --from 300").split() == ["x" * 2000] * 4
+
+
+def test_a_lost_acknowledgement_does_not_repeat_records(quorate, monkeypatch) -> None:
+    ask, lost = Kafka.ask, []
+
+    def lose_once(self, address, request, version):
+        response = ask(self, address, request, version)
+        is_write = isinstance(request, ProduceRequest)
+        if is_write and not lost and not response.responses[0].partition_responses[0].error_code:
+            lost.append(response)
+            raise TemporaryError("lost")
+        return response
+
+    monkeypatch.setattr(Kafka, "ask", lose_once)
+    fill(quorate, "once", 5)
+    assert lost
+    assert quorate("consume once -e") == numbers(0, 5)
+
+
+def test_aborted_records_are_printed_only_on_request(quorate, secured) -> None:
+    fill(quorate, "aborted", 1)
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": secured.cluster.bootstrap, "transactional.id": "a"}
+    )
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("aborted", b"1")
+    producer.flush(60)
+    assert quorate("consume aborted -e") == "0\n"
+    producer.abort_transaction(60)
+    assert quorate("consume aborted -e --read-uncommitted") == "0\n1\n"
+    assert quorate("consume aborted -e") == "0\n"
+
+
+def test_names_and_records_cannot_control_the_terminal(quorate) -> None:
+    odd = "odd\x1b[2J\x9b"
+    Path("odd").write_text(odd)
+    quorate("topics create odd -p 1")
+    quorate(f"produce odd odd --key {odd} --header {odd}={odd}")
+    for line in (f"consume odd -ev -g {odd}", "groups", f"groups describe {odd}"):
+        printed = quorate(line)
+        assert r"odd\x1b[2J\x9b" in printed
+        assert printed.replace("\n", "").isprintable()
+    assert quorate.complete("groups describe odd") == []
+    assert json.loads(quorate("consume odd -e -o json"))["headers"] == [{"key": odd, "value": odd}]
+    assert quorate("consume odd -e") == f"{odd}\n"
+    ours, theirs = pty.openpty()
+    with open(ours, "rb") as terminal, open(theirs), running("consume odd -e", stdout=theirs):
+        assert terminal.readline().strip() == rb"odd\x1b[2J\x9b"
+
+
+def test_a_group_continues_where_it_stopped_and_can_be_reset(quorate) -> None:
+    fill(quorate, "jobs", 10)
+    assert quorate("consume jobs -g workers --count 4") == numbers(0, 4)
+    preview = quorate.json("groups reset workers --to end --dry-run")["partitions"]
+    assert preview == [{"topic": "jobs", "partition": 0, "old_offset": 4, "new_offset": 10}]
+    assert "NEW-OFFSET" in quorate("groups reset workers --to start", 1)
+    assert quorate.json("groups describe workers")["lag"] == 6
+    quorate("groups reset workers --shift -1 --yes")
+    with running("consume jobs -g workers") as consumer:
+        assert consumer.stdout.readline() == "3\n"
+        assert quorate.json("groups describe workers")["members"][0]["partitions"] == 1
+        assert "stop its consumers" in quorate("groups reset workers --to start --yes", 1)
+        consumer.terminate()
+        assert (consumer.wait(), consumer.stderr.read()) == (130, "")
+    assert quorate.json("explain group workers")["members"] == []
+    quorate("groups delete workers --yes")
+    assert "there is no group" in quorate("groups describe workers", 1)
+
+
+def test_share_groups_and_groups_of_the_new_protocol_are_supported(quorate, secured) -> None:
+    fill(quorate, "kinds", 5)
+    bootstrap = secured.cluster.bootstrap
+    settings = {"bootstrap.servers": bootstrap, "group.id": "new", "group.protocol": "consumer"}
+    with contextlib.closing(confluent_kafka.Consumer(settings)) as consumer:
+        consumer.subscribe(["kinds"])
+        eventually(lambda: consumer.poll(0.1) or consumer.assignment() or None, "an assignment")
+        assert quorate.json("groups describe new")["members"][0]["partitions"] == 1
+    plain = target.Target(target.parse_addresses(bootstrap, 0), None, target.Login())
+    with contextlib.closing(Kafka(plain, 60)) as kafka:
+        for epoch in (0, -1):  # join, then leave
+            request = ShareGroupHeartbeatRequest(
+                group_id="queue",
+                member_id="m",
+                member_epoch=epoch,
+                subscribed_topic_names=["kinds"],
+            )
+            kafka.call("join", request, 1, group="queue")
+    for name, kind in (("new", "consumer"), ("queue", "share")):
+        quorate(f"groups reset {name} --topic kinds --to 2 --yes")
+        found = quorate.json(f"groups describe {name}")
+        assert (found["type"], found["partitions"][0]["offset"], found["lag"]) == (kind, 2, 3)
+
+
+def test_a_user_can_do_exactly_what_the_acls_allow(quorate) -> None:
+    Path("secret").write_text("pass wörd\n")
+    ann = "--user ann --password-file secret"
+    quorate("users create ann --new-password-file secret")
+    quorate("acls create --principal ann --operation read --topic ann. --prefix")
+    quorate("acls create --principal ann --operation describe --topic ann.in")
+    fill(quorate, "ann.in", 2)  # its leader has applied the earlier changes too
+    assert [one["name"] for one in quorate.json(f"topics {ann}")] == ["ann.in"]
+    assert quorate.json(f"topics describe ann.in {ann}")["settings"] is None
+    for mechanism in ("scram-sha-256", "plain"):
+        assert quorate(f"consume ann.in -e {ann} --mechanism {mechanism}") == "0\n1\n"
+    for line in ("produce ann.in numbers", "consume ann.in -e -g g", "topics create x", "users"):
+        assert "quorate acls create" in quorate(f"{line} {ann}", 1)
+    assert len(quorate.json("acls delete --principal User:ann --operation read --yes")) == 1
+    assert [one["operation"] for one in quorate.json("acls --principal ann")] == ["describe"]
+    quorate("users set-password ann --new-password-file admin.password")
+    assert "cannot authenticate" in quorate(f"topics {ann}", 1)
+    quorate("users delete ann --yes")
+    assert {"name": "ann"} not in quorate.json("users")
+
+
+def test_options_that_do_not_match_the_listener_are_named(quorate, secured) -> None:
+    for options in ("", "--tls", "--cacert ca.crt"):
+        assert "match the listener" in quorate(f"topics -b {secured.brokers} {options}", 1)
+    own = secured.authority.issue("client")
+    line = f"topics -b {secured.signed} --cacert ca.crt"
+    assert "match the listener" in quorate(line, 1)
+    assert quorate.json(f"{line} --cert {own.certificate} --cert-key {own.key}") == []
+
+
+def test_a_guessed_admin_port_must_belong_to_the_same_cluster(
+    quorate, secured, monkeypatch, tmp_path
+) -> None:
+    monkeypatch.setattr(target, "ADMIN_PORT", secured.cluster.nodes[1].admin_port)
+    assert len(quorate.json(f"brokers -b {secured.cluster.bootstrap}")) == 3
+    with processes.cluster(tmp_path / "other", 1) as other:
+        assert "different cluster" in quorate(f"brokers drain 1 -b {other.bootstrap}", 1)
+
+
+def test_a_broker_is_decommissioned_after_a_confirmation(quorate, tmp_path) -> None:
+    with processes.cluster(tmp_path / "four", 4) as four:
+        admin = f"--admin 127.0.0.1:{four.nodes[1].admin_port}"
+        assert "Add --yes" in quorate(f"brokers decommission 4 {admin}", 1)
+        assert "has been removed" in quorate(f"brokers decommission 4 --yes {admin}")
+        assert [one["id"] for one in quorate.json(f"brokers {admin}")] == [1, 2, 3]
+        assert "4" in quorate(f"brokers recommission 4 {admin}", 1)
+
+
+def test_no_record_is_lost_or_repeated_when_the_leader_is_killed(quorate, secured) -> None:
+    fill(quorate, "failover", 1)
+    with running("produce failover") as producer, running("consume failover --count 900") as reader:
+        print(1, file=producer.stdin, flush=True)
+        assert reader.stdout.read(4) == "0\n1\n"
+        leader = quorate.json("topics describe failover")["partitions"][0]["leader"]
+        secured.cluster.kill(leader)
+        try:
+            assert "Wrote 899 records" in producer.communicate(numbers(2, 900))[0]
+            assert reader.stdout.read() == numbers(2, 900)
+            assert (reader.wait(), "Traceback" in reader.stderr.read()) == (0, False)
+            eventually(lambda: f"Broker {leader} is down" in quorate("explain"), "the finding")
+            assert "problem" in quorate("status --check", 1)
+        finally:
+            secured.cluster.start(leader)
+            secured.cluster.wait_ready()
