@@ -162,7 +162,8 @@ def decommission(session: Session, chosen: Namespace) -> None:
 def recommission(session: Session, chosen: Namespace) -> None:
     _require_no_operator(session)
     session.admin.call("PUT", f"/v1/brokers/{chosen.id}/recommission")
-    output.show(chosen, {"id": chosen.id}, [f"Broker {chosen.id} stays in the cluster."])
+    text = f"Cancelled the removal of broker {chosen.id}. If it has already left, restart it."
+    output.show(chosen, {"id": chosen.id}, [text])
 
 
 def _require_no_operator(session: Session) -> None:

@@ -133,7 +133,7 @@ def _committed(kafka: Kafka, name: str, kind: str) -> tuple[Offsets, Offsets]:
 def _ends(kafka: Kafka, topics: set[str]) -> Offsets:
     """Return the end offsets of the partitions that have a leader and that the user may see."""
     found = {}
-    for topic in kafka.metadata(sorted(topics)).topics:
+    for topic in kafka.topics(sorted(topics)):
         led = [one.partition_index for one in topic.partitions if one.leader_id >= 0]
         if topic.name and led:
             found[topic.name] = offsets.look_up(kafka, topic.name, led, offsets.LATEST)

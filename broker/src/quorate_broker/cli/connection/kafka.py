@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
@@ -19,10 +20,11 @@ from quorate_broker.proxy import kafka_connection, sign_in
 from quorate_broker.proxy.kafka_connection import KafkaConnection
 from quorate_broker.security.sasl import AuthenticationFailed, CheckPassword, CheckToken
 from quorate_broker.wire.messages import find_coordinator, metadata
-from quorate_broker.wire.messages.metadata import MetadataResponsePartition
+from quorate_broker.wire.messages.metadata import MetadataResponsePartition, MetadataResponseTopic
 
 T = TypeVar("T")
 CLIENT_ID = "quorate-cli"
+ELECTION_PAUSES_S = (0.05, 0.15, 0.3, 0.5, 1.0)
 RESPONSE_S = 15.0
 BROKER_TIMEOUT_MS = 10_000
 """The timeout in requests. It is shorter than RESPONSE_S, so that the broker reports the reason."""
@@ -158,9 +160,19 @@ class Kafka:
         self.brokers = {one.node_id: Address(one.host, one.port) for one in found.brokers}
         return found
 
+    def topics(self, names: Sequence[str]) -> Sequence[MetadataResponseTopic]:
+        """Describe these topics. If a partition has no leader, wait briefly for its election."""
+        found = self.metadata(names).topics
+        for pause_s in ELECTION_PAUSES_S:
+            if all(one.leader_id >= 0 for topic in found for one in topic.partitions):
+                break
+            time.sleep(pause_s)
+            found = self.metadata(names).topics
+        return found
+
     def topic(self, name: str) -> list[MetadataResponsePartition]:
         """Return the partitions of a topic, in order."""
-        (found,) = self.metadata([name]).topics
+        (found,) = self.topics([name])
         if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise CommandError(
                 f"there is no topic {name!r}; "
