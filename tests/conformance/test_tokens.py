@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
+from quorate_broker.cli import main as quorate
 from quorate_testbed import binaries
 from quorate_testkit.broker import issuer
 from quorate_testkit.broker.issuer import Issuer
@@ -72,7 +73,13 @@ def test_a_java_producer_outlasts_its_tokens_and_a_wrong_one_is_refused(
             assert "50 records sent" in written  # only what was acknowledged counts
             stop.set()
             renewing.join()
+            file.write_text(tokens.token())
+            access = [f"--brokers={bootstrap}", f"--token-file={file}"]
+            access.append(f"--admin=127.0.0.1:{cluster.nodes[1].admin_port}")
+            commands = (["status", *access], ["consume", "java", "--count=50", *access])
+            assert [quorate.run(words) for words in commands] == [0, 0]
             file.write_text(tokens.token(audience="billing"))
+            assert [quorate.run(words) for words in commands] == [1, 1]
             tool = ("org.apache.kafka.tools.ClusterTool", "cluster-id")
             with pytest.raises(AssertionError, match="Authentication failed"):
                 java(*tool, "--bootstrap-server", bootstrap, "--command-config", str(properties))

@@ -203,7 +203,7 @@ def test_every_other_command_is_known():
         "uv tool install",
         "export PATH=",
         "quorate-broker",
-        "kafka-acls.sh",
+        "quorate ",
         "kafka-client-metrics.sh",
         "kafka-configs.sh",
         "kafka-console-consumer.sh",

@@ -9,7 +9,9 @@ from quorate_testbed.terminal import Shell
 FETCH = "import sys, urllib.request as web; print(web.urlopen(sys.argv[1], timeout=60).read())"
 
 
-def test_the_commands_work_through_forwarded_ports_and_in_the_image(three: BrokerCluster, tmp_path: Path) -> None:
+def test_the_commands_work_through_forwarded_ports_and_in_the_image(
+    three: BrokerCluster, tmp_path: Path
+) -> None:
     run, quorate = Shell(three.kubectl, tmp_path, tmp_path).run, f"quorate --cluster {three.name}"
     run(f"{quorate} topics create typed --partitions 3")
     try:

@@ -140,7 +140,9 @@ def test_a_client_needs_the_three_resources_and_the_secret_and_nobody_else_gets_
     )
 
 
-def test_the_quorate_command_finds_the_listener_and_the_credentials_of_a_user(secure: BrokerCluster, tmp_path: Path) -> None:
+def test_the_quorate_command_finds_the_listener_and_the_credentials_of_a_user(
+    secure: BrokerCluster, tmp_path: Path
+) -> None:
     acls = [{"resource": {"type": "topic", "name": "typed"}, "operations": ["All"]}]
     secure.kubectl.apply(user(secure, "writer", acls=acls))
     secure.kubectl.apply(user(secure, "reader", acls=acls, authentication=TLS))

@@ -114,6 +114,7 @@ def test_a_topic_is_changed_deleted_and_restored(quorate) -> None:
     assert not quorate.json("topics create kept --if-not-exists")["created"]
     assert "retention.ms" in quorate("topics alter kept --set retention.ms=soon", 1)
     quorate("topics alter kept -p 2 --unset retention.ms --set retention.bytes=1000000")
+    assert quorate("consume kept -p 1 -e") == ""
     found = quorate.json("topics describe kept")
     assert [one["end_offset"] for one in found["partitions"]] == [3, 0]
     assert [one["setting"] for one in found["settings"]] == ["retention.bytes"]
@@ -272,13 +273,14 @@ def test_a_guessed_admin_port_must_belong_to_the_same_cluster(
         assert "different cluster" in quorate(f"brokers drain 1 -b {other.bootstrap}", 1)
 
 
+@pytest.mark.full
 def test_a_broker_is_decommissioned_after_a_confirmation(quorate, tmp_path) -> None:
     with processes.cluster(tmp_path / "four", 4) as four:
         admin = f"--admin 127.0.0.1:{four.nodes[1].admin_port}"
         assert "Add --yes" in quorate(f"brokers decommission 4 {admin}", 1)
         assert "has been removed" in quorate(f"brokers decommission 4 --yes {admin}")
         assert [one["id"] for one in quorate.json(f"brokers {admin}")] == [1, 2, 3]
-        assert "4" in quorate(f"brokers recommission 4 {admin}", 1)
+        assert "restart it" in quorate(f"brokers recommission 4 {admin}")
 
 
 def test_no_record_is_lost_or_repeated_when_the_leader_is_killed(quorate, secured) -> None:
