@@ -258,6 +258,8 @@ def test_a_user_can_do_exactly_what_the_acls_allow(quorate) -> None:
 def test_options_that_do_not_match_the_listener_are_named(quorate, secured) -> None:
     for options in ("", "--tls", "--cacert ca.crt"):
         assert "match the listener" in quorate(f"topics -b {secured.brokers} {options}", 1)
+    line = f"topics -b {secured.cluster.bootstrap} --user admin --password-file admin.password"
+    assert "does not accept SASL" in quorate(line, 1)
     own = secured.authority.issue("client")
     line = f"topics -b {secured.signed} --cacert ca.crt"
     assert "match the listener" in quorate(line, 1)

@@ -36,7 +36,8 @@ async def sign_in(
         enabled = ", ".join(answer.mechanisms)
         raise AuthenticationFailed(f"the brokers accept {enabled}, not {mechanism}")
     if answer.error_code:
-        raise KafkaError(ErrorCode.NETWORK_EXCEPTION, f"SaslHandshake: error {answer.error_code}")
+        reason = f"the listener does not accept SASL (SaslHandshake: error {answer.error_code})"
+        raise KafkaError(ErrorCode.NETWORK_EXCEPTION, reason)
     if isinstance(credential, CheckToken):
         await _send_token(connection, credential.token)
         return

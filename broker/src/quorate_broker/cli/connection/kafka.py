@@ -231,10 +231,10 @@ class Kafka:
             raise failures[0]
         advice = "check that it runs, or choose a cluster with --brokers, --cluster or --profile"
         if self._connections or "TLS" in str(failures[0]):
-            advice = "check that --tls, --cacert, --cert and --user match the listener"
+            advice = "check that the port, --tls, --cacert, --cert and --user match the listener"
         elif self.target.forward:
             advice = "check the pods with `kubectl quorate status`"
-        raise CommandError(f"cannot use the {failures[0]}; {advice}")
+        raise CommandError(f"cannot connect: {failures[0]}; {advice}")
 
     async def _connect(self, address: Address) -> None:
         login, failures = self.target.login, []
