@@ -35,7 +35,7 @@ def test_a_command_imports_only_what_it_needs(line: str, also_absent: set[str]) 
 def test_every_command_has_help_a_function_and_a_valid_example(quorate) -> None:
     for name, command in grammar.COMMANDS.items():
         assert command.about in quorate(f"{name} --help")
-        assert callable(pkgutil.resolve_name(f"quorate_broker.cli.commands.{command.function}"))
+        assert callable(pkgutil.resolve_name(command.function))
         assert parsing.parse(f"{name} {command.example.partition('>')[0]}".split())[0] is command
 
 
@@ -48,7 +48,7 @@ def test_the_commands_in_all_guides_are_valid() -> None:
 def test_options_may_stand_before_and_between_the_other_words() -> None:
     _, chosen = parsing.parse(shlex.split("-ojson --cluster topics produce orders -k a file"))
     assert (chosen.output, chosen.cluster, chosen.file) == ("json", "topics", "file")
-    assert parsing.parse(shlex.split("acls --topic create"))[0].function == "acls.list_all"
+    assert parsing.parse(shlex.split("acls --topic create"))[0] is grammar.COMMANDS["acls list"]
     assert parsing.parse(shlex.split("groups describe -- -odd"))[1].group == "-odd"
 
 

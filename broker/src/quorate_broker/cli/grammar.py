@@ -24,7 +24,7 @@ class Option:
 
 
 class Command:
-    """A command. `function` is MODULE.FUNCTION in the package `commands`."""
+    """A command. `function` has the form MODULE:FUNCTION."""
 
     def __init__(self, function: str, about: str, example: str, *options: Option) -> None:
         self.function = function
@@ -138,26 +138,26 @@ FAMILIES = {
 
 COMMANDS = {
     "status": Command(
-        "cluster.status",
+        "quorate_broker.cli.commands.cluster:status",
         "Show the health of the cluster, and its brokers.",
         "--cluster quickstart",
         Option("--check", "", "Exit with code 1 if the cluster has a problem."),
     ),
     "topics list": Command(
-        "topics.list_all",
+        "quorate_broker.cli.commands.topics:list_all",
         "List the topics.",
         "-o json",
         Option("--internal", "", "Include internal topics."),
     ),
     "topics describe": Command(
-        "topics.describe",
+        "quorate_broker.cli.commands.topics:describe",
         "Show the partitions and settings of a topic.",
         "orders",
         _TOPIC,
         Option("--all-settings", "", "Include the settings that the topic does not override."),
     ),
     "topics create": Command(
-        "topics.create",
+        "quorate_broker.cli.commands.topics:create",
         "Create a topic.",
         "orders --partitions 6 --set retention.ms=86400000",
         _TOPIC,
@@ -177,7 +177,7 @@ COMMANDS = {
         Option("--if-not-exists", "", "Succeed without a change if the topic exists."),
     ),
     "topics alter": Command(
-        "topics.alter",
+        "quorate_broker.cli.commands.topics:alter",
         "Change the settings of a topic, or add partitions.",
         "orders --set cleanup.policy=compact",
         _TOPIC,
@@ -185,19 +185,23 @@ COMMANDS = {
         _repeated("--unset", "KEY", "Setting that returns to its default."),
         Option("-p --partitions", "N", "New total number of partitions.", type=values.number(1)),
     ),
-    "topics delete": Command("topics.delete", "Delete a topic.", "orders", _TOPIC, _YES),
+    "topics delete": Command(
+        "quorate_broker.cli.commands.topics:delete", "Delete a topic.", "orders", _TOPIC, _YES
+    ),
     "topics deleted": Command(
-        "deleted_topics.list_all", "List the deleted topics that can be restored.", ""
+        "quorate_broker.cli.commands.deleted_topics:list_all",
+        "List the deleted topics that can be restored.",
+        "",
     ),
     "topics undelete": Command(
-        "deleted_topics.restore",
+        "quorate_broker.cli.commands.deleted_topics:restore",
         "Restore a deleted topic.",
         "orders",
         Option("topic", "NAME", "Name or ID of the deleted topic."),
         Option("--as", "NEW", "Restore the topic under this name.", dest="new_name"),
     ),
     "produce": Command(
-        "produce.produce",
+        "quorate_broker.cli.commands.produce:produce",
         "Write one record for each line of a file or of standard input.",
         "orders orders.jsonl --key-field id",
         _TOPIC,
@@ -237,7 +241,7 @@ COMMANDS = {
         Option("--dry-run", "", "Print the records as JSON Lines, without connecting."),
     ),
     "consume": Command(
-        "consume.consume",
+        "quorate_broker.cli.commands.consume:consume",
         "Print the records of a topic, and wait for new ones.",
         "orders --from 15m --until-end -o json",
         _TOPIC,
@@ -256,12 +260,15 @@ COMMANDS = {
         Option("--read-uncommitted", "", "Include the records of open and aborted transactions."),
         Option("-v --verbose", "", "Also print the partition, offset, time, key and headers."),
     ),
-    "groups list": Command("groups.list_all", "List the groups.", ""),
+    "groups list": Command("quorate_broker.cli.commands.groups:list_all", "List the groups.", ""),
     "groups describe": Command(
-        "groups.describe", "Show the members, offsets and lag of a group.", "billing", _GROUP
+        "quorate_broker.cli.commands.groups:describe",
+        "Show the members, offsets and lag of a group.",
+        "billing",
+        _GROUP,
     ),
     "groups reset": Command(
-        "groups.reset",
+        "quorate_broker.cli.commands.groups:reset",
         "Change the offsets of a group that has no members, after a preview.",
         "billing --topic orders --to 2h",
         _GROUP,
@@ -278,47 +285,70 @@ COMMANDS = {
         _YES,
     ),
     "groups delete": Command(
-        "groups.delete", "Delete a group and its offsets.", "billing", _GROUP, _YES
+        "quorate_broker.cli.commands.groups:delete",
+        "Delete a group and its offsets.",
+        "billing",
+        _GROUP,
+        _YES,
     ),
-    "users list": Command("users.list_all", "List the users that have a password.", ""),
-    "users create": Command("users.create", "Create a user.", "billing", _USER, _NEW_PASSWORD),
+    "users list": Command(
+        "quorate_broker.cli.commands.users:list_all", "List the users that have a password.", ""
+    ),
+    "users create": Command(
+        "quorate_broker.cli.commands.users:create",
+        "Create a user.",
+        "billing",
+        _USER,
+        _NEW_PASSWORD,
+    ),
     "users set-password": Command(
-        "users.set_password",
+        "quorate_broker.cli.commands.users:set_password",
         "Change the password of a user, and close the user's connections.",
         "billing",
         _USER,
         _NEW_PASSWORD,
     ),
     "users delete": Command(
-        "users.delete", "Delete a user. The user's ACLs remain.", "billing", _USER, _YES
+        "quorate_broker.cli.commands.users:delete",
+        "Delete a user. The user's ACLs remain.",
+        "billing",
+        _USER,
+        _YES,
     ),
     "acls list": Command(
-        "acls.list_all", "List the ACLs that match the options.", "--topic orders", *_ACL
+        "quorate_broker.cli.commands.acls:list_all",
+        "List the ACLs that match the options.",
+        "--topic orders",
+        *_ACL,
     ),
     "acls create": Command(
-        "acls.create",
+        "quorate_broker.cli.commands.acls:create",
         "Create an ACL for each combination of resource and operation.",
         "--principal billing --operation read --topic orders --group billing",
         *_ACL,
     ),
     "acls delete": Command(
-        "acls.delete",
+        "quorate_broker.cli.commands.acls:delete",
         "Delete the ACLs that match the options, after a preview.",
         "--principal billing",
         *_ACL,
         _YES,
     ),
-    "brokers list": Command("cluster.list_brokers", "List the brokers.", ""),
+    "brokers list": Command(
+        "quorate_broker.cli.commands.cluster:list_brokers", "List the brokers.", ""
+    ),
     "brokers drain": Command(
-        "cluster.drain",
+        "quorate_broker.cli.commands.cluster:drain",
         "Start maintenance mode, which moves partition leadership to other brokers.",
         "2",
         _BROKER,
         _NO_WAIT,
     ),
-    "brokers resume": Command("cluster.resume", "End maintenance mode.", "2", _BROKER),
+    "brokers resume": Command(
+        "quorate_broker.cli.commands.cluster:resume", "End maintenance mode.", "2", _BROKER
+    ),
     "brokers decommission": Command(
-        "cluster.decommission",
+        "quorate_broker.cli.commands.cluster:decommission",
         "Move the replicas of a broker to other brokers, and remove it permanently.",
         "4",
         _BROKER,
@@ -326,25 +356,42 @@ COMMANDS = {
         _YES,
     ),
     "brokers recommission": Command(
-        "cluster.recommission", "Cancel the removal of a broker.", "4", _BROKER
+        "quorate_broker.cli.commands.cluster:recommission",
+        "Cancel the removal of a broker.",
+        "4",
+        _BROKER,
     ),
     "explain cluster": Command(
-        "cluster.explain", "List the problems of the cluster, and what to do about them.", ""
+        "quorate_broker.cli.commands.cluster:explain",
+        "List the problems of the cluster, and what to do about them.",
+        "",
     ),
     "explain group": Command(
-        "cluster.explain_group", "Explain why a consumer group is stuck.", "billing", _GROUP
+        "quorate_broker.cli.commands.cluster:explain_group",
+        "Explain why a consumer group is stuck.",
+        "billing",
+        _GROUP,
     ),
-    "profiles list": Command("profiles.list_all", "List the saved profiles.", ""),
+    "profiles list": Command(
+        "quorate_broker.cli.commands.profiles:list_all", "List the saved profiles.", ""
+    ),
     "profiles save": Command(
-        "profiles.save",
+        "quorate_broker.cli.commands.profiles:save",
         "Save the given connection options as a profile, and make it the current one.",
         "prod --brokers broker.example.com:9093 --tls --user admin",
         _PROFILE,
     ),
-    "profiles use": Command("profiles.use", "Make a profile the current one.", "prod", _PROFILE),
-    "profiles delete": Command("profiles.delete", "Delete a profile.", "prod", _PROFILE),
+    "profiles use": Command(
+        "quorate_broker.cli.commands.profiles:use",
+        "Make a profile the current one.",
+        "prod",
+        _PROFILE,
+    ),
+    "profiles delete": Command(
+        "quorate_broker.cli.commands.profiles:delete", "Delete a profile.", "prod", _PROFILE
+    ),
     "completion": Command(
-        "completion.script",
+        "quorate_broker.cli.commands.completion:script",
         "Print the script that enables completion in a shell.",
         "bash >> ~/.bashrc",
         Option("shell", "SHELL", "Name of the shell.", choices=("bash", "zsh", "fish")),

@@ -28,8 +28,8 @@ def run(words: Sequence[str]) -> int:
         completion.complete(os.environ)
         return 0
     command, chosen = parsing.parse(words)
-    module, _, name = command.function.partition(".")
-    function = getattr(importlib.import_module(f"quorate_broker.cli.commands.{module}"), name)
+    module, _, name = command.function.partition(":")
+    function = getattr(importlib.import_module(module), name)
     try:
         with contextlib.closing(Session(chosen)) as session:
             function(session, chosen)
