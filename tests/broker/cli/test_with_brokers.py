@@ -92,22 +92,6 @@ def fill(quorate, topic: str, count: int, options: str = "") -> None:
     assert quorate.json(f"produce {topic} numbers")["records"] == count
 
 
-def test_the_commands_of_the_guide_work(quorate, secured) -> None:
-    printed = ""
-    for line in pages.commands("command-line"):
-        line = line.replace("broker.example.com:9093", f"{secured.brokers} --admin {secured.admin}")
-        if "--cluster" in line:  # see tests/kube/test_command_line.py
-            continue
-        if ">" in line or "|" in line:
-            printed += subprocess.check_output(
-                ["bash", "-c", f"PATH={PROGRAM.parent}:$PATH; {line}"], text=True
-            )
-        else:
-            printed += quorate(line.removeprefix("quorate"))
-    for shown in pages.blocks("command-line", "text"):
-        assert shown.text in printed
-
-
 def test_a_topic_is_changed_deleted_and_restored(quorate) -> None:
     fill(quorate, "kept", 3, "--set retention.ms=3600000")
     assert "--if-not-exists" in quorate("topics create kept", 1)
@@ -179,8 +163,10 @@ def test_names_and_records_cannot_control_the_terminal(quorate) -> None:
     Path("odd").write_text(odd)
     quorate("topics create odd -p 1")
     quorate(f"produce odd odd --key {odd} --header {odd}={odd}")
-    for line in (f"consume odd -ev -g {odd}", "groups", f"groups describe {odd}"):
-        printed = quorate(line)
+    records = quorate(f"consume odd -ev -g {odd}")
+    # No broker lists a group while its coordinator moves.
+    listed = eventually(lambda: "odd" in (text := quorate("groups")) and text, "the group")
+    for printed in (records, listed, quorate(f"groups describe {odd}")):
         assert r"odd\x1b[2J\x9b" in printed
         assert printed.replace("\n", "").isprintable()
     assert quorate.complete("groups describe odd") == []
@@ -283,6 +269,23 @@ def test_a_broker_is_decommissioned_after_a_confirmation(quorate, tmp_path) -> N
         assert "has been removed" in quorate(f"brokers decommission 4 --yes {admin}")
         assert [one["id"] for one in quorate.json(f"brokers {admin}")] == [1, 2, 3]
         assert "restart it" in quorate(f"brokers recommission 4 {admin}")
+
+
+def test_the_commands_of_the_guide_work(quorate, secured) -> None:
+    """It comes late, because leaders keep moving for seconds after the guide drains a broker."""
+    printed = ""
+    for line in pages.commands("command-line"):
+        line = line.replace("broker.example.com:9093", f"{secured.brokers} --admin {secured.admin}")
+        if "--cluster" in line:  # see tests/kube/test_command_line.py
+            continue
+        if ">" in line or "|" in line:
+            printed += subprocess.check_output(
+                ["bash", "-c", f"PATH={PROGRAM.parent}:$PATH; {line}"], text=True
+            )
+        else:
+            printed += quorate(line.removeprefix("quorate"))
+    for shown in pages.blocks("command-line", "text"):
+        assert shown.text in printed
 
 
 def test_no_record_is_lost_or_repeated_when_the_leader_is_killed(quorate, secured) -> None:
