@@ -28,6 +28,8 @@ import quorate_broker
 import quorate_operator
 from quorate_broker.admin.flanking_registry import FlankingNode
 from quorate_broker.admin.view import AppliedSettings
+from quorate_broker.dashboard.questions import Position
+from quorate_broker.dashboard.timeline import Event
 from quorate_broker.log.checkpoint import SegmentFacts
 from quorate_broker.log.datadir import NodeFile
 from quorate_broker.log.journal import TermAndVote, Vote
@@ -48,6 +50,8 @@ OTHERS = (
     FlankingNode,
     TransactionalProducer,
     AbortedTransaction,
+    Position,
+    Event,
 )
 """Dataclasses and named tuples that are stored or sent."""
 

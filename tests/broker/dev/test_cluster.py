@@ -34,9 +34,13 @@ def test_three_nodes_are_ready_serve_and_are_gone_after_ctrl_c(
         proxy = f"http://127.0.0.1:{dev.proxy_port + node_id - 1}"
         assert httpx.get(f"{proxy}/topics", timeout=30).json() == []
     assert len(leaders) == 1
+    assert dev.get(1, "/ui/api/views/session")["changes_refusal"] is None
     code, said = dev.stop(signal.SIGINT)
     assert code == 0
-    assert said == "quorate-broker dev: data path: native (quorate-native is installed)\n"
+    assert said.splitlines() == [
+        "quorate-broker dev: data path: native (quorate-native is installed)",
+        f"quorate-broker dev: dashboard: http://127.0.0.1:{dev.admin_port}/ui/",
+    ]
     assert not [pid for pid in pids if is_alive(pid)]
     assert not list(dev.data.glob("node-*/pid"))
     for node_id in (1, 2, 3):
@@ -120,6 +124,7 @@ def test_dev_gives_no_advice_when_the_native_data_path_is_turned_off(start: Any)
     dev = start("--set", "native.enable=false", nodes=1)
     dev.wait_ready()
     message = "quorate-broker dev: data path: Python (native.enable is false)\n"
+    message += f"quorate-broker dev: dashboard: http://127.0.0.1:{dev.admin_port}/ui/\n"
     assert dev.stop(signal.SIGTERM) == (0, message)
 
 

@@ -179,7 +179,7 @@ OWN_NAME = {
 
 
 def test_every_method_between_brokers_has_its_row() -> None:
-    assert OWN_NAME | {peer_requests.PRODUCE} == peer_requests.SERVED
+    assert OWN_NAME | {peer_requests.PRODUCE, "dashboard"} == peer_requests.SERVED
 
 
 def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
@@ -190,7 +190,7 @@ def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
         topic_id = str(node.image.topics[NAME].id)
         sender = peer_requests.Sender("User", "alice", ALICE.host)
         asked = peer_requests.Produce(topic_id, 0, 1000, sender)
-        serving = peer_requests.PeerRequests(None)  # type: ignore[arg-type]  # only `produce`
+        serving = peer_requests.PeerRequests(None, None)  # type: ignore[arg-type]  # only `produce`
         serving.attach(node, node, node, node)  # type: ignore[arg-type]
         records = memoryview(batch.build([batch.Record(None, b"x")], timestamp_ms=1))
         await serving.serve(peer_requests.PRODUCE, msgspec.msgpack.encode(asked), records)

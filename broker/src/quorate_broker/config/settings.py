@@ -139,6 +139,28 @@ class Settings(ShareGroupSettings):
         maximum=600_000,
     )
 
+    # dashboard
+    dashboard_records_enable: bool = broker(
+        "dashboard.records.enable",
+        Kind.BOOLEAN,
+        False,
+        "Whether users may read records in the dashboard, as far as their ACLs allow",
+    )
+    dashboard_changes_enable: bool = broker(
+        "dashboard.changes.enable",
+        Kind.BOOLEAN,
+        False,
+        "Whether users may write records and change topics, offsets and brokers in the dashboard, "
+        "as far as their ACLs allow",
+    )
+    dashboard_allowed_hosts: str = broker(
+        "dashboard.allowed.hosts",
+        Kind.STRING,
+        "",
+        "Comma-separated host names, without ports, under which browsers may reach the port of the "
+        "Admin API. IP addresses, localhost and the broker's advertised names are always allowed",
+    )
+
     # quotas
     quota_window_num: int = shared(
         "quota.window.num",

@@ -9,6 +9,7 @@ Read next: `plan`.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import os
 import pathlib
 import shutil
@@ -39,7 +40,7 @@ def _run_locked(options: Options, base: pathlib.Path) -> int:
     wrong = plan.check_hosts(options)
     if wrong:
         raise config.ConfigError(tuple(wrong))
-    nodes = plan.nodes(options, base)
+    nodes = plan.nodes(dataclasses.replace(options, unlocks_dashboard=True), base)
     try:
         with directory.lock(base):
             directory.check_size(base, options.nodes)

@@ -59,6 +59,8 @@ class Options:
     data: pathlib.Path | None = None
     restart: bool = False
     overrides: tuple[str, ...] = ()
+    unlocks_dashboard: bool = False
+    """Whether the dashboard of a new cluster may read records and make changes."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -200,6 +202,8 @@ def _broker(options: Options, base: pathlib.Path, index: int) -> Node:
             **_http(options, ports),
         }
     )
+    if options.unlocks_dashboard:
+        text += _toml({"dashboard.records.enable": True, "dashboard.changes.enable": True})
     listener = {"name": "PLAINTEXT", "host": options.host, "port": ports["port"]}
     listener |= {"authentication": "none", "advertised": str(advertised(options, index))}
     text += "\n[[listeners]]\n" + _toml(listener)

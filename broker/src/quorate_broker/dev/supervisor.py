@@ -148,6 +148,7 @@ class Supervisor:
             f" data={self._base} seconds={seconds:.1f}\n"
         )
         write(sys.stdout, line)
+        report(f"dashboard: http://{config.Address(host, options.admin_port)}/ui/")
 
 
 async def _end(process: asyncio.subprocess.Process) -> None:

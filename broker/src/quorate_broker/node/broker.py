@@ -91,6 +91,7 @@ class Broker:
         self.data_path: DataPath | None = None
 
         manager, leaders = replicas.manager, replicas.leaders
+        self.timeline = replicas.timeline
         self.disk_space = disk_space = replicas.disk_space
         controller = Controller(
             metadata, dynamic_config, clock, source, self._metadata_changed, peers.alive
@@ -191,6 +192,7 @@ class Broker:
             # No callback reports that a broker has timed out, so poll for changes here.
             if alive != before:
                 self._replicas.events.brokers_changed(before, alive)
+                self.timeline.brokers_changed(before, alive)
                 self._wake_groups_led_by(set(before) - set(alive))
             if self.parts.drop_report.tick(now_ms):
                 self._view.refresh_soon()
@@ -227,6 +229,7 @@ class Broker:
             for server in self._view.servers:
                 server.close_revoked()
         self._peer_addresses.update(image)
+        self.timeline.metadata_changed(image, is_news=self._view.serving)
         self.config_publisher.publish(image)
         self.context.configure_quotas()
         if self.data_path is not None:

@@ -15,6 +15,7 @@ from typing import Protocol
 from quorate_broker.cluster import records
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
+from quorate_broker.dashboard.timeline import Timeline
 from quorate_broker.log.cache_budget import CacheBudget
 from quorate_broker.log.disk import FULL
 from quorate_broker.node.events.event_log import Kind
@@ -77,7 +78,8 @@ class LocalReplicas:
             GroupNames(lambda: self._image.topics_by_id),
         )
         self.manager = ReplicaManager(replica_resources, self)
-        self.leaders = Leaders()
+        self.timeline = Timeline(clock.wall_ms, METADATA_GROUP)
+        self.leaders = Leaders(self.timeline.elected)
         self.disk_space = DiskSpaceMonitor(
             dynamic_config,
             resources.disks,

@@ -36,6 +36,7 @@ from quorate_broker.node import listeners
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.context import NodeContext
+from quorate_broker.node.dashboard_loader import DashboardLoader
 from quorate_broker.node.data_path.native_appends import NativeAppends
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.environment import Environment, system_environment
@@ -163,6 +164,7 @@ class Node:
         self._security.follow(self.dynamic_config)
         now_ms = self._clock.monotonic_ms()
         self._view = NodeView(self.dynamic_config, version, now_ms, self._security)
+        self._dashboard = DashboardLoader(lambda: self.broker, self._view, self._clock.wall_ms())
         self._early: list[tuple[Peer, str, Message]] = []
         self.broker: Broker | None = None
         """The broker, or None until this node belongs to a cluster."""
@@ -195,7 +197,7 @@ class Node:
         if self.dynamic_config.cluster.version:
             self._disks.resize(self.dynamic_config.current.disk_threads)
         self._forming = Formation(settings, self._datadir, self._save_node, self._random)
-        self._requests = PeerRequests(self._forming)
+        self._requests = PeerRequests(self._forming, self._dashboard.serve)
         me = Peer(self._datadir.node.node_id, self._datadir.node.incarnation)
         self._peers = self._security.peers = self._environment.peers(me, self)
         if self._forming.state.phase in (Phase.FORMED, Phase.COPIED):
@@ -253,6 +255,7 @@ class Node:
         async with contextlib.AsyncExitStack() as stack:
             if self._environment.listens:
                 admin = admin_app.build(self._view, self._authorization, self._make_sign_in())
+                self._dashboard.add_to(admin, self._make_sign_in())
                 https = make_https("Admin API", settings.admin_tls, self._clock)
                 self._security.add_https("admin", https)
                 await stack.enter_async_context(

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import dataclasses
 import uuid
+from collections.abc import Awaitable, Callable
 
 import msgspec
 
 from quorate_broker.api.dispatch import BrokerContext
+from quorate_broker.dashboard import entry as dashboard
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents
@@ -62,6 +64,7 @@ SERVED = frozenset(
         PRODUCE,
         unread_records.METHOD,
         group_explanation.METHOD,
+        dashboard.PEER_METHOD,
         *SERVED_WITH_CONTEXT,
     }
 )
@@ -69,7 +72,8 @@ SERVED = frozenset(
 
 These requests need no ACL check, because the sending broker is identified when it connects. If a
 broker acts for a client, it authorizes the client before it sends the request. Only `PRODUCE` is
-authorized a second time by the receiver.
+authorized a second time by the receiver. The dashboard's Kafka requests name their user, and the
+receiver authorizes them.
 """
 
 
@@ -103,7 +107,10 @@ class Produced(msgspec.Struct, frozen=True):
 class PeerRequests:
     """Dispatches requests. `attach` supplies the components once the node has joined a cluster."""
 
-    def __init__(self, forming: formation.Formation) -> None:
+    def __init__(
+        self, forming: formation.Formation, serve_dashboard: Callable[[bytes], Awaitable[bytes]]
+    ) -> None:
+        self._serve_dashboard = serve_dashboard
         self._formation = forming
         self._parts: BrokerComponents | None = None
         self._context: BrokerContext | None = None
@@ -153,6 +160,8 @@ class PeerRequests:
             return await unread_records.serve(self._parts, body)
         if method == group_explanation.METHOD:
             return await group_explanation.serve(self._parts, self._context, body)
+        if method == dashboard.PEER_METHOD:
+            return await self._serve_dashboard(body)
         if method in SERVED_WITH_CONTEXT:
             return await SERVED_WITH_CONTEXT[method](self._context, body)
         assert method == PRODUCE, f"no handler for the method {method}"

@@ -6,7 +6,7 @@ decoding them. Next: `batch`, which wraps records.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 Headers = tuple[tuple[str, bytes | None], ...]
@@ -70,7 +70,11 @@ def _encode_one(out: bytearray, record: Record, offset_delta: int) -> None:
 
 def decode(payload: bytes, count: int) -> list[Record]:
     """Decode `count` records. Raises RecordError if one is malformed, or if bytes remain."""
-    found: list[Record] = []
+    return list(iterate(payload, count))
+
+
+def iterate(payload: bytes, count: int) -> Iterator[Record]:
+    """Like `decode`, but decode each record only when it is needed."""
     at = 0
     try:
         for _ in range(count):  # a huge count is harmless: each iteration consumes a byte or raises
@@ -78,13 +82,12 @@ def decode(payload: bytes, count: int) -> list[Record]:
             end = at + size
             if size < 0 or end > len(payload):
                 raise RecordError("a record reaches beyond its batch")
-            found.append(_decode_one(payload, at, end))
+            yield _decode_one(payload, at, end)
             at = end
     except IndexError as error:
         raise RecordError(f"not a record: {error}") from error
     if at != len(payload):
         raise RecordError("bytes after the last record")
-    return found
 
 
 def _decode_one(payload: bytes, at: int, end: int) -> Record:

@@ -10,7 +10,17 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from quorate_testbed import binaries, debian, golang, images, native, nodejs, paths, versions
+from quorate_testbed import (
+    binaries,
+    browser,
+    debian,
+    golang,
+    images,
+    native,
+    nodejs,
+    paths,
+    versions,
+)
 from quorate_testbed.progress import BedError
 from quorate_testbed.suite.tiers import Tier
 from quorate_testkit.broker.kafka import kafka_jars
@@ -82,7 +92,7 @@ NEEDS: dict[str, tuple[Need, ...]] = {
     ),
     "chaos": (CLIENTS, native.require),
     "availability": (CLIENTS, native.require),
-    "processes": (CLIENTS, ISSUER, GATEWAY, native.require),
+    "processes": (CLIENTS, ISSUER, GATEWAY, browser.install, native.require),
     "packages": (CLIENTS, native.require),
     "conformance": (
         *(functools.partial(debian.install, debian.JAVA), kafka_jars.fetch, golang.compiler),
@@ -117,7 +127,7 @@ def _area(name: str, tier: Tier, track: Track, *minutes: int) -> list[Part]:
     python = Python.BROKERS if name in WITH_BROKERS else Python.NOTHING
     needs = NEEDS.get(name, (native.require,))
     if tier is Tier.TEST:
-        needs = tuple(need for need in needs if need not in (ISSUER, GATEWAY))
+        needs = tuple(need for need in needs if need not in (ISSUER, GATEWAY, browser.install))
     if (name, tier) == ("packages", Tier.FULL):  # two processes must not build the same image
         needs = (*needs, images.build_all)
     whole = Part(

@@ -11,7 +11,7 @@ decreases. Read next: `metadata.controller`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 import msgspec
 
@@ -76,7 +76,9 @@ class Leaders:
     those groups again, and nothing would ever remove them.
     """
 
-    def __init__(self) -> None:
+    def __init__(
+        self, on_elected: Callable[[str, int, int], None] = lambda group, leader, term: None
+    ) -> None:
         self._table: dict[str, Leadership] = {}
         self._deleted: BoundedMap[str, LeaderClaim | None] = BoundedMap(MAX_DELETED)
         """The groups of deleted topics, each with the latest claim received since the deletion.
@@ -86,6 +88,8 @@ class Leaders:
         self._serves: dict[str, int] = {}
         """For each group, the last term in which a leader reported that it serves clients."""
         self.version = 0
+        self._on_elected = on_elected
+        """Called when a group that has had a leader before gets a leader in a later term."""
         self.short: set[int] = set()
         """Brokers with low disk space: no leadership is transferred to them."""
         self.stopping: set[int] = set()
@@ -118,6 +122,8 @@ class Leaders:
             self.held[lead.group] = lead.held
         if lead.term < known.epoch or claimed == known:
             return False
+        if lead.term > self._serves.get(lead.group, lead.term):
+            self._on_elected(lead.group, lead.leader, lead.term)
         self._table[lead.group] = claimed
         self._serves[lead.group] = lead.term
         self.version += 1

@@ -1,0 +1,171 @@
+"""Sends `questions` to brokers, and answers them.
+
+A Kafka request runs through the handler of the Kafka API, so the same ACLs, quotas and validation
+apply as for any client. The other answers are not filtered: the broker that serves the page removes
+what its user may not see. Read next: `user`, `survey`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import math
+from typing import TypeVar
+
+import msgspec
+
+from quorate_broker.api.context import Call, CloseAfterResponse, Pending
+from quorate_broker.api.dispatch import ROUTES, BrokerContext, CloseConnection
+from quorate_broker.dashboard import questions
+from quorate_broker.dashboard.backend import Backend
+from quorate_broker.dashboard.entry import PEER_METHOD
+from quorate_broker.dashboard.questions import Group, Logs, Position, Question
+from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.groups.commands import ListGroups
+from quorate_broker.groups.group_report import ListPositions
+from quorate_broker.groups.share.commands import FetchShareOffsets
+from quorate_broker.groups.share.deliveries import Deliveries
+from quorate_broker.net.clients.throttling import ConnectionThrottle
+from quorate_broker.net.peers.peers import PeerLost
+from quorate_broker.quotas.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE
+from quorate_broker.security.principal import Client, Principal
+from quorate_broker.wire import codec
+from quorate_broker.wire.apis import APIS, ApiKey
+
+T = TypeVar("T")
+
+CLIENT_ID = "quorate-dashboard"
+MAX_POSITIONS = 20_000
+"""The number of committed offsets that are listed per partition of `__consumer_offsets`."""
+STEP = 100
+"""The number of items after which a long loop lets the broker's other tasks run."""
+BYTE_RATES: dict[int, str] = {ApiKey.PRODUCE: PRODUCER_BYTE_RATE, ApiKey.FETCH: CONSUMER_BYTE_RATE}
+
+
+async def ask(
+    backend: Backend, node_id: int, question: Question, kind: type[T], timeout_ms: int
+) -> T:
+    """Return the answer of a broker, which may be this one. Raises KafkaError."""
+    if node_id < 0:
+        raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
+    body = msgspec.msgpack.encode(question)
+    try:
+        if node_id == backend.context.me:
+            async with asyncio.timeout(timeout_ms / 1000):
+                answer = await serve(backend, body)
+        else:
+            answer = await backend.peers.request(node_id, PEER_METHOD, body, timeout_ms=timeout_ms)
+    except (PeerLost, TimeoutError) as error:
+        raise KafkaError(
+            ErrorCode.NETWORK_EXCEPTION, f"broker {node_id} did not answer in time"
+        ) from error
+    return msgspec.msgpack.decode(answer, type=kind)
+
+
+async def serve(backend: Backend, body: bytes) -> bytes:
+    """Answer an encoded question. Raises KafkaError."""
+    question: Question = msgspec.msgpack.decode(body, type=Question)
+    answer: object
+    match question:
+        case questions.RunRequest():
+            answer = await _run(backend.context, question)
+        case questions.AskCounters():
+            answer = backend.counters()
+        case questions.AskEvents():
+            answer = backend.events()
+        case questions.AskLogs():
+            answer = await _list_logs(backend, question.topics)
+        case questions.AskGroups():
+            answer = await _list_groups(backend.context)
+    return msgspec.msgpack.encode(answer)
+
+
+async def _run(context: BrokerContext, asked: questions.RunRequest) -> bytes:
+    client = Client(Principal(asked.principal_name, asked.principal_kind), asked.host)
+    call = Call(asked.version, CLIENT_ID, client=client)
+    body = memoryview(bytearray(asked.body))  # Produce writes offsets into its batches
+    request, _ = codec.decode(APIS[asked.api_key].request, asked.version, body)
+    _check_quota(context, client, REQUEST_PERCENTAGE)
+    if asked.api_key in BYTE_RATES:
+        _check_quota(context, client, BYTE_RATES[asked.api_key])
+    throttle = ConnectionThrottle(context.quota_manager, context.clock, resume=lambda: None)
+    with contextlib.closing(throttle):
+        throttle.received(call, request, len(body))
+        response = await throttle.measure_steps(_handle(context, call, asked.api_key, request))
+        return b"".join(codec.encode(throttle.answer(response), asked.version))
+
+
+def _check_quota(context: BrokerContext, client: Client, quota: str) -> None:
+    """Refuse a user above a quota, since there is no connection that could be paused."""
+    now_ms = context.clock.monotonic_ms()
+    if wait_ms := context.quota_manager.throttle(
+        quota, client.principal.name, CLIENT_ID, 0, now_ms
+    ):
+        raise KafkaError(
+            ErrorCode.THROTTLING_QUOTA_EXCEEDED,
+            f"{client.principal} has exceeded the quota {quota}: try again in "
+            f"{math.ceil(wait_ms / 1000)} s",
+        )
+
+
+async def _handle(context: BrokerContext, call: Call, api_key: int, request: object) -> object:
+    try:
+        result = ROUTES[api_key].handle(context, call, request)
+        if inspect.iscoroutine(result):
+            result = await result
+        if isinstance(result, Pending):
+            result = await _finish(result)
+    except CloseConnection as error:
+        raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
+    return result.response if isinstance(result, CloseAfterResponse) else result
+
+
+async def _finish(pending: Pending[T]) -> T:
+    try:
+        if pending.futures:
+            await asyncio.wait(pending.futures)
+    except asyncio.CancelledError:
+        if pending.abandon is not None:
+            pending.abandon()
+        raise
+    return pending.finish()
+
+
+async def _list_logs(backend: Backend, names: list[str] | None) -> Logs:
+    known = backend.context.image.topics
+    topics = [known[name] for name in (known if names is None else names) if name in known]
+    partitions = ((topic, info.index) for topic in topics for info in topic.partitions)
+    logs: Logs = {}
+    for number, (topic, index) in enumerate(partitions, 1):
+        log = backend.led_log(topic.id, index)
+        if log is not None:
+            logs.setdefault(topic.name, {})[index] = log
+        if number % STEP == 0:
+            await asyncio.sleep(0)
+    return logs
+
+
+async def _list_groups(context: BrokerContext) -> list[Group]:
+    found = await context.coordinate_all(ListPositions(MAX_POSITIONS))
+    committed = {name: positions for coordinator in found for name, positions in coordinator}
+    groups = []
+    for coordinator in await context.coordinate_all(ListGroups()):
+        await asyncio.sleep(0)
+        for one in coordinator:
+            if one.type_name == "share":
+                positions = await _list_share_positions(context, one.group_id)
+            else:
+                positions = [Position(*each) for each in committed.get(one.group_id, ())]
+            positions = [each for each in positions if each.offset >= 0]
+            groups.append(Group(one.group_id, one.type_name, one.state, positions))
+    return groups
+
+
+async def _list_share_positions(context: BrokerContext, name: str) -> list[Position]:
+    positions = []
+    for one in await context.coordinate(name, FetchShareOffsets(name, None)):
+        with contextlib.suppress(ValueError):  # a newer broker has stored an unknown format
+            done = Deliveries(one.offset, one.metadata or "").done
+            positions.append(Position(one.topic, one.partition, one.offset, done=done))
+    return positions

@@ -1,0 +1,144 @@
+"""Reads a range of one partition with Fetch requests, and yields the records that match a filter.
+
+Records below the last stable offset are fetched as `read_committed`, because only that response
+lists the aborted transactions. Later transactional records are marked as pending.
+Read next: `views.records`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Iterable, Iterator
+from dataclasses import dataclass
+from typing import NamedTuple, cast
+
+from quorate_broker.cluster.image import Topic
+from quorate_broker.dashboard.answers import STEP
+from quorate_broker.dashboard.user import User, check
+from quorate_broker.wire import batch, compression, records
+from quorate_broker.wire.messages import fetch
+
+FETCH_BYTES = 256 << 10
+MAX_BATCH_BYTES = 16 << 20
+"""A batch that is larger after decompression is skipped."""
+READ_UNCOMMITTED, READ_COMMITTED = 0, 1
+
+
+class Filter(NamedTuple):
+    """The bytes that a record's parts must contain. An empty field matches every record."""
+
+    key: bytes = b""
+    value: bytes = b""
+    header_name: bytes = b""
+    header_value: bytes = b""
+
+    def matches(self, record: records.Record) -> bool:
+        if self.key not in (record.key or b"") or self.value not in (record.value or b""):
+            return False
+        return not (self.header_name or self.header_value) or any(
+            self.header_name in name.encode(errors="surrogateescape")
+            and self.header_value in (value or b"")
+            for name, value in record.headers
+        )
+
+
+class Match(NamedTuple):
+    at_ms: int
+    partition: int
+    offset: int
+    transaction: str | None
+    record: records.Record
+
+
+def mark_transactions(
+    data: memoryview, aborted: Iterable[fetch.AbortedTransaction], is_stable: bool
+) -> Iterator[tuple[batch.BatchHeader, memoryview, str | None]]:
+    """Yield each batch's header and payload, and the outcome of its transaction if it has one."""
+    upcoming = sorted(((one.first_offset, one.producer_id) for one in aborted), reverse=True)
+    aborting: set[int] = set()
+    for at, header in batch.headers(data, partial_ok=True):
+        while upcoming and upcoming[-1][0] <= header.last_offset:
+            aborting.add(upcoming.pop()[1])
+        outcome = None
+        if header.is_control:
+            aborting.discard(header.producer_id)
+        elif header.is_transactional and not is_stable:
+            outcome = "pending"
+        elif header.is_transactional:
+            outcome = "aborted" if header.producer_id in aborting else "committed"
+        yield header, data[at + batch.HEADER_SIZE : at + header.size], outcome
+
+
+@dataclass(slots=True)
+class Scan:
+    """A pass over the offsets from `offset` to `end`. `offset` advances while it runs."""
+
+    user: User
+    topic: Topic
+    partition: int
+    offset: int
+    end: int
+    read_bytes: int = 0
+    problem: str = ""
+
+    async def run(self, wanted: Filter, max_bytes: int) -> AsyncGenerator[Match]:
+        """Yield matches until `max_bytes` are read, after decompression. Raises KafkaError."""
+        while self.offset < self.end:
+            before = self.offset
+            for header, payload, outcome in await self._fetch(min(max_bytes, FETCH_BYTES)):
+                try:
+                    plain = b"" if header.is_control else await self._decompress(header, payload)
+                    # Most batches of a search contain no match, and need not be decoded.
+                    if plain and all(part in plain for part in wanted):
+                        async for match in self._decode(header, plain, outcome):
+                            if wanted.matches(match.record):
+                                yield match
+                except (compression.CompressionError, records.RecordError) as error:
+                    self.problem = f"the batch at offset {header.base_offset} is skipped: {error}"
+                self.offset = min(self.end, max(self.offset, header.next_offset))
+                if self.read_bytes >= max_bytes or self.offset == self.end:
+                    return
+            if self.offset == before:  # compaction has removed all remaining records
+                self.offset = self.end
+
+    async def _decompress(self, header: batch.BatchHeader, payload: memoryview) -> bytes:
+        chunks = []
+        self.read_bytes += batch.HEADER_SIZE
+        for chunk in compression.decompressed(header.codec, payload, MAX_BATCH_BYTES):
+            chunks.append(chunk)
+            self.read_bytes += len(chunk)
+            await asyncio.sleep(0)
+        return b"".join(chunks)
+
+    async def _decode(
+        self, header: batch.BatchHeader, plain: bytes, outcome: str | None
+    ) -> AsyncGenerator[Match]:
+        for number, record in enumerate(records.iterate(plain, header.count), 1):
+            offset = header.base_offset + record.offset_delta
+            if self.offset <= offset < self.end:
+                self.offset = offset + 1
+                at_ms = header.append_time_ms
+                if at_ms < 0:
+                    at_ms = header.base_timestamp + record.timestamp_delta
+                yield Match(at_ms, self.partition, offset, outcome, record)
+            if number % STEP == 0:
+                await asyncio.sleep(0)
+
+    async def _fetch(
+        self, max_bytes: int
+    ) -> Iterable[tuple[batch.BatchHeader, memoryview, str | None]]:
+        wanted = fetch.FetchPartition(
+            partition=self.partition, fetch_offset=self.offset, partition_max_bytes=max_bytes
+        )
+        topics = [fetch.FetchTopic(topic=self.topic.name, partitions=[wanted])]
+        leader = self.user.leader(self.topic, self.partition)
+        for level in (READ_COMMITTED, READ_UNCOMMITTED):
+            request = fetch.FetchRequest(isolation_level=level, topics=topics)
+            response = await self.user.send(request, fetch.FetchResponse, leader)
+            check(response.error_code)
+            found = response.responses[0].partitions[0]
+            check(found.error_code)
+            if found.records:
+                data, aborted = cast(memoryview, found.records), found.aborted_transactions or ()
+                return mark_transactions(data, aborted, level == READ_COMMITTED)
+        return ()

@@ -1,0 +1,167 @@
+// The form of each action.
+
+import { act } from "./dialog.js";
+import { h } from "./dom.js";
+import { href } from "./route.js";
+import { numeric, table, unsorted } from "./table.js";
+import { choice, description, field, numberField, timeField } from "./widgets.js";
+
+const optionalNumber = (text) => (text === "" ? undefined : Number(text));
+const pairsField = (label, name) =>
+  field(label, name, { rows: 2, placeholder: "One name=value per line" }, "textarea");
+
+function parsePairs(text) {
+  return text
+    .split(/\r?\n/)
+    .filter((line) => line.trim())
+    .map((line) => {
+      const at = line.indexOf("=");
+      if (at < 0) throw new Error(`write the line “${line}” as name=value`);
+      return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
+    });
+}
+
+export const createTopic = () =>
+  act("create-topic", {
+    title: "Create topic",
+    fields: [
+      field("Name", "name", { required: true }),
+      h(
+        "div.fields",
+        numberField("Partitions", "partitions", { min: 1, placeholder: "Default" }),
+        numberField("Replicas", "replicas", { min: 1, placeholder: "Default" }),
+      ),
+      pairsField("Settings", "settings"),
+    ],
+    toBody: ({ name, partitions, replicas, settings }) => ({
+      name: name.trim(),
+      partitions: optionalNumber(partitions),
+      replicas: optionalNumber(replicas),
+      settings: Object.fromEntries(parsePairs(settings)),
+    }),
+    onDone: ({ name }) => location.assign(href("topic", { name })),
+  });
+
+export const changeSetting = (name, setting) =>
+  act("change-setting", {
+    title: "Change setting",
+    fields: [
+      field(setting.name, "value", { value: setting.value }),
+      description(setting.description),
+    ],
+    toBody: ({ value }) => ({ name, setting: setting.name, value }),
+  });
+
+export const resetSetting = (name, setting) =>
+  act("change-setting", {
+    title: "Reset setting",
+    toBody: () => ({ name, setting: setting.name }),
+  });
+
+export const addPartitions = (name) =>
+  act("add-partitions", {
+    title: "Add partitions",
+    fields: [numberField("New number of partitions", "partitions", { required: true })],
+    toBody: ({ partitions }) => ({ name, partitions: Number(partitions) }),
+  });
+
+export const deleteTopic = (name) =>
+  act("delete-topic", {
+    title: "Delete topic",
+    isDangerous: true,
+    toBody: () => ({ name }),
+    onDone: () => location.assign(href("topics")),
+  });
+
+export const restoreTopic = (deleted) =>
+  act("restore-topic", {
+    title: "Restore topic",
+    fields: [field("Name", "name", { value: deleted.name, required: true })],
+    toBody: ({ name }) => ({ id: deleted.id, name }),
+    onDone: ({ name }) => location.assign(href("topic", { name })),
+  });
+
+export const writeRecord = (name) =>
+  act("write-record", {
+    title: "Write record",
+    fields: [
+      h(
+        "div.fields",
+        field("Key", "key", { placeholder: "None" }),
+        numberField("Partition", "partition", { placeholder: "By key" }),
+      ),
+      field("Value", "value", { rows: 5 }, "textarea"),
+      pairsField("Headers", "headers"),
+    ],
+    toBody: ({ key, value, partition, headers }) => ({
+      name,
+      key: key || null,
+      value,
+      partition: optionalNumber(partition),
+      headers: parsePairs(headers),
+    }),
+  });
+
+const TARGETS = {
+  earliest: "The oldest record",
+  latest: "The end",
+  time: "A time",
+  offset: "An offset",
+};
+const RESET_COLUMNS = [
+  numeric("Partition", "partition"),
+  numeric("Current offset", "before"),
+  numeric("New offset", "after"),
+].map(unsorted);
+
+export const resetOffsets = (name, topics) =>
+  act("reset-offsets", {
+    title: "Reset offsets",
+    isDangerous: true,
+    fields: [
+      h(
+        "div.fields",
+        choice(
+          "Topic",
+          "topic",
+          topics.map((topic) => [topic, topic]),
+        ),
+        numberField("Partition", "partition", { placeholder: "All" }),
+      ),
+      h(
+        "div.fields",
+        choice("Move to", "to", Object.entries(TARGETS)),
+        timeField(),
+        numberField("Offset", "offset"),
+      ),
+    ],
+    toBody(values) {
+      const { topic, to, partition, time, offset } = values;
+      if (values[to] === "") throw new Error(`enter the ${to} to move to`);
+      const target = { to, time: Date.parse(time) || 0, offset: Number(offset) };
+      return { name, topic, partition: optionalNumber(partition), ...target };
+    },
+    showRows: (rows) => table("New offsets", RESET_COLUMNS, rows),
+  });
+
+export const setMaintenance = (broker, enable) =>
+  act("maintenance", {
+    title: enable ? "Start maintenance" : "End maintenance",
+    toBody: () => ({ broker, enable }),
+  });
+
+/** Transfers the leadership of { name, partition }, or of the metadata if `partition` is omitted. */
+export const transferLeadership = (candidates, partition) =>
+  act("transfer-leadership", {
+    title: "Transfer leadership",
+    fields: [
+      choice(
+        "New leader",
+        "broker",
+        candidates.map((id) => [id, `Broker ${id}`]),
+      ),
+    ],
+    toBody: ({ broker }) => ({ ...partition, broker: Number(broker) }),
+  });
+
+export const rebalance = () => act("rebalance", { title: "Rebalance", toBody: () => ({}) });

@@ -1,0 +1,73 @@
+// Requests to the broker. Events are read with fetch, since EventSource cannot send credentials.
+
+const CREDENTIALS = "quorate-credentials";
+const SILENCE_MS = 10_000;
+
+/** An error that the broker has reported, as opposed to a lost connection. */
+export class Problem extends Error {
+  constructor({ message, code }) {
+    super(message);
+    this.code = code;
+  }
+}
+
+export function signIn({ user, password, token }) {
+  const bytes = new TextEncoder().encode(`${user}:${password}`);
+  const basic = `Basic ${btoa(String.fromCharCode(...bytes))}`;
+  sessionStorage.setItem(CREDENTIALS, token ? `Bearer ${token.trim()}` : basic);
+}
+
+export const signOut = () => sessionStorage.removeItem(CREDENTIALS);
+
+async function request(path, { headers, ...options }) {
+  const authorization = sessionStorage.getItem(CREDENTIALS);
+  const response = await fetch(`api/${path}`, {
+    ...options,
+    cache: "no-store",
+    headers: { ...headers, ...(authorization && { authorization }) },
+  });
+  if (!response.ok) throw new Problem(await response.json());
+  return response;
+}
+
+const viewPath = (name, params) => `views/${name}?${new URLSearchParams(params)}`;
+
+export async function read(name, params, signal) {
+  return (await request(viewPath(name, params), { signal })).json();
+}
+
+export async function post(path, body) {
+  const headers = { "content-type": "application/json" };
+  return (await request(path, { method: "POST", headers, body: JSON.stringify(body) })).json();
+}
+
+/** Passes each version of a view to `onView`. Returns when the broker asks for a new stream. */
+export async function stream(name, params, signal, onView) {
+  const connection = new AbortController();
+  const watchSilence = () => setTimeout(() => connection.abort(), SILENCE_MS);
+  let timer = watchSilence();
+  try {
+    const response = await request(viewPath(name, params), {
+      headers: { accept: "text/event-stream" },
+      signal: AbortSignal.any([signal, connection.signal]),
+    });
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    for (let rest = ""; ;) {
+      const { value, done } = await reader.read();
+      if (done || signal.aborted) throw new Error("the stream was closed");
+      clearTimeout(timer);
+      timer = watchSilence();
+      const events = (rest + value).split("\n\n");
+      rest = events.pop();
+      for (const event of events) {
+        const [, kind, data] = event.match(/^event: (\w+)\ndata: (.*)$/s) ?? [];
+        if (kind === "view") onView(JSON.parse(data));
+        if (kind === "problem") throw new Problem(JSON.parse(data));
+        if (kind === "renew") return;
+      }
+    }
+  } finally {
+    clearTimeout(timer);
+    connection.abort();
+  }
+}

@@ -1,0 +1,34 @@
+// Formats numbers and times. An unknown value (null) is shown as a dash.
+
+const orDash = (format) => (value) => ((value ?? null) === null ? "–" : format(value));
+const digits = new Intl.NumberFormat("en");
+const rounded = (value) => digits.format(value.toFixed(value < 10 ? 1 : 0));
+
+export const text = orDash(String);
+export const number = orDash(digits.format);
+export const milliseconds = orDash((value) => `${rounded(value)} ms`);
+export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+export const capital = (words) => words.charAt(0).toUpperCase() + words.slice(1);
+export const sentence = (words) => capital(words).replace(/\.?$/, ".");
+
+export const bytes = orDash((value) => {
+  const units = ["B", "kB", "MB", "GB", "TB", "PB"];
+  const power = Math.min(Math.floor(Math.log10(Math.max(value, 1)) / 3), units.length - 1);
+  return `${rounded(value / 1000 ** power)} ${units[power]}`;
+});
+
+export const duration = orDash((seconds) => {
+  const units = [
+    [86_400, "days"],
+    [3600, "h"],
+    [60, "min"],
+  ];
+  const [size, unit] = units.find(([size]) => seconds >= 2 * size) ?? [1, "s"];
+  return `${number(Math.floor(seconds / size))} ${unit}`;
+});
+
+/** Returns the local time as "2030-01-31 23:59:59", which is the Swedish format. */
+export function time(ms) {
+  const date = new Date(ms);
+  return ms < 0 || Number.isNaN(date.getTime()) ? "–" : date.toLocaleString("sv");
+}

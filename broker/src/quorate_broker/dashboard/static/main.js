@@ -1,0 +1,131 @@
+// Shows the view that the address names, and keeps it up to date.
+
+import * as api from "./api.js";
+import { h, render } from "./dom.js";
+import { sentence } from "./format.js";
+import { header, lostBroker, signInForm } from "./frame.js";
+import * as route from "./route.js";
+import { cluster } from "./views/cluster.js";
+import { group, groups } from "./views/groups.js";
+import { records } from "./views/records.js";
+import { acls, quotas, users } from "./views/security.js";
+import { settings, topic } from "./views/topic.js";
+import { deleted, topics } from "./views/topics.js";
+import { transactions } from "./views/transactions.js";
+import { finding } from "./widgets.js";
+
+// A view has a `section`, and the functions `head` and `body`, which take { data, params, session }.
+// `head` is also called without data. `isLive` and `merge` are optional.
+const VIEWS = {
+  cluster,
+  topics,
+  deleted,
+  topic,
+  settings,
+  records,
+  groups,
+  group,
+  users,
+  acls,
+  quotas,
+  transactions,
+};
+const RETRY_MS = 2000;
+const PERMANENT = [400, 403];
+
+const [headerBox, problemBox, viewBox] = ["header", "problem", "view"].map((id) =>
+  document.getElementById(id),
+);
+let session = null;
+let running = new AbortController();
+let isStreaming = false;
+
+async function show() {
+  running.abort();
+  const { signal } = (running = new AbortController());
+  const state = { ...route.current(), data: null };
+  isStreaming = false;
+  if (state.view === "sign-in") return askToSignIn();
+  for (let readsSession = !session; !signal.aborted; readsSession = true) {
+    try {
+      if (readsSession) session = await api.read("session", {}, signal);
+      await follow(state, signal);
+      if (!isStreaming) return;
+    } catch (error) {
+      if (signal.aborted) return;
+      if (error.code === 401) return askToSignIn();
+      showProblem(state, error);
+      if (PERMANENT.includes(error.code)) return;
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    }
+  }
+}
+
+async function follow(state, signal) {
+  if (!Object.hasOwn(VIEWS, state.view)) {
+    state.view = session.may_describe ? "cluster" : "topics";
+    history.replaceState(null, "", route.href(state.view));
+  }
+  const view = VIEWS[state.view];
+  const onView = (data) => {
+    state.data = view.merge?.(state.data, data) ?? data;
+    render(problemBox);
+    draw(state, isStreaming ? "Live" : "Connected");
+  };
+  if (!viewBox.hasChildNodes()) draw(state, "Loading");
+  isStreaming = view.isLive?.(state.params) ?? true;
+  const params = { ...state.params, ...(state.data?.cursor && { cursor: state.data.cursor }) };
+  if (isStreaming && !document.hidden) return api.stream(state.view, params, signal, onView);
+  onView(await api.read(state.view, params, signal));
+  if (isStreaming) running.abort(); // a hidden tab continues when it becomes visible
+}
+
+function draw(state, status) {
+  const view = VIEWS[state.view];
+  const input = { ...state, session };
+  const placeholder = status === "Loading" && h("p.empty", "Loading…");
+  const readOnly = session.changes_refusal && h("small.muted", sentence(session.changes_refusal));
+  render(headerBox, header(session, view.section, status));
+  render(viewBox, view.head(input), state.data ? view.body(input) : placeholder, readOnly);
+  viewBox.classList.toggle("stale", status === "Offline");
+  document.title = `${state.params.name ?? view.section} · Quorate`;
+}
+
+function showProblem(state, error) {
+  const isLost = !(error instanceof api.Problem);
+  if ([403, 404].includes(error.code)) state.data = null;
+  const message = sentence(error.message);
+  render(problemBox, isLost ? lostBroker(session) : finding({ level: "warning", message }));
+  if (session) draw(state, isLost ? "Offline" : "Connected");
+}
+
+function askToSignIn() {
+  api.signOut();
+  session = null;
+  isStreaming = false;
+  document.title = "Sign in · Quorate";
+  render(headerBox, header(null));
+  render(problemBox);
+  viewBox.className = "";
+  viewBox.replaceChildren(
+    signInForm(() => (route.current().view === "sign-in" ? location.replace("#/") : navigate())),
+  );
+  viewBox.querySelector("input").focus();
+}
+
+function navigate() {
+  document.querySelector("dialog")?.close();
+  render(viewBox);
+  render(problemBox);
+  document.querySelector("main").focus({ preventScroll: true });
+  show();
+}
+
+addEventListener("hashchange", navigate);
+addEventListener("refresh", show);
+// A browser opens only six connections to one address, so a hidden tab closes its stream.
+document.addEventListener("visibilitychange", () => {
+  if (isStreaming && document.hidden) running.abort();
+  else if (isStreaming) show();
+});
+show();

@@ -1,0 +1,22 @@
+// The state of a view is in its address: #/VIEW?name=…&search=…&sort=…&page=…
+
+export function current() {
+  const [, view, query] = location.hash.match(/^#\/([^?]*)(.*)$/) ?? [];
+  return { view, params: Object.fromEntries(new URLSearchParams(query)) };
+}
+
+export function href(view, params = {}) {
+  const given = Object.entries(params).filter(([, value]) => (value ?? "") !== "");
+  return `#/${view}${given.length ? "?" : ""}${new URLSearchParams(given)}`;
+}
+
+/** Reads the current view again, and keeps its elements. */
+export const refresh = () => dispatchEvent(new Event("refresh"));
+
+/** Changes some parameters of the current view. */
+export function change(changes, { addsHistory = true } = {}) {
+  const { view, params } = current();
+  const address = href(view, { ...params, page: null, ...changes });
+  history[addsHistory ? "pushState" : "replaceState"](null, "", address);
+  refresh();
+}

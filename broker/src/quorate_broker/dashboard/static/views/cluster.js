@@ -1,0 +1,119 @@
+// The cluster: its health, plots, a drawing of its nodes, and the timeline.
+
+import { rebalance, setMaintenance, transferLeadership } from "../actions.js";
+import { h } from "../dom.js";
+import { bytes, milliseconds, number, time } from "../format.js";
+import { badge, button, facts, finding, heading } from "../widgets.js";
+import { plot } from "./plot.js";
+
+const rate = (value) => `${bytes(value)}/s`;
+
+export const cluster = {
+  section: "Cluster",
+  head({ data, session }) {
+    const canLead = (one) => one.is_alive && one.is_voter && !one.in_maintenance;
+    const others = data?.brokers.filter((one) => canLead(one) && one.id !== data.leader) ?? [];
+    const transfer = () => transferLeadership(others.map((one) => one.id));
+    return heading(
+      "Cluster",
+      session.may_alter && [
+        others.length > 0 && button("Transfer leadership", transfer),
+        button("Rebalance", rebalance),
+      ],
+    );
+  },
+  body: ({ data, session }) => [
+    h(
+      "div.stack.tight",
+      { "aria-live": "polite" },
+      data.findings.map((one) => finding(one)),
+    ),
+    h(
+      "div.plots",
+      plot("Produced", data.samples, 1, rate),
+      plot("Consumed", data.samples, 2, rate),
+      plot("Disk sync latency", data.samples, 3, milliseconds),
+      data.brokers.length > 1 && plot("Round-trip latency", data.samples, 4, milliseconds),
+    ),
+    h("div.overview", drawing(data, session), timeline(data.events)),
+  ],
+};
+
+function drawing(data, session) {
+  const quorum = data.leader < 0 ? "No metadata leader" : `Raft quorum · term ${data.term}`;
+  return h(
+    "section.card.drawing",
+    h("div.heading", h("h2", "Nodes"), h("small.muted", `Cluster ${data.cluster_id}`)),
+    h("p.hub", quorum),
+    h(
+      "ul.nodes",
+      data.brokers.map((one) => broker(one, data.leader, session)),
+    ),
+    data.flanking.length > 0 && [
+      h("p.hub.proxy", "HTTP Proxy"),
+      h("ul.nodes.flanking", data.flanking.map(flankingNode)),
+    ],
+  );
+}
+
+function role(one, leader) {
+  if (!one.is_alive) return ["Unreachable", "bad"];
+  if (one.id === leader) return ["Metadata leader", "note"];
+  if (one.in_maintenance) return ["Maintenance", "warning"];
+  return [one.is_voter ? "Follower" : "Learner", ""];
+}
+
+function broker(one, leader, session) {
+  const [label, level] = role(one, leader);
+  const { counters } = one;
+  const used = counters ? counters.disk_total - counters.disk_free : 0;
+  const toggle = one.in_maintenance ? "End maintenance" : "Start maintenance";
+  return h(
+    "li",
+    h(
+      `article.node.${level}`,
+      { "aria-label": `Broker ${one.id}` },
+      h("div.heading", h("h3", `Broker ${one.id}`), badge(label, level)),
+      facts({
+        Leads: counters
+          ? `${number(counters.leaders)} of ${number(counters.replicas)} partitions`
+          : "–",
+        Rack: one.rack || "–",
+        Version: one.version || "–",
+        Disk: counters ? `${bytes(used)} of ${bytes(counters.disk_total)}` : "–",
+      }),
+      h("progress", {
+        value: used,
+        max: counters?.disk_total || 1,
+        "aria-label": "Used disk space",
+      }),
+      session.may_alter &&
+        button(toggle, () => setMaintenance(one.id, !one.in_maintenance), "small"),
+    ),
+  );
+}
+
+const flankingNode = (one) =>
+  h(
+    "li",
+    h(
+      "article.node",
+      h(
+        "div.heading",
+        h("h3", `Flanking node ${one.id}`),
+        one.is_ready ? badge("Ready", "good") : badge("Not ready", "warning"),
+      ),
+      h("small.muted", `${one.pod} · version ${one.version}`),
+    ),
+  );
+
+const timeline = (events) =>
+  h(
+    "section.card.timeline",
+    { "aria-label": "Timeline", tabindex: 0 },
+    h("h2", "Timeline"),
+    h(
+      "ol",
+      events.map((one) => h(`li.${one.kind}`, one.message, h("small.muted", time(one.at_ms)))),
+    ),
+  );

@@ -1,0 +1,85 @@
+// The list of groups, and one group.
+
+import { resetOffsets } from "../actions.js";
+import { h } from "../dom.js";
+import { capital, duration, number } from "../format.js";
+import { column, numeric, pagedTable, searchBox, table, unsorted } from "../table.js";
+import { badge, button, facts, finding, heading, link, silentBrokers } from "../widgets.js";
+
+const STATE_LEVELS = { Stable: "good", Empty: "", Dead: "" };
+
+export const groups = {
+  section: "Groups",
+  head: () => [heading("Groups"), searchBox("Search groups")],
+  body: ({ data }) => [
+    silentBrokers(data.silent),
+    pagedTable(
+      "group",
+      [
+        column("Name", "name", (row) => link("group", row.name)),
+        column("Type", "kind", (row) => capital(row.kind)),
+        column("State", "state", (row) => badge(row.state, STATE_LEVELS[row.state] ?? "warning")),
+        numeric("Lag in records", "lag"),
+        unsorted(numeric("Lag in time", "lag_seconds", duration)),
+      ],
+      data,
+      "There are no groups that you may see.",
+    ),
+  ],
+};
+
+function explanation([summary, ...details]) {
+  const item = ({ message, advice }) => h("li", message, advice && h("p.muted", advice));
+  return finding(summary, details.length > 0 && h("ul", details.map(item)));
+}
+
+export const group = {
+  section: "Groups",
+  head: ({ data, params: { name = "" } }) =>
+    heading(
+      name,
+      data?.may_reset &&
+        data.topics.length > 0 &&
+        button("Reset offsets", () => resetOffsets(name, data.topics)),
+    ),
+  body: ({ data }) => [
+    facts(
+      {
+        Type: capital(data.kind),
+        State: data.state,
+        Members: number(data.member_count),
+        "Lag in records": number(data.lag),
+        "Lag in time": duration(data.lag_seconds),
+      },
+      "card.figures",
+    ),
+    explanation(data.findings),
+    h("h2", "Partitions"),
+    pagedTable(
+      "partition",
+      [
+        column("Topic", "topic", (row) => link("topic", row.topic)),
+        numeric("Partition", "partition"),
+        data.kind !== "share" && column("Client id", "client_id"),
+        numeric(data.kind === "share" ? "Start offset" : "Committed offset", "offset"),
+        numeric("End offset", "end"),
+        numeric("Lag in records", "lag"),
+        numeric("Lag in time", "lag_seconds", duration),
+      ],
+      data,
+      "The group has no offsets in the topics that you may see.",
+    ),
+    h("h2", "Members"),
+    table(
+      "Members",
+      [
+        column("Client id", "client_id"),
+        column("Host", "host"),
+        column("Member id", "id"),
+        numeric("Partitions", "partitions"),
+      ].map(unsorted),
+      data.members,
+      "The group has no members.",
+    ),
+  ],
+};

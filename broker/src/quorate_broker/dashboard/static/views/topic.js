@@ -1,0 +1,91 @@
+// One topic: its partitions and its settings.
+
+import * as forms from "../actions.js";
+import { h } from "../dom.js";
+import { bytes, capital, text } from "../format.js";
+import { actions, column, numeric, pagedTable, searchBox } from "../table.js";
+import { badge, button, description, heading, link, tabs } from "../widgets.js";
+
+export function topicHead({ data, params: { name = "" } }) {
+  const offer = (operation, label, open, kind) =>
+    data?.may.includes(operation) && button(label, () => open(name), kind);
+  return [
+    heading(
+      name,
+      offer("DELETE", "Delete topic", forms.deleteTopic, "danger"),
+      offer("ALTER", "Add partitions", forms.addPartitions),
+      offer("WRITE", "Write record", forms.writeRecord, "primary"),
+    ),
+    tabs({ topic: "Partitions", records: "Records", settings: "Settings" }, { name }),
+  ];
+}
+
+const leader = (row) => (row.leader < 0 ? badge("No leader", "bad") : `Broker ${row.leader}`);
+
+function replicas(row) {
+  const replica = (id) =>
+    row.in_sync.includes(id)
+      ? badge(id, id === row.leader ? "note" : "")
+      : badge(`${id} out of sync`, "warning");
+  return h("span.badges", row.replicas.map(replica), row.is_moving && badge("Moving", "note"));
+}
+
+function transferButton(name, { partition, in_sync: inSync, leader }) {
+  const others = inSync.filter((id) => id !== leader);
+  const open = () => forms.transferLeadership(others, { name, partition });
+  const label = `Transfer leadership of partition ${partition}`;
+  return others.length > 0 && button("Transfer leadership", open, "small", label);
+}
+
+export const topic = {
+  section: "Topics",
+  head: topicHead,
+  body: ({ data, params, session }) =>
+    pagedTable(
+      "partition",
+      [
+        column("Partition", "partition"),
+        column("Leader", "leader", leader),
+        column("Replicas", null, replicas),
+        numeric("Term", "term"),
+        numeric("Start offset", "start"),
+        numeric("End offset", "end"),
+        session.may_describe && numeric("Size", "size", bytes),
+        numeric("Lag", "lag"),
+        column("Slowest group", "group", (row) => (row.lag ? link("group", row.group) : "–")),
+        session.may_alter && actions((row) => transferButton(params.name, row)),
+      ],
+      data,
+    ),
+};
+
+const settingButtons = (name, row) =>
+  h(
+    "span.badges",
+    row.source === "topic" &&
+      button("Reset", () => forms.resetSetting(name, row), "small", `Reset ${row.name}`),
+    button("Change", () => forms.changeSetting(name, row), "small", `Change ${row.name}`),
+  );
+
+const settingValue = (row) => [
+  h("code", text(row.value)),
+  row.source === "topic" && h("small.muted", `Default: ${text(row.default)}`),
+];
+
+export const settings = {
+  section: "Topics",
+  head: (input) => [topicHead(input), searchBox("Search settings")],
+  body: ({ data, params }) =>
+    pagedTable(
+      "setting",
+      [
+        column("Setting", "name", (row) => [h("code", row.name), description(row.description)]),
+        column("Value", null, settingValue),
+        column("Source", "source", (row) =>
+          badge(capital(row.source), row.source === "default" ? "" : "note"),
+        ),
+        data.may.includes("ALTER_CONFIGS") && actions((row) => settingButtons(params.name, row)),
+      ],
+      data,
+    ),
+};

@@ -1,0 +1,64 @@
+// The lists of topics and of deleted topics.
+
+import { createTopic, restoreTopic } from "../actions.js";
+import { h } from "../dom.js";
+import { bytes, number, time } from "../format.js";
+import { change } from "../route.js";
+import { actions, column, numeric, pagedTable, searchBox } from "../table.js";
+import { badge, button, heading, link, tabs } from "../widgets.js";
+
+const head = ({ session }) => [
+  heading("Topics", session.may_create && button("Create topic", createTopic, "primary")),
+  tabs({ topics: "Current", deleted: "Deleted" }),
+];
+
+function health({ leaderless, under_replicated: behind }) {
+  if (leaderless) return badge(`${number(leaderless)} without a leader`, "bad");
+  return behind ? badge(`${number(behind)} under-replicated`, "warning") : badge("Healthy", "good");
+}
+
+function internalSwitch({ internal }) {
+  const onchange = ({ target }) => change({ internal: target.checked || null });
+  const box = h("input", { type: "checkbox", checked: internal === "true", onchange });
+  return h("label.row.tight", box, "Show internal topics");
+}
+
+export const topics = {
+  section: "Topics",
+  head: (input) => [head(input), searchBox("Search topics", internalSwitch(input.params))],
+  body: ({ data, session }) =>
+    pagedTable(
+      "topic",
+      [
+        column("Name", "name", (row) => link("topic", row.name)),
+        column("Health", null, health),
+        numeric("Partitions", "partitions"),
+        numeric("Replicas", "replicas"),
+        numeric("Records", "records"),
+        session.may_describe && numeric("Size", "size", bytes),
+      ],
+      data,
+      "There are no topics that you may see.",
+    ),
+};
+
+export const deleted = {
+  section: "Topics",
+  head: (input) => [head(input), searchBox("Search deleted topics")],
+  body: ({ data, session }) =>
+    pagedTable(
+      "deleted topic",
+      [
+        column("Name", "name"),
+        numeric("Partitions", "partitions"),
+        numeric("Deleted", "deleted_ms", time),
+        numeric("Kept until", "kept_until_ms", time),
+        session.may_alter &&
+          actions((row) =>
+            button("Restore", () => restoreTopic(row), "small", `Restore ${row.name}`),
+          ),
+      ],
+      data,
+      "There are no deleted topics to restore.",
+    ),
+};

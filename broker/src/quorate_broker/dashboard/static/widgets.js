@@ -1,0 +1,88 @@
+// Small elements that several views use.
+
+import { h } from "./dom.js";
+import { current, href } from "./route.js";
+
+export const badge = (label, level = "") => h(`span.badge.${level}`, label);
+export const link = (view, name) => h("a", { href: href(view, { name }) }, name || "(no name)");
+
+export const button = (label, onclick, kind = "", fullLabel = null) =>
+  h(`button.${kind}`, { type: "button", onclick, "aria-label": fullLabel }, label);
+
+export const heading = (title, ...buttons) =>
+  h("header.heading", h("h1", title), h("div.row", buttons));
+
+export const finding = ({ level, message, advice }, details) =>
+  h(`div.finding.${level}`, h("strong", message), advice && h("p", advice), details);
+
+/** Warns that a list lacks the entries of brokers that did not answer. */
+export const silentBrokers = (ids) =>
+  ids.length > 0 &&
+  finding({
+    level: "warning",
+    message: "This list may be incomplete.",
+    advice: `These brokers did not answer: ${ids.join(", ")}.`,
+  });
+
+/** Shows the description of a setting, in which backticks enclose code. */
+export const description = (text) =>
+  h(
+    "small.muted",
+    (text ?? "").split("`").map((part, at) => (at % 2 ? h("code", part) : part)),
+  );
+
+/** Lists names and values. */
+export const facts = (values, kind = "facts") =>
+  h(
+    `dl.${kind}`,
+    Object.entries(values).map(([name, value]) => h("div", h("dt", name), h("dd", value))),
+  );
+
+/** Links to related views. `labels` maps each view to its label. */
+export const tabs = (labels, params) =>
+  h(
+    "nav.tabs.sub",
+    { "aria-label": "Views" },
+    Object.entries(labels).map(([view, label]) =>
+      h(
+        "a",
+        { href: href(view, params), "aria-current": view === current().view && "page" },
+        label,
+      ),
+    ),
+  );
+
+const PLAIN_TEXT = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
+
+export const field = (label, name, attributes = {}, tag = "input") =>
+  h(
+    "label.field",
+    { "data-key": name },
+    h("span", label),
+    h(tag, { name, ...PLAIN_TEXT, ...attributes }),
+  );
+
+export const numberField = (label, name, attributes) =>
+  field(label, name, { type: "number", min: 0, ...attributes });
+
+export const timeField = (value) =>
+  field("Time", "time", { type: "datetime-local", step: 1, value });
+
+/** A drop-down list. `options` are pairs of a value and its label. */
+export const choice = (label, name, options, chosen, onchange) =>
+  h(
+    "label.field",
+    { "data-key": name },
+    h("span", label),
+    h(
+      "select",
+      { name, onchange },
+      options.map(([value, text]) => h("option", { value, selected: value === chosen }, text)),
+    ),
+  );
+
+/** Returns a submit handler that passes the form's values to `handle`. */
+export const submitted = (handle) => (event) => {
+  event.preventDefault();
+  handle(Object.fromEntries(new FormData(event.target)));
+};

@@ -1,0 +1,161 @@
+"""The signed-in user: their permissions, and Kafka requests that run in their name.
+
+Read next: `answers`, which runs the requests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Annotated, TypeVar
+
+import msgspec
+from starlette.exceptions import HTTPException
+
+from quorate_broker import config
+from quorate_broker.cluster.image import Topic
+from quorate_broker.dashboard import answers, questions
+from quorate_broker.dashboard.survey import Survey
+from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.groups import placement
+from quorate_broker.security.principal import (
+    ANONYMOUS,
+    CLUSTER_NAME,
+    Client,
+    Operation,
+    ResourceType,
+)
+from quorate_broker.wire import codec
+from quorate_broker.wire.apis import BY_REQUEST, ApiKey
+from quorate_broker.wire.messages import list_offsets
+
+T = TypeVar("T")
+
+Name = Annotated[str, msgspec.Meta(max_length=4_096)]
+Int32 = Annotated[int, msgspec.Meta(ge=-1, le=2**31 - 1)]
+Int64 = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
+
+RECORDS = "dashboard.records.enable"
+CHANGES = "dashboard.changes.enable"
+TIMEOUT_MS = 10_000
+WITH_TOPIC_NAMES = {ApiKey.FETCH: 12, ApiKey.PRODUCE: 12, ApiKey.OFFSET_COMMIT: 9}
+"""The last versions of these requests that identify a topic by its name."""
+
+
+def find_refusal(settings: config.Settings, client: Client, switch: str) -> str | None:
+    """Return why a client may not use `RECORDS` or `CHANGES`, whatever its ACLs allow."""
+    what, is_enabled = {
+        RECORDS: ("read records", settings.dashboard_records_enable),
+        CHANGES: ("make changes", settings.dashboard_changes_enable),
+    }[switch]
+    if not is_enabled:
+        return f"the dashboard may not {what} in this cluster: set {switch} to true"
+    if client.principal == ANONYMOUS and all(
+        one.authentication == "sasl" or (one.uses_tls and one.ssl_client_auth == "required")
+        for one in settings.listeners
+    ):
+        return f"sign in to {what}: every Kafka listener of this broker requires a user"
+    return None
+
+
+def check(code: int, message: str | None = None) -> None:
+    """Raise the error of a Kafka response, if it has one."""
+    if code:
+        raise KafkaError(ErrorCode(code), message)
+
+
+class User:
+    """The sender of one HTTP request."""
+
+    def __init__(self, survey: Survey, client: Client) -> None:
+        self.survey = survey
+        self.client = client
+        self.context = survey.backend.context
+        self.view = survey.backend.view
+
+    def may(
+        self,
+        operation: Operation,
+        resource: ResourceType = ResourceType.CLUSTER,
+        name: str = CLUSTER_NAME,
+    ) -> bool:
+        """Check a permission without logging a denial."""
+        return self.context.authorizer.shows(self.client, operation, resource, name)
+
+    def sees_topic(self, name: str) -> bool:
+        return self.may(Operation.DESCRIBE, ResourceType.TOPIC, name)
+
+    def sees_group(self, name: str) -> bool:
+        return self.may(Operation.DESCRIBE, ResourceType.GROUP, name)
+
+    def require(
+        self,
+        operation: Operation,
+        resource: ResourceType = ResourceType.CLUSTER,
+        name: str = CLUSTER_NAME,
+    ) -> None:
+        """Raise HTTPException, and log the denial, unless the user has a permission."""
+        if not self.context.authorizer.allows(self.client, operation, resource, name):
+            raise HTTPException(
+                403,
+                f"{self.client.principal} may not {operation.name} the {resource.name.lower()} "
+                f"{name}: sign in as another user, or ask for an ACL",
+            )
+
+    @property
+    def may_change(self) -> bool:
+        """Whether the page offers the actions that the user's ACLs allow."""
+        return find_refusal(self.context.settings, self.client, CHANGES) is None
+
+    def require_enabled(self, switch: str) -> None:
+        if refusal := find_refusal(self.context.settings, self.client, switch):
+            raise HTTPException(403, refusal)
+
+    def topic(self, name: str, operation: Operation, partition: int = -1) -> Topic:
+        """Return a topic. Only a user with the permission learns whether the topic exists."""
+        self.require(operation, ResourceType.TOPIC, name)
+        topic = self.context.image.topics.get(name)
+        if topic is None:
+            raise HTTPException(404, f"there is no topic {name}")
+        if partition >= len(topic.partitions):
+            last = len(topic.partitions) - 1
+            raise HTTPException(404, f"topic {name} has partitions 0 to {last}, not {partition}")
+        return topic
+
+    def leader(self, topic: Topic, index: int) -> int:
+        return self.context.leader(topic.id, index).leader_id
+
+    def coordinator(self, group: str) -> int:
+        topic = self.context.image.topics.get(placement.TOPIC)
+        if topic is None:
+            raise HTTPException(404, f"there is no group {group}")
+        return self.leader(topic, placement.partition_for(group, len(topic.partitions)))
+
+    async def send(self, request: object, response: type[T], node_id: int | None = None) -> T:
+        """Run a Kafka request on a broker, by default on this one. Raises KafkaError."""
+        api, principal = BY_REQUEST[type(request)], self.client.principal
+        version = WITH_TOPIC_NAMES.get(api.key, api.max_version)
+        body = b"".join(codec.encode(request, version))
+        question = questions.RunRequest(
+            principal.kind, principal.name, self.client.host, api.key, version, body
+        )
+        target = self.context.me if node_id is None else node_id
+        # Wait longer than the request itself, whose own timeout gives the more precise error.
+        answer = await answers.ask(self.survey.backend, target, question, bytes, 2 * TIMEOUT_MS)
+        return codec.decode(response, version, memoryview(answer))[0]
+
+    async def offsets_at(self, topic: Topic, indexes: Iterable[int], at_ms: int) -> dict[int, int]:
+        """Return the first offset at or after a time, for the partitions that have one."""
+        by_leader: dict[int, list[list_offsets.ListOffsetsPartition]] = {}
+        for index in indexes:
+            wanted = list_offsets.ListOffsetsPartition(partition_index=index, timestamp=at_ms)
+            by_leader.setdefault(self.leader(topic, index), []).append(wanted)
+        offsets = {}
+        for leader, partitions in by_leader.items():
+            topics = [list_offsets.ListOffsetsTopic(name=topic.name, partitions=partitions)]
+            request = list_offsets.ListOffsetsRequest(replica_id=-1, topics=topics)
+            response = await self.send(request, list_offsets.ListOffsetsResponse, leader)
+            for one in response.topics[0].partitions:
+                check(one.error_code)
+                if one.offset >= 0:
+                    offsets[one.partition_index] = one.offset
+        return offsets

@@ -1,0 +1,61 @@
+"""The brokers, their health, the plots and the timeline. Requires Describe on the cluster."""
+
+from __future__ import annotations
+
+from quorate_broker.dashboard.user import User
+from quorate_broker.dashboard.views import health
+from quorate_broker.dashboard.views.listing import Json, Listing
+from quorate_broker.dashboard.wording import count
+from quorate_broker.security.principal import Operation
+
+SENTENCES = {
+    "started": "Broker {id} started.",
+    "lost": "Broker {id} became unreachable.",
+    "returned": "Broker {id} is reachable again.",
+    "metadata-leader": "Broker {id} was elected metadata leader in term {term}.",
+    "elected": "Broker {id} was elected leader of {partitions}.",
+    "moved": "Replicas of {partitions} moved to broker {id}.",
+    "maintenance": "Broker {id} entered maintenance mode.",
+    "resumed": "Broker {id} left maintenance mode.",
+}
+
+
+async def describe(user: User, query: Listing) -> Json:
+    user.require(Operation.DESCRIBE)
+    counters, events = await user.survey.counters.get(), await user.survey.events.get()
+    overview = user.survey.backend.overview()
+    voters = {one.node_id for one in user.context.image.metadata_voters}
+    return {
+        "cluster_id": overview.cluster_id,
+        "leader": overview.controller_id,
+        "term": overview.term,
+        "findings": health.explain(overview),
+        "brokers": [
+            {
+                "id": one.node_id,
+                "is_alive": one.is_alive,
+                "is_voter": one.node_id in voters,
+                "in_maintenance": one.in_maintenance,
+                "rack": one.rack,
+                "version": one.version,
+                "counters": counters.get(one.node_id) if one.is_alive else None,
+            }
+            for one in overview.members
+        ],
+        "flanking": [
+            {"id": one.node_id, "is_ready": one.ready, "version": one.version, "pod": one.pod}
+            for one in overview.flanking
+        ],
+        "samples": list(user.survey.samples),
+        "events": [
+            {
+                "at_ms": one.at_ms,
+                "kind": one.kind,
+                "message": SENTENCES[one.kind].format(
+                    id=one.node_id, term=one.number, partitions=count(one.number, "partition")
+                ),
+            }
+            for one in events
+            if one.kind in SENTENCES  # a newer broker may know more kinds
+        ],
+    }

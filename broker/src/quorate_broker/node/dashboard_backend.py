@@ -1,0 +1,142 @@
+"""Implements `dashboard.backend.Backend`, the dashboard's interface to the broker."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import os
+import tempfile
+import uuid
+import weakref
+from collections.abc import Collection, Sequence
+
+from quorate_broker.admin.view import Overview
+from quorate_broker.bounded_map import BoundedMap
+from quorate_broker.dashboard.questions import Counters, Log, Position
+from quorate_broker.dashboard.timeline import Event
+from quorate_broker.node.broker import Broker
+from quorate_broker.node.consumer_lag import unread_records
+from quorate_broker.node.consumer_lag.unread_records import Query
+from quorate_broker.node.disks import Disks
+from quorate_broker.node.view import NodeView
+from quorate_broker.node.workers import WorkQueue
+
+MAX_TIMESTAMPS = 2_000
+
+
+class DiskProbe:
+    """Times test writes, because the native extension reports only the slow syncs of the logs.
+
+    Each write overwrites the same byte of a file without a name. A new file would make the file
+    system commit its journal, which delays the syncs of producers.
+    """
+
+    def __init__(self, disks: Disks, directory: str) -> None:
+        self._disks = disks
+        self._directory = directory
+        self._now = asyncio.get_running_loop().time
+        self._handle: int | None = None
+        self._latest: asyncio.Future[float | None] | None = None
+
+    def measure(self) -> float | None:
+        """Start the next write, and return the milliseconds of the previous one."""
+        previous = self._latest
+        if previous is not None and not previous.done():
+            return None
+        self._latest = self._disks.submit(self._write, WorkQueue.SLOW)
+        return None if previous is None else previous.result()
+
+    def _write(self) -> float | None:
+        try:
+            if self._handle is None:
+                with tempfile.TemporaryFile(dir=self._directory) as file:
+                    self._handle = os.dup(file.fileno())
+                weakref.finalize(self, os.close, self._handle)
+            began_s = self._now()
+            os.pwrite(self._handle, b"\0", 0)
+            os.fdatasync(self._handle)
+        except OSError:  # a full or failed disk is reported elsewhere
+            return None
+        return round((self._now() - began_s) * 1000, 2)
+
+
+class NodeBackend:
+    """Reads one broker's state for the dashboard."""
+
+    def __init__(self, broker: Broker, view: NodeView, started_ms: int) -> None:
+        self.context = broker.context
+        self.view = view
+        self.peers = broker.parts.peers
+        self._parts = broker.parts
+        self._timeline = broker.timeline
+        self._probe = DiskProbe(broker.parts.disks, broker.parts.settings.data_dir)
+        self._started_ms = started_ms
+        self._counted_at = (-1, -1)
+        """The versions of the leaders and of the metadata for which the replicas were counted."""
+        self._replicas = self._leaders = 0
+        self._timestamps: BoundedMap[Query, int] = BoundedMap(MAX_TIMESTAMPS)
+
+    def counters(self) -> Counters:
+        manager = self._parts.replica_manager
+        manager.refresh()
+        versions = self._parts.leaders.version, self.context.image.version
+        if versions != self._counted_at:
+            self._counted_at = versions
+            self._count_replicas()
+        free, total = self.context.disk_space()
+        return Counters(
+            started_ms=self._started_ms,
+            admin_port=self._parts.settings.admin_port,
+            disk_free=free,
+            disk_total=total,
+            replicas=self._replicas,
+            leaders=self._leaders,
+            produced_bytes=manager.traffic.produced_bytes,
+            fetched_bytes=manager.traffic.fetched_bytes,
+            sync_ms=self._probe.measure(),
+        )
+
+    def overview(self) -> Overview:
+        found, controller = self.view.overview(), self._parts.controller
+        members = tuple(
+            one if self.peers.alive(one.node_id) else dataclasses.replace(one, is_alive=False)
+            for one in found.members
+        )
+        leader_id, term = controller.leader_id, controller.partition.state.term
+        return dataclasses.replace(found, controller_id=leader_id, term=term, members=members)
+
+    def _count_replicas(self) -> None:
+        me, peek = self.context.me, self._parts.replica_manager.peek
+        held = [
+            peek(topic.id, info.index)
+            for topic in self.context.image.topics.values()
+            for info in topic.partitions
+            if me in info.replicas
+        ]
+        self._replicas = len(held)
+        self._leaders = sum(one is not None and one.is_leader for one in held)
+
+    def events(self) -> Sequence[Event]:
+        return list(self._timeline.events)
+
+    def led_log(self, topic_id: uuid.UUID, index: int) -> Log | None:
+        partition = self._parts.replica_manager.peek(topic_id, index)
+        if partition is None or not partition.is_leader:
+            return None
+        state = partition.state
+        if state.loan is not None:
+            partition.refresh()
+        return Log(state.start_offset, state.high_watermark, state.size_bytes)
+
+    async def first_unread_ms(self, positions: Collection[Position]) -> dict[Position, int]:
+        topics, known = self.context.image.topics, self._timestamps
+        queries = {
+            one: Query(str(topics[one.topic].id), one.partition, one.offset, with_time=True)
+            for one in positions
+            if one.topic in topics
+        }
+        new = {query for query in queries.values() if query not in known}
+        for query, unread in (await unread_records.ask(self._parts, new)).items():
+            if unread.first_ms >= 0:
+                known[query] = unread.first_ms
+        return {one: known[query] for one, query in queries.items() if query in known}

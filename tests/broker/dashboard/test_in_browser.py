@@ -1,0 +1,498 @@
+"""The dashboard in Chromium, served by three real brokers.
+
+Anonymous clients are super users here, and `reader` has a few ACLs. The last tests stop brokers.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import pathlib
+import re
+import ssl
+import time
+from collections.abc import Iterator
+from typing import Any
+from urllib.parse import urlencode
+
+import confluent_kafka
+import httpx
+import pytest
+from playwright.sync_api import Browser, Locator, Page, expect
+
+from quorate_broker.dashboard.app import ACTIONS
+from quorate_testbed import browser as browsers
+from quorate_testkit.broker import processes, sample_shop
+from quorate_testkit.broker.certificates import Authority
+from quorate_testkit.broker.processes import Cluster, eventually
+from quorate_testkit.broker.sample_shop import Shop
+
+pytestmark = pytest.mark.process
+expect.set_options(timeout=30_000)
+
+MARKUP = "<img src=x onerror=alert(1)>\"'&amp;/?#%2F</td>"
+READER = ("reader", "pässword")
+
+
+@pytest.fixture(scope="module")
+def users_file(tmp_path_factory: pytest.TempPathFactory) -> pathlib.Path:
+    path = tmp_path_factory.mktemp("users") / "users"
+    path.write_text(f"{':'.join(READER)}\n<img src=x>:password\n", encoding="utf-8")
+    return path
+
+
+@pytest.fixture(scope="module")
+def cluster(
+    tmp_path_factory: pytest.TempPathFactory, users_file: pathlib.Path
+) -> Iterator[Cluster]:
+    settings = (
+        *sample_shop.UNLOCKED,
+        f"bootstrap.users.location={users_file}",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:ANONYMOUS",
+        "offsets.topic.num.partitions=3",
+        "transaction.state.log.num.partitions=1",
+        "auto.leader.rebalance.enable=false",
+    )
+    with processes.cluster(tmp_path_factory.mktemp("cluster"), settings=settings) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def shop(cluster: Cluster) -> Shop:
+    made = Shop(cluster.bootstrap, (int(time.time()) - 600) * 1000)
+    made.fill()
+    made.allow("reader", "READ", "TOPIC", "orders")
+    made.allow("reader", "DESCRIBE", "TOPIC", "payments")
+    made.allow("reader", "DESCRIBE", "GROUP", "billing")
+    return made
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    with browsers.chromium() as started:
+        yield started
+
+
+@pytest.fixture
+def page(browser: Browser, cluster: Cluster, shop: Shop) -> Iterator[Page]:
+    """A page that must raise no error, and must not violate its content security policy."""
+    with browser.new_context(base_url=cluster.url(1), ignore_https_errors=True) as context:
+        made = context.new_page()
+        errors: list[str] = []
+        made.on("pageerror", lambda error: errors.append(str(error)))
+        made.on("console", lambda line: errors.extend(re.findall(".* violates .*", line.text)))
+        yield made
+        assert errors == []
+
+
+def visit(page: Page, view: str, **params: object) -> None:
+    """Opens a view, and waits until it has replaced the previous one."""
+    with page.expect_response(re.compile(rf"/views/{view}\?")):
+        page.goto(f"/ui/#/{view}?{urlencode(params)}")
+    expect(page.locator("#header .badge")).to_have_text(re.compile("Live|Connected"))
+
+
+def click(within: Page | Locator, name: str) -> None:
+    within.get_by_role("button", name=name, exact=True).click()
+
+
+def cells(page: Page, column: int) -> Locator:
+    return page.locator(f"main tbody td:nth-child({column})")
+
+
+def review(page: Page, **fields: str) -> None:
+    for name, value in fields.items():
+        page.locator(f"dialog [name={name}]").fill(value)
+    click(page, "Review")
+
+
+def confirm(page: Page, effect: str) -> None:
+    expect(page.get_by_role("dialog")).to_contain_text(effect)
+    page.locator("dialog .primary").click()
+    expect(page.get_by_role("dialog")).to_have_count(0)
+
+
+def sign_in(page: Page, user: str, password: str) -> None:
+    page.get_by_label("User", exact=True).fill(user)
+    page.get_by_label("Password").fill(password)
+    page.keyboard.press("Enter")
+
+
+def check_accessibility(page: Page) -> None:
+    if not page.evaluate("'axe' in window"):
+        page.evaluate(browsers.axe_source())
+    found = page.evaluate("axe.run({resultTypes: ['violations']}).then((all) => all.violations)")
+    assert [(one["id"], one["nodes"][0]["html"]) for one in found] == [], page.url
+    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), page.url
+
+
+def api(cluster: Cluster, path: str, body: object = None, **more: Any) -> httpx.Response:
+    method, url = "GET" if body is None else "POST", f"{cluster.url(2)}/ui/api/{path}"
+    return httpx.request(method, url, json=body, timeout=30, verify=False, **more)
+
+
+def test_a_topic_is_created_by_keyboard_and_then_changed_deleted_and_restored(
+    page: Page, shop: Shop
+) -> None:
+    visit(page, "topics")
+    page.get_by_role("button", name="Create topic").press("Enter")
+    page.keyboard.type("bad name\n")
+    expect(page.locator("dialog .bad")).to_be_visible()
+    page.locator("dialog [name=name]").fill("returns")
+    for key in ("Tab", "2", "Enter"):
+        page.keyboard.press(key)
+    expect(page.get_by_role("dialog")).to_contain_text("2 partitions with 3 replicas")
+    assert "returns" not in shop.admin.list_topics(timeout=30).topics
+    check_accessibility(page)
+    page.keyboard.press("Enter")
+    expect(cells(page, 2)).to_contain_text(["Broker", "Broker"])
+    click(page, "Write record")
+    review(page, key="k", value="kept", headers="a=b")
+    confirm(page, "value of 4 bytes")
+    click(page, "Add partitions")
+    review(page, partitions="3")
+    confirm(page, "from 2 to 3 partitions")
+    expect(cells(page, 1)).to_have_count(3)
+
+    page.get_by_role("link", name="Settings").click()
+    click(page, "Change retention.ms")
+    review(page, value="7200000")
+    confirm(page, "from the default to 7200000")
+    expect(cells(page, 2).first).to_contain_text("7200000")
+
+    click(page, "Delete topic")
+    confirm(page, "can be restored for 24 h")
+    page.get_by_role("link", name="Deleted").click()
+    click(page, "Restore returns")
+    review(page)
+    confirm(page, "restored as returns")
+    expect(cells(page, 2)).to_contain_text(["Broker"] * 3)
+    visit(page, "records", name="returns", start="live")
+    expect(cells(page, 5)).to_have_text(["kept"])
+
+
+def test_search_and_order_are_kept_in_the_address(page: Page) -> None:
+    visit(page, "topics")
+    page.get_by_label("Search topics").press_sequentially("A")
+    expect(cells(page, 1)).to_have_text(["payments", "salaries"])
+    expect(page.get_by_label("Search topics")).to_be_focused()
+    click(page, "Name")
+    expect(page.locator("[aria-sort=ascending]")).to_be_visible()
+    click(page, "Name")
+    page.reload()
+    expect(cells(page, 1)).to_have_text(["salaries", "payments"])
+
+
+def test_records_are_found_by_position_and_by_content(page: Page, shop: Shop) -> None:
+    def expect_orders(*numbers: int) -> None:
+        expect(cells(page, 4)).to_have_text([f"customer-{number}" for number in numbers])
+
+    visit(page, "records", name="orders")
+    expect_orders(*range(119, 69, -1))
+    page.locator("[name=start]").select_option("oldest")
+    expect_orders(*range(50))
+    click(page, "Continue")
+    expect_orders(*range(50, 100))
+    page.get_by_label("Header contains").fill("region=north")
+    page.get_by_label("Value contains").fill("rice")
+    click(page, "Search")
+    expect_orders(1, 3)
+    visit(page, "records", name="orders", start="offset", offset=38, partition=1)
+    expect_orders(115, 118)
+    visit(page, "records", name="orders", start="time", time=shop.first_ms + 118_000)
+    expect_orders(118, 119)
+    page.get_by_label("Key contains").fill("9")
+    click(page, "Search")
+    expect_orders(119)
+
+
+def test_live_records_appear_as_json_or_hex(page: Page, shop: Shop) -> None:
+    shop.create({"ticks": 1})
+    shop.write("ticks", b"\xff\x00")
+    visit(page, "records", name="ticks", start="live")
+    expect(cells(page, 5)).to_have_text(["ff 00"])
+    shop.write("ticks", b'{"id":9007199254740993}')
+    click(page, "Open offset 1 of partition 0")
+    value = page.locator("dialog pre").nth(1)
+    assert value.inner_text() == '{\n  "id": 9007199254740993\n}'
+    page.locator("dialog select").select_option("hex")
+    expect(value).to_contain_text("7b 22 69 64")
+    expect(cells(page, 3)).to_have_text(["1", "0"])
+
+
+def test_a_search_stops_at_its_limit_and_can_be_continued(cluster: Cluster, shop: Shop) -> None:
+    shop.create({"huge": 1})
+    for _ in range(40):
+        shop.producer.produce("huge", bytes(900_000))
+    shop.write("huge", b"needle" + bytes(900_000))
+    path = "views/records?name=huge&start=oldest&value=needle&cursor="
+    found = api(cluster, path).json()
+    assert (found["rows"], found["remaining"] > 0) == ([], True)
+    while found["remaining"]:
+        found = api(cluster, path + found["cursor"]).json()
+    (row,) = found["rows"]
+    assert (row["offset"], row["value"]["size"]) == (40, 900_006)
+    assert len(row["value"]["base64"]) < 90_000
+
+
+def test_transactions_are_marked_and_listed_while_open(page: Page, shop: Shop) -> None:
+    producer = confluent_kafka.Producer(shop.config | {"transactional.id": MARKUP})
+    producer.init_transactions(60)
+    for end in (producer.abort_transaction, producer.commit_transaction, producer.flush):
+        producer.begin_transaction()
+        producer.produce("payments", b"paid")
+        producer.flush(60)
+        end(60)
+    visit(page, "records", name="payments", start="oldest")
+    expect(cells(page, 6)).to_have_text(["Aborted", "Committed", "Pending"])
+    visit(page, "transactions")
+    expect(cells(page, 1)).to_have_text([MARKUP])
+    check_accessibility(page)
+    producer.abort_transaction(60)
+
+
+def test_a_group_is_explained_and_reset_as_previewed(page: Page, shop: Shop) -> None:
+    shop.create({"jobs": 1})
+    shop.write("jobs", b"first", timestamp=shop.first_ms)
+    shop.commit("runner", {("jobs", 0): 0})
+    visit(page, "groups", search="runner")
+    expect(page.locator("td")).to_have_text(["runner", "Classic", "Empty", "1", re.compile("min")])
+    page.get_by_role("link", name="runner").click()
+    expect(page.locator(".finding").first).to_contain_text("1 record is unread")
+    click(page, "Reset offsets")
+    page.get_by_label("Move to").select_option("latest")
+    review(page)
+    expect(page.locator("dialog td")).to_have_text(["0", "0", "1"])
+    assert shop.committed("runner", "jobs") == {0: 0}
+    shop.write("jobs", b"after the preview")
+    confirm(page, "skip 1 record")
+    assert shop.committed("runner", "jobs") == {0: 1}
+
+
+@pytest.mark.parametrize("kind", ["classic", "consumer", "share"])
+def test_groups_of_each_kind_show_members_and_are_reset_when_empty(
+    page: Page, shop: Shop, kind: str
+) -> None:
+    name = kind + MARKUP
+    config = shop.config | {"group.id": name, "client.id": MARKUP}
+    if kind == "share":
+        consumer = confluent_kafka.ShareConsumer(config)
+    else:
+        shop.commit(name, {("salaries", 0): 1})
+        consumer = confluent_kafka.Consumer(config | {"group.protocol": kind})
+    with contextlib.closing(consumer):
+        consumer.subscribe(["salaries"])
+        visit(page, "groups", search=name)
+        is_listed = page.get_by_role("row", name=f"{kind} Stable")
+        eventually(lambda: not consumer.poll(0.2) and is_listed.is_visible(), "a stable group")
+        page.get_by_role("link", name=name).click()
+        expect(page.get_by_role("region", name="Members")).to_contain_text(MARKUP)
+        has_offsets = page.get_by_role("link", name="salaries")
+        eventually(lambda: not consumer.poll(0.2) and has_offsets.is_visible(), "offsets")
+        click(page, "Reset offsets")
+        review(page)
+        expect(page.get_by_role("dialog")).to_contain_text("stop its consumers first")
+    expect(page.get_by_text("The group has no members.", exact=True).last).to_be_attached()
+    review(page)
+    confirm(page, f"group {name} will read 1 record again")
+    expect(page.locator(".figures dd").nth(3)).to_have_text("1")
+    expect(page.locator("main img")).to_have_count(0)
+
+
+def test_markup_stays_text(page: Page, shop: Shop) -> None:
+    shop.create({"html": 1})
+    shop.write("html", MARKUP.encode(), key=MARKUP, headers={MARKUP: MARKUP})
+    shop.allow(MARKUP, "READ", "GROUP", MARKUP)
+    for view in ("users", "acls", "topic"):
+        visit(page, view, name=MARKUP)
+        expect(page.locator("main")).to_contain_text("<img src=x")
+        expect(page.locator("main img")).to_have_count(0)
+    visit(page, "records", name="html", value=MARKUP)
+    expect(page.locator("td code")).to_have_text([MARKUP, MARKUP])
+    click(page, "Open offset 0 of partition 0")
+    expect(page.locator("dialog pre")).to_have_text([MARKUP, MARKUP, f"{MARKUP}: {MARKUP}"])
+
+
+def test_a_restricted_user_sees_only_what_the_acls_allow(page: Page) -> None:
+    page.goto("/ui/#/sign-in")
+    sign_in(page, "reader", "wrong")
+    expect(page.get_by_text("These credentials were not accepted.")).to_be_visible()
+    check_accessibility(page)
+    sign_in(page, *READER)
+    expect(cells(page, 1)).to_have_text(["orders", "payments"])
+    expect(page.locator("#header nav a")).to_have_text(["Topics", "Groups", "Transactions"])
+    visit(page, "records", name="orders")
+    expect(cells(page, 1)).to_have_count(50)
+    expect(page.locator("header.heading button")).to_have_count(0)
+    visit(page, "records", name="payments")
+    expect(page.get_by_role("alert")).to_contain_text("may not READ the topic payments")
+    visit(page, "groups")
+    expect(cells(page, 4)).to_have_text(["90"])
+
+
+def test_the_routes_refuse_what_the_acls_do_not_allow(cluster: Cluster, shop: Shop) -> None:
+    refused = ["cluster", "users", "acls", "quotas", "settings?name=orders", "group?name=other"]
+    refused += [
+        f"{view}?name={name}" for view in ("topic", "records") for name in ("salaries", "x")
+    ]
+    for path in refused:
+        assert api(cluster, f"views/{path}", auth=READER).status_code == 403, path
+    body = {"name": "orders", "topic": "orders", "to": "latest", "setting": "retention.ms"}
+    body |= {"partitions": 9, "broker": 1, "enable": True, "id": "1" * 32}
+    for path in (f"{step}/{action}" for step in ("previews", "actions") for action in ACTIONS):
+        assert api(cluster, path, body, auth=READER).status_code == 403, path
+    group = api(cluster, "views/group?name=billing", auth=READER)
+    assert (group.json()["lag"], "salaries" in group.text) == (90, False)
+    assert httpx.get(f"{cluster.url(1)}/v1/brokers", auth=READER).status_code == 403
+
+
+def test_reading_counts_against_the_quota(page: Page, cluster: Cluster, shop: Shop) -> None:
+    user = "<img src=x>"
+    shop.allow(user, "READ", "TOPIC", "orders")
+    change = {"users": [{"name": user, "quotas": {"consumer_byte_rate": 1}}]}
+    assert cluster.change(1, "/v1/users", change)[0] == 200
+    visit(page, "quotas")
+    expect(page.locator("td")).to_have_text([f"user {user}", "consumer_byte_rate", "1 B/s"])
+    eventually(
+        lambda: (
+            "exceeded the quota"
+            in api(cluster, "views/records?name=orders", auth=(user, "password")).text
+        ),
+        "a refusal",
+    )
+
+
+def test_invalid_input_is_refused(cluster: Cluster, shop: Shop) -> None:
+    for query in ("offset=-1", "cursor=x", "start=x", f"time={2**70}", "key=" + "k" * 5000):
+        assert api(cluster, f"views/records?name=orders&{query}").status_code == 400, query
+    for path in ("views/records?name=orders&partition=3", "views/x", "%2e%2e/%2e%2e/app.py"):
+        assert api(cluster, path).status_code == 404, path
+    assert api(cluster, "actions/create-topic", {"name": "x", "replicas": 2**20}).status_code == 400
+    assert (
+        api(cluster, "actions/delete-topic", {"name": "orders", "id": "1" * 32}).status_code == 409
+    )
+    assert (
+        api(cluster, "actions/rebalance", {}, headers={"content-type": "text/plain"}).status_code
+        == 415
+    )
+
+
+def test_another_site_can_neither_read_nor_change_anything(
+    browser: Browser, cluster: Cluster
+) -> None:
+    with browser.new_page() as page:
+        # This name leads to the broker, as it would after DNS rebinding.
+        page.goto(f"http://other.test:{cluster.nodes[1].admin_port}/")
+        for path in ("/ui/api/views/topics", "/v1/brokers"):
+            assert page.evaluate("(path) => fetch(path).then((r) => r.status)", path) == 403
+        page.goto(f"{cluster.url(2, 'proxy')}/brokers")  # a page of another origin
+        for path in ("/ui/api/actions/rebalance", "/v1/partitions/rebalance"):
+            submit = """(action) => document.body.appendChild(
+                Object.assign(document.createElement('form'), {action, method: 'post'})).submit()"""
+            with page.expect_navigation() as navigation:
+                page.evaluate(submit, cluster.url(1) + path)
+            assert navigation.value.status == 403
+            page.go_back()
+        response = page.goto(cluster.url(1))
+        assert "frame-ancestors 'none'" in response.headers["content-security-policy"]
+
+
+@pytest.mark.parametrize(("scheme", "width"), [("light", 1280), ("dark", 360)])
+def test_views_pass_axe_and_fit_the_screen(page: Page, scheme: Any, width: int) -> None:
+    page.emulate_media(color_scheme=scheme)
+    page.set_viewport_size({"width": width, "height": 800})
+    for view in ("cluster", "topics", "topic", "settings", "records", "groups", "group", "acls"):
+        few = {"search": "retention"} if view == "settings" else {"key": "-11"}
+        visit(page, view, name="billing" if view == "group" else "orders", **few)
+        check_accessibility(page)
+
+
+def test_https_with_required_sign_in_and_the_default_settings(
+    page: Page, tmp_path: pathlib.Path, users_file: pathlib.Path
+) -> None:
+    authority = Authority(tmp_path)
+    server = authority.issue("server")
+    settings = (
+        f"bootstrap.users.location={users_file}",
+        "admin.authentication.required=true",
+        "admin.protocol=HTTPS",
+        f"ssl.keystore.location={server.certificate}",
+        f"ssl.keystore.key.location={server.key}",
+    )
+    secured = Cluster(tmp_path, nodes=1, settings=settings)
+    secured.https = ssl.create_default_context(cafile=authority.certificate)
+    try:
+        secured.start()
+        secured.wait_ready()
+        page.goto(secured.url(1))
+        sign_in(page, *READER)
+        expect(page.get_by_text("The cluster is healthy.")).to_be_visible()
+        expect(page.get_by_text("set dashboard.changes.enable to true")).to_be_visible()
+        expect(page.locator("main button")).to_have_count(0)
+        url = f"{secured.url(1)}/ui/api/actions/rebalance"
+        assert httpx.post(url, json={}, auth=READER, verify=secured.https).status_code == 403
+        page.goto(f"{secured.url(1)}/ui/#/records?name=any")
+        expect(page.get_by_role("alert")).to_contain_text("set dashboard.records.enable to true")
+    finally:
+        secured.stop()
+
+
+def test_leadership_maintenance_and_rebalancing(page: Page, cluster: Cluster) -> None:
+    visit(page, "topic", name="orders")
+    click(page, "Transfer leadership of partition 0")
+    target = page.get_by_label("New leader").input_value()
+    review(page)
+    confirm(page, f"Broker {target} will become the leader of partition 0")
+    expect(cells(page, 2).first).to_have_text(f"Broker {target}")
+
+    visit(page, "cluster")
+    third = page.get_by_role("article", name="Broker 3")
+    click(third, "Start maintenance")
+    confirm(page, "Broker 3 will transfer the leadership")
+    expect(third).to_contain_text("Leads0 of")
+    created = api(
+        cluster, "actions/create-topic", {"name": "lopsided", "partitions": 3, "replicas": 1}
+    )
+    assert created.status_code == 200
+    click(third, "End maintenance")
+    confirm(page, "able to lead partitions again")
+    for index in range(3):
+        path = f"{cluster.url(2)}/v1/partitions/kafka/lopsided/{index}/replicas"
+        httpx.post(path, json=[{"node_id": 1}], timeout=30).raise_for_status()
+    timeline = page.get_by_role("region", name="Timeline")
+    expect(timeline).to_contain_text("moved to broker 1")
+    click(page, "Rebalance")
+    confirm(page, "will receive up to 1")
+    expect(timeline).to_contain_text("moved to broker 2")
+    expect(page.locator(".plot .line")).to_have_count(4)
+
+
+def test_the_page_shows_the_successor_of_a_killed_leader(page: Page, cluster: Cluster) -> None:
+    old = cluster.wait_leader()
+    page.goto(f"{cluster.url(old % 3 + 1)}/ui/")
+    leader = page.get_by_role("article").filter(has_text="Metadata leader").locator("h3")
+    expect(leader).to_have_text(f"Broker {old}")
+    cluster.kill(old)
+    new = cluster.wait_leader(among=cluster.running)
+    expect(leader).to_have_text(f"Broker {new}")
+    expect(page.get_by_text(f"Broker {old} is not reachable.")).to_be_visible()
+    expect(page.locator(".timeline")).to_contain_text(f"Broker {old} became unreachable")
+    check_accessibility(page)
+    cluster.start(old)
+    cluster.wait_ready(old)
+
+
+def test_the_page_reports_the_loss_of_its_broker_and_reconnects(
+    page: Page, cluster: Cluster
+) -> None:
+    eventually(lambda: len(cluster.get(1, "/ui/api/views/session")["others"]) == 2, "all brokers")
+    visit(page, "topics", search="orders")
+    cluster.kill(1)
+    expect(page.get_by_role("alert")).to_contain_text("Broker 1, which serves this page")
+    elsewhere = f"{cluster.url(2)}/ui/#/topics?search=orders"
+    expect(page.get_by_role("link", name="broker 2")).to_have_attribute("href", elsewhere)
+    expect(cells(page, 1)).to_have_text(["orders"])
+    cluster.start(1)
+    cluster.wait_ready(1)
+    expect(page.locator("#header .badge")).to_have_text("Live")
+    expect(page.get_by_role("alert")).to_be_empty()
