@@ -5,6 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
+import types
+
+import pytest
 
 from quorate_operator.clients.kube import KubeError
 from quorate_operator.runtime.budget import Budget
@@ -151,6 +154,23 @@ def test_an_operator_keeps_its_cluster_during_a_long_reconciliation():
             assert both.passes["team/one"].running
             assert both.passes["team/two"].count == 0
             both.stop()
+
+    run(story())
+
+
+def test_a_long_reconciliation_ends_when_another_operator_has_taken_over():
+    statuses = iter([{"operator": "team/one"}])
+
+    async def get(*_):
+        return {"status": next(statuses, {"operator": "team/two", "operatorCandidate": "third"})}
+
+    async def story():
+        passes = Passes()
+        passes.takes_s = 20 * MINUTE
+        claims = Claims(passes, types.SimpleNamespace(get=get), "team/one", VirtualClock(), None)
+        with pytest.RaisesGroup(pytest.RaisesExc(KubeError, match="team/two manages")):
+            await claims.reconcile(KEY, {})
+        assert not passes.running
 
     run(story())
 

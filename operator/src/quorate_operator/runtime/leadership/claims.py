@@ -140,9 +140,8 @@ class Claims:
             await asyncio.sleep(CHECK_S)
             with contextlib.suppress(KubeError):
                 if not await self._try_claim(key):
-                    raise KubeError(
-                        0, f"the operator {self._others[key].operator} manages the cluster now"
-                    )
+                    break
+        raise KubeError(0, f"the operator {self._others[key].operator} manages the cluster now")
 
     async def _try_claim(self, key: Key) -> bool:
         """Whether this operator manages the cluster; also true if the cluster no longer exists."""
