@@ -23,9 +23,9 @@ INTRODUCTION = (
     " If two ranges overlap, the systems may not differ.",
     "{records} have a size of 1 KiB, and producers use acks=all. Quorate then acknowledges a record"
     " when a majority of the replicas has synced it to disk. With its default settings, Apache"
-    " Kafka acknowledges a record when all in-sync replicas have it in memory. The topic has"
-    " {single} partition on one broker, and {several} partitions with three replicas each on three"
-    " brokers. {clients}",
+    " Kafka acknowledges a record when all in-sync replicas have it in memory. The tests with"
+    " one broker use {single} partition. The tests with three brokers use {several} partitions with"
+    " three replicas each. {clients}",
     "The [results file]({folder}/results.json) contains every measurement.",
 )
 CLIENTS = {
@@ -40,6 +40,8 @@ EVERYDAY = (
     " {window_s} s."
 )
 NOTES = {
+    "everyday-cpu": "Where brokers and clients together use all cores, requests queue for CPU time."
+    " The latencies below then show that shortage, and would be lower on a larger machine.",
     "everyday-p50": "The latency is the time from when a record was scheduled to be sent until a"
     " consumer has read it.",
     "everyday-rate": "The rate comes from a single search that tries each rate for a few seconds,"

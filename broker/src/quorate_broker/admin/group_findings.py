@@ -133,8 +133,8 @@ def _members(found: GroupExplanation) -> Iterator[Finding]:
         if one.is_away:
             yield Finding(
                 "member-away",
-                f"{_member(one)} has stopped, and its {_count(len(one.partitions), 'partition')} "
-                f"wait for it: it is a static member.",
+                f"{_member(one)} has stopped, but keeps its {_count(len(one.partitions), 'partition')} "
+                "because it is a static member.",
                 "Start it again. Otherwise its partitions are reassigned after "
                 f"{span(one.session_timeout_ms)} (group.consumer.session.timeout.ms).",
             )
@@ -197,7 +197,7 @@ def _explain_stuck(found: GroupExplanation) -> Iterator[Finding]:
             break
     if len(stuck) > MAX_LISTED_PARTITIONS:
         more = _count(len(stuck) - MAX_LISTED_PARTITIONS, "more partition")
-        yield Finding("more-partitions", f"{more} have been stuck for a shorter time.")
+        yield Finding("more-partitions", f"{more} got stuck more recently.")
 
 
 def _explain_by_history(found: GroupExplanation, one: PartitionLag, head: str) -> Finding | None:
