@@ -22,6 +22,8 @@ BOOTSTRAP = f"{RESOURCE}-bootstrap:9092"
 TOPIC = "demo"
 RECORDS = 1000
 IMAGES = ("broker", "operator")
+PAGE_SETTINGS = {"dashboard.records.enable": "true", "dashboard.changes.enable": "true"}
+"""The settings that let the web page read records and make changes."""
 READY_S = 180
 FAILOVER_S = 60
 
@@ -66,6 +68,7 @@ def _start(client: kube.ClientPod) -> None:
 def _form(kubectl: kube.Kubectl) -> None:
     with step(f"kubectl apply -f {EXAMPLE.relative_to(paths.REPOSITORY)}, wait for Ready") as shown:
         kubectl.apply_text(EXAMPLE.read_text())
+        kubectl.patch("brokercluster", RESOURCE, {"spec": {"config": PAGE_SETTINGS}})
         status = eventually(lambda: _ready(kubectl), deadline_s=READY_S, what="BrokerCluster Ready")
         leader = status["leader"]
         shown.note = f"{leader['pod']} leads, epoch {leader['epoch']}"
