@@ -21,7 +21,7 @@ class Topics:
 
     def __init__(self, bootstrap: str, brokers: int) -> None:
         self._admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
-        self._replicas = brokers
+        self._bootstrap, self._replicas = bootstrap, brokers
 
     def create(self, name: str, partitions: int) -> None:
         self.create_all([name], partitions)
@@ -39,7 +39,7 @@ class Topics:
             self.wait_in_sync(name, partitions)
             # Kafka never takes a first batch that it has refused, once it has taken the second.
             has_leaders = functools.partial(self._has_leaders, name, partitions)
-            eventually(has_leaders, f"leaders of {name}", PATIENCE_S)
+            eventually(has_leaders, f"leaders of {name} at {self._bootstrap}", PATIENCE_S)
 
     def delete(self, name: str) -> None:
         self._admin.delete_topics([name])[name].result(PATIENCE_S)
@@ -59,6 +59,7 @@ class Topics:
         eventually(is_in_sync, f"every replica of {name} in sync", PATIENCE_S)
 
     def _has_leaders(self, name: str, partitions: int) -> bool:
+        self._partitions(name)  # the client would otherwise keep asking a former leader
         latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
         wanted = {TopicPartition(name, one): latest for one in range(partitions)}
         results = self._admin.list_offsets(wanted, request_timeout=5).values()

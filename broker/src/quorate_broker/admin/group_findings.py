@@ -133,7 +133,7 @@ def _members(found: GroupExplanation) -> Iterator[Finding]:
         if one.is_away:
             yield Finding(
                 "member-away",
-                f"{_member(one)} has stopped, but keeps its {_count(len(one.partitions), 'partition')} "
+                f"{_member(one)} has stopped, but keeps {_count(len(one.partitions), 'partition')} "
                 "because it is a static member.",
                 "Start it again. Otherwise its partitions are reassigned after "
                 f"{span(one.session_timeout_ms)} (group.consumer.session.timeout.ms).",

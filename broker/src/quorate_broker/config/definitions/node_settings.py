@@ -85,6 +85,7 @@ class NodeSettings:
         " the lowest latency",
         minimum=0,
         maximum=20,
+        unit="ms",
     )
     log_level: str = string(
         "log.level",
