@@ -67,7 +67,8 @@ RUN machine=$(echo "$TARGETARCH" | sed 's/amd64/x86_64/; s/arm64/aarch64/') \
  && python3 -m compileall -q -j 0 --invalidation-mode unchecked-hash /opt/quorate/lib \
  && mkdir /empty
 
-FROM ${BASE}
+# Without the option, older versions of buildah keep the platform of the previous stage.
+FROM --platform=$TARGETPLATFORM ${BASE}
 COPY --from=environment /rootfs/ /
 COPY --from=dependencies /opt/quorate/ /opt/quorate/
 COPY --from=package /opt/quorate/ /opt/quorate/

@@ -46,7 +46,8 @@ COPY operator/ operator/
 RUN uv pip install --no-deps ./operator \
  && python3 -m compileall -q -j 0 --invalidation-mode unchecked-hash /opt/quorate/lib
 
-FROM ${BASE}
+# Without the option, older versions of buildah keep the platform of the previous stage.
+FROM --platform=$TARGETPLATFORM ${BASE}
 COPY --from=environment /rootfs/ /
 COPY --from=dependencies /opt/quorate/ /opt/quorate/
 COPY --from=package /opt/quorate/ /opt/quorate/

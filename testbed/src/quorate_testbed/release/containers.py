@@ -48,7 +48,8 @@ class Builder:
         else:
             options += tuple(bases.make(self.architecture))
             options += tuple(bases.mount_rust(self.architecture)) if name == "broker" else ()
-        # buildah 1.28 leaves this variable empty in FROM lines.
+        # buildah 1.28 leaves these variables empty in FROM lines.
+        options += (f"--build-arg=TARGETPLATFORM=linux/{self.architecture}",)
         options += (f"--build-arg=BUILDPLATFORM=linux/{oci.ARCHITECTURES[native.MACHINE]}",)
         image = f"localhost/quorate-release-{product}:{self.architecture}"
         with step(f"Build the {product} for {self.architecture} from {name}/Dockerfile"):
