@@ -28,6 +28,8 @@ def test_the_commands_work_through_forwarded_ports_and_in_the_image(
         f"coproc kubectl quorate dashboard {three.name} --no-browser\n"
         'trap "kill $COPROC_PID; wait" EXIT\n'
         'read -r -t 120 address <&"${COPROC[0]}"\n'
-        f"python -c '{FETCH}' \"${{address%ui/}}v1/status/ready\""
+        f"python -c '{FETCH}' \"$address\"\n"
+        f"python -c '{FETCH}' \"${{address}}api/views/cluster\""
     )
-    assert '"ready"' in served
+    assert "main.js" in served
+    assert served.count('"is_voter":true') == 3
