@@ -85,7 +85,14 @@ def routes(view: View) -> list[Endpoint]:
             "DELETE /v1/flanking/{id:int}",
             deregister,
             "Remove the registration of a flanking node",
-            query=[Query("incarnation", NonEmpty, "The registered process id.", is_required=True)],
+            query=[
+                Query(
+                    "incarnation",
+                    NonEmpty,
+                    "The random ID that the node sent when it registered.",
+                    is_required=True,
+                )
+            ],
             status=204,
         ),
     ]

@@ -293,7 +293,7 @@ def _replay_appends(disk: Disk, path: str, node: NodeFile) -> NodeFile:
 
 
 def _is_copy(disk: Disk, path: str, node: NodeFile) -> bool:
-    """Whether the directory is a copy, such as a restored snapshot of the volume."""
+    """Whether the directory is a copy, for example because its files come from a backup."""
     found = disk.file_identity(f"{path}/{_NODE}")
     return "" != found != node.birthmark != ""
 

@@ -7,7 +7,7 @@ shrinks by one step and the operation is retried:
 
     pwrite, create, mkdirs, rename, ...   ENOSPC --> the ballast shrinks --> retry
     sync                                  the ballast shrinks, but a sync is never retried
-                                          (`errors`); only later operations get the space
+                                          (only later operations get the space)
     preallocate                           is refused until the ballast has its full size again
 
 Any thread that finds the disk full calls the callback `on_full`. `refill` grows the ballast back to
@@ -40,8 +40,8 @@ DISK_PARTS = 32
 """On a small disk, the ballast takes at most 1/32 of the capacity."""
 _STEPS = 128
 _BLOCK = 4096
-"""The disk block size. Writes up to this size may use the whole ballast, because they may be
-essential Raft entries, such as a new log start offset."""
+"""The disk block size. A write of at most one block gets space for as long as any ballast is
+left, because essential Raft entries, such as a new log start offset, are this small."""
 _RESERVED_HALVES = {".log": 1, ".copy": 2, ".cleaned": 2}
 """The part of the ballast that a write must leave unused, by file suffix. The value 1 means half of
 the ballast, and 2 means all of it. Segments may use one half. Temporary files of recovery and

@@ -80,7 +80,7 @@ class ReplicaReconciler:
         """For each restored partition, its log end offset at the time of the deletion. The entry is
         removed once the transactions that were open at that time have been aborted."""
         self._undeleted: set[str] = set()
-        """Groups of deleted topics whose files could not be deleted."""
+        """The Raft groups whose files are still on disk although their topic is deleted."""
         self._again = False
         """Whether work is left, so that a pass must run even if the metadata does not change."""
         self._open: set[tuple[uuid.UUID, int]] = set()
@@ -286,8 +286,9 @@ class ReplicaReconciler:
                 self._again = True
                 continue
             if partition is not None:
-                # Close the replica before waiting for the removal. If it stayed open and were
-                # reassigned to this broker, it could acknowledge records that are then deleted.
+                # Close the replica before waiting for the removal. The partition may be assigned
+                # back to this broker meanwhile, and an open replica would then acknowledge records
+                # that the removal deletes.
                 partition.close()
             log.info("%s: moved to other brokers, deleting the replica here", self._name(*key))
             await self._remove(*key)

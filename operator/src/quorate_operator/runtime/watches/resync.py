@@ -38,7 +38,7 @@ LOGGER: Final = logging.getLogger("quorate_operator.runtime.resync")
 RESYNC_S: Final = 120.0
 RETRY_S: Final = 2.0
 FIRST_PASS_DELAY_S: Final = 0.05
-"""The delay between the first passes of two clusters. The delay keeps a starting operator from
+"""At startup, the pause before the next cluster is reconciled. The pause keeps the operator from
 sending a burst of requests. During a burst, requests to the brokers could time out before the
 operator reads the responses."""
 SPREAD_S: Final = 12.0
@@ -162,8 +162,8 @@ class Resync:
         """Registers the rollouts that were in progress when the operator started (`budget.py`).
 
         Each of these rollouts takes one of a limited number of slots, and the cluster's worker
-        later frees the slot. Call this method only after the clusters were listed. Every listed
-        cluster gets a worker, so its slot is freed even if the cluster is deleted in the meantime.
+        later frees the slot. Call this method only after the clusters were listed. Otherwise a
+        cluster could take a slot and be deleted before it has a worker that would free the slot.
 
         Returns the clusters in the namespaces that were listed for the first time.
         """
