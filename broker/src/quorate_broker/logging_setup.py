@@ -12,20 +12,41 @@ import logging
 import math
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from quorate_broker import config
 from quorate_broker.logger_names import current_name
 
 
+def _escape(text: str, quote: Callable[[str], str] = repr) -> str:
+    """Replace each unprintable character with the escape sequence that `quote` writes for it.
+
+    Log messages contain names that clients chose. Such a name must not be able to start a new log
+    line, or to control the reader's terminal.
+    """
+    if text.isprintable():
+        return text
+    escapes = {ord(one): quote(one)[1:-1] for one in set(text) if not one.isprintable()}
+    return text.translate(escapes)
+
+
 class _Text(logging.Formatter):
-    """Formats text lines with times in UTC."""
+    """Formats each event as one line, with its time in UTC.
+
+    A traceback follows on indented lines, so that an exception's text cannot look like an event.
+    """
 
     def __init__(self) -> None:
         self.converter = time.gmtime
         super().__init__(
             "%(asctime)s.%(msecs)03dZ %(levelname)s %(name)s: %(message)s", "%Y-%m-%dT%H:%M:%S"
         )
+
+    def formatMessage(self, record: logging.LogRecord) -> str:
+        return _escape(super().formatMessage(record))
+
+    def format(self, record: logging.LogRecord) -> str:
+        return "\n  ".join(_escape(line) for line in super().format(record).split("\n"))
 
 
 class _Json(logging.Formatter):
@@ -45,7 +66,7 @@ class _Json(logging.Formatter):
         }
         if record.exc_info:
             fields["error"] = self.formatException(record.exc_info)
-        return json.dumps(fields, ensure_ascii=False)
+        return _escape(json.dumps(fields, ensure_ascii=False), json.dumps)
 
 
 class TemporaryLevels:
