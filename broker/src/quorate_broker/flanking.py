@@ -25,6 +25,7 @@ import aiohttp
 from starlette.types import Scope
 
 from quorate_broker import config
+from quorate_broker.admin import app as admin_app
 from quorate_broker.admin import flanking_app, metrics_port
 from quorate_broker.admin.flanking_registry import REGISTER_INTERVAL_MS
 from quorate_broker.clock import Clock, new_uuid
@@ -41,6 +42,7 @@ from quorate_broker.tcp.certificates import CertificateError
 from quorate_broker.tcp.reloading import CHECK_INTERVAL_S
 from quorate_broker.web import authentication, serve
 from quorate_broker.web.authentication import SignIn
+from quorate_broker.web.other_sites import RebindingGuard
 
 log = logging.getLogger(__name__)
 
@@ -111,12 +113,14 @@ class FlankingNode:
             stack.callback(self._users.close)
             sign_in = self._make_sign_in()
             admin = flanking_app.build(self, self._may_read, sign_in)
-            await metrics_port.open_if_wanted(stack, admin, settings)
+            admin.add_middleware(RebindingGuard, lambda: settings, admin_app.error_response)
+            await metrics_port.open_if_wanted(stack, admin, lambda: settings)
             proxy = proxy_app.build(
                 self._port,
                 settings.proxy_request_max_bytes,
                 middleware=authentication.middleware(sign_in, proxy_app.error_response),
             )
+            proxy.add_middleware(RebindingGuard, lambda: settings, proxy_app.error_response)
             await stack.enter_async_context(
                 serve.serving(
                     admin,

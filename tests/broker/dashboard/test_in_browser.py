@@ -385,6 +385,10 @@ def test_another_site_can_neither_read_nor_change_anything(
         page.goto(f"http://other.test:{cluster.nodes[1].admin_port}/")
         for path in ("/ui/api/views/topics", "/v1/brokers"):
             assert page.evaluate("(path) => fetch(path).then((r) => r.status)", path) == 403
+        page.goto(f"http://other.test:{httpx.URL(cluster.url(1, 'proxy')).port}/brokers")
+        for path, method in (("/topics", "GET"), ("/topics/orders", "POST")):
+            options = {"method": method, "headers": {"Sec-Fetch-Site": "same-origin"}}
+            assert page.evaluate("(a) => fetch(...a).then((r) => r.status)", [path, options]) == 403
         page.goto(f"{cluster.url(2, 'proxy')}/brokers")  # a page of another origin
         for path in ("/ui/api/actions/rebalance", "/v1/partitions/rebalance"):
             submit = """(action) => document.body.appendChild(

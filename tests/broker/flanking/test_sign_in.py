@@ -42,6 +42,15 @@ class Node:
         url = f"http://127.0.0.1:{self._settings.proxy_port}{path}"
         return await self._client.get(url, auth=user)
 
+    async def statuses(self, headers: dict[str, str]) -> list[int]:
+        """Return the status of a page that needs no user, for each of the three ports."""
+        urls = (
+            f"http://127.0.0.1:{self._settings.admin_port}/v1/status/ready",
+            f"http://127.0.0.1:{self._settings.proxy_port}/status/ready",
+            f"http://127.0.0.1:{self._settings.metrics_port}/metrics",
+        )
+        return [(await self._client.get(url, headers=headers)).status_code for url in urls]
+
     async def produce(self, user: tuple[str, str] | None) -> httpx.Response:
         url = f"http://127.0.0.1:{self._settings.proxy_port}/topics/{NAME}"
         body = '{"records": [{"value": 1, "partition": 0}]}'
@@ -63,6 +72,8 @@ async def running(*acls: Acl, protocol: str = "SASL_PLAINTEXT") -> AsyncIterator
             admin_port=free_port(),
             proxy_host="127.0.0.1",
             proxy_port=free_port(),
+            metrics_host="127.0.0.1",
+            metrics_port=free_port(),
         )
         stop = asyncio.Event()
         made = flanking.FlankingNode(settings, SystemClock(), random.Random(1))
@@ -103,6 +114,16 @@ def test_the_admin_api_is_for_users_who_may_describe_the_cluster() -> None:
                     (await node.admin(path, user)).status_code for user in (None, BOB, ALICE)
                 ]
                 assert statuses == [401, 403, 200]
+
+    asyncio.run(scenario())
+
+
+def test_every_port_refuses_a_browser_after_dns_rebinding() -> None:
+    async def scenario() -> None:
+        async with running() as node:
+            name, browser = {"host": "other.test"}, {"accept-language": "en"}
+            assert await node.statuses(name | browser) == [403] * 3
+            assert await node.statuses(name) == await node.statuses(browser) == [200] * 3
 
     asyncio.run(scenario())
 

@@ -8,13 +8,15 @@ may read the metrics, even if the Admin API would refuse that client.
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable
 
 from starlette.applications import Starlette
 from starlette.routing import Route
 
 from quorate_broker import config
-from quorate_broker.admin.app import ERROR_HANDLERS
+from quorate_broker.admin.app import ERROR_HANDLERS, error_response
 from quorate_broker.web import paths, serve
+from quorate_broker.web.other_sites import RebindingGuard
 
 PATHS = ("/public_metrics", "/metrics")
 
@@ -26,12 +28,13 @@ def build(admin: Starlette) -> Starlette:
 
 
 async def open_if_wanted(
-    stack: contextlib.AsyncExitStack, admin: Starlette, settings: config.Settings
+    stack: contextlib.AsyncExitStack, admin: Starlette, settings: Callable[[], config.Settings]
 ) -> None:
     """Serve the metrics port, if it is configured, until `stack` is closed. Raises OSError if the
     port cannot be bound."""
-    if settings.metrics_port:
+    if settings().metrics_port:
         pages = build(admin)
+        pages.add_middleware(RebindingGuard, settings, error_response)
         await stack.enter_async_context(
-            serve.serving(pages, settings.metrics_host, settings.metrics_port)
+            serve.serving(pages, settings().metrics_host, settings().metrics_port)
         )

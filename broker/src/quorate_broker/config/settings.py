@@ -157,8 +157,8 @@ class Settings(ShareGroupSettings):
         "dashboard.allowed.hosts",
         Kind.STRING,
         "",
-        "Comma-separated host names, without ports, under which browsers may reach the port of the "
-        "Admin API. IP addresses, localhost and the broker's advertised names are always allowed",
+        "Comma-separated host names, without ports, under which browsers may reach the HTTP ports. "
+        "IP addresses, localhost and the broker's advertised names are always allowed",
     )
 
     # quotas

@@ -1,17 +1,11 @@
-"""The first middleware of the Admin API's port. It protects the port from other web sites.
+"""The first middleware of the Admin API's port: it separates the dashboard from the Admin API.
 
-A site that is open in an administrator's browser can send requests to this port in two ways:
-
-- It names the port's address (cross-site request forgery). The browser then identifies that site
-  in `Sec-Fetch-Site` or `Origin`.
-- It points its own DNS name at the port's address (DNS rebinding). `Host` then has that name.
-
-Programs reach /v1 under any name, so only a browser's `Host` is checked there. Read next: `app`.
+It also refuses the requests of other web sites, with the checks of `web.other_sites`. Programs may
+reach /v1 under any host name, so only requests from browsers are checked there. Read next: `app`.
 """
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Callable
 
 from starlette.datastructures import Headers
@@ -20,6 +14,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate_broker import config
 from quorate_broker.admin.app import error_response
+from quorate_broker.web import other_sites
 
 PREFIX = "/ui/"
 PEER_METHOD = "dashboard"
@@ -44,52 +39,12 @@ class Entry:
 
     def _choose(self, scope: Scope) -> ASGIApp:
         path, headers = scope["path"], Headers(scope=scope)
-        is_browser = _is_browser(headers)
+        is_browser = other_sites.is_browser(headers)
         if is_browser or path.startswith(PREFIX):
-            if _is_from_another_site(scope["method"], headers):
+            if other_sites.is_from_another_site(scope["method"], headers):
                 return error_response(403, "requests from other web sites are not accepted")
-            host = _host_name(headers.get("host", ""))
-            if not _is_own_host(host, self._settings()):
-                return error_response(
-                    403,
-                    f"browsers may not reach this port under the name {host!r}: use an IP address "
-                    "or localhost, or add the name to the setting dashboard.allowed.hosts",
-                )
+            if problem := other_sites.find_host_problem(headers, self._settings()):
+                return error_response(403, problem)
         if path == "/ui" or (path == "/" and is_browser):
             return RedirectResponse("ui/")
         return self._dashboard() if path.startswith(PREFIX) else self._app
-
-
-def _is_browser(headers: Headers) -> bool:
-    if "origin" in headers or "sec-fetch-site" in headers:
-        return True
-    # A GET over plain HTTP has neither header, and Firefox lets scripts replace User-Agent.
-    # Node.js also sends Accept-Language, but together with Sec-Fetch-Mode.
-    has_language = "accept-language" in headers and "sec-fetch-mode" not in headers
-    return has_language or "Gecko" in headers.get("user-agent", "")
-
-
-def _is_from_another_site(method: str, headers: Headers) -> bool:
-    site = headers.get("sec-fetch-site")
-    if site is not None:
-        follows_link = method == "GET" and headers.get("sec-fetch-dest") == "document"
-        return site not in ("same-origin", "none") and not follows_link
-    origin = headers.get("origin")
-    return origin is not None and origin.partition("://")[2] != headers.get("host")
-
-
-def _host_name(header: str) -> str:
-    if header.startswith("["):
-        return header[1:].partition("]")[0]
-    return header.partition(":")[0].lower().removesuffix(".")
-
-
-def _is_own_host(host: str, settings: config.Settings) -> bool:
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        names = ["localhost", settings.admin_host, settings.rpc_advertised.host]
-        names += [listener.advertised_host for listener in settings.listeners]
-        names += settings.dashboard_allowed_hosts.split(",")
-        return bool(host) and host in {name.strip().lower().removesuffix(".") for name in names}
-    return True

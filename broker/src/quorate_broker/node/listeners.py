@@ -23,6 +23,7 @@ from quorate_broker.proxy import throttling
 from quorate_broker.proxy.local import LocalPort
 from quorate_broker.web import authentication
 from quorate_broker.web import serve as http
+from quorate_broker.web.other_sites import RebindingGuard
 
 
 async def open_all(
@@ -69,6 +70,7 @@ async def open_all(
         ],
         client_of=access.client_of,
     )
+    proxy.add_middleware(RebindingGuard, lambda: parts.settings, proxy_app.error_response)
     parts.dynamic_config.on_change(
         ("proxy.request.max.bytes",),
         lambda: proxy.state.limit(parts.settings.proxy_request_max_bytes),

@@ -261,7 +261,7 @@ class Node:
                 await stack.enter_async_context(
                     http.serving(admin, settings.admin_host, settings.admin_port, https)
                 )
-                await metrics_port.open_if_wanted(stack, admin, settings)
+                await metrics_port.open_if_wanted(stack, admin, lambda: self._view.settings)
             await stack.enter_async_context(self._peering(tasks))
             was_copied = self._datadir.copied is not None
             genesis = await self._forming.run(self._peers)
