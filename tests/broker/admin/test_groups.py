@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import Any
 
 import msgspec
@@ -9,6 +10,7 @@ import pytest
 
 from quorate_broker.admin import group_findings
 from quorate_broker.admin.view import GroupExplanation, PartitionLag
+from quorate_broker.cli import grammar, parsing
 from quorate_broker.groups.departures import Departure, GroupHistory, Reason
 from quorate_broker.groups.group_report import GroupReport, MemberReport
 from quorate_testkit.broker.fakes.admin_view import FakeView, ask, get
@@ -131,9 +133,10 @@ def test_a_record_that_ends_its_readers_is_named_with_how_to_skip_it() -> None:
         "and 2 members in a row stopped soon after they began to read there: the record at offset "
         "17, or one soon after it, probably crashes the consumer."
     )
-    assert "--topic orders:3 --reset-offsets --to-offset 18" in advice(
-        found, "record-ends-its-reader"
-    )
+    words = shlex.split(advice(found, "record-ends-its-reader").partition("then: quorate ")[2])
+    command, chosen = parsing.parse(words)
+    assert (command, chosen.group) == (grammar.COMMANDS["groups reset"], found.report.group_id)
+    assert (chosen.topic, chosen.partition, chosen.to) == (["orders"], [3], ("offset", 18))
 
 
 def test_a_record_that_ends_its_readers_is_found_before_anything_was_committed() -> None:

@@ -229,9 +229,8 @@ def _blame_record(found: GroupExplanation, one: PartitionLag, head: str, count: 
         f"{head}, and {count} members in a row stopped soon after they began to read there: the "
         f"record at offset {next_offset}, or one soon after it, probably crashes the consumer.",
         "Look at the last lines of the application's log. To skip the record, stop all members, "
-        f"then: kafka-consumer-groups.sh --group {group} --topic "
-        f"{plain(one.topic)}:{one.partition} --reset-offsets --to-offset {next_offset + 1} "
-        "--execute",
+        f"then: quorate groups reset --topic={plain(one.topic)} --partition={one.partition} "
+        f"--to={next_offset + 1} -- {group}",
     )
 
 
@@ -283,7 +282,7 @@ def _losses(found: GroupExplanation) -> Iterator[Finding]:
                 "offset-behind-end",
                 f"The group has committed offset {one.offset} of {where}, which ends at "
                 f"{one.high_watermark}.",
-                "Reset its offsets: kafka-consumer-groups.sh --reset-offsets.",
+                "Reset its offsets with the command quorate groups reset.",
             )
     yield from _explain_expiry(found)
 
