@@ -59,7 +59,7 @@ GLOBAL = (
     Option(
         "--listener",
         "NAME",
-        "Listener of the BrokerCluster (default: one that fits the credentials).",
+        "Listener of the BrokerCluster (default: one that accepts the credentials).",
     ),
     Option("--broker-user", "NAME", "Authenticate with the Secret of this BrokerUser."),
     Option("--tls", "", "Use TLS. The options --cacert and --cert imply it."),
@@ -134,7 +134,7 @@ FAMILIES = {
     "explain": "Explain what is wrong with the cluster or a group, and what to do.",
     "profiles": "Save connection options under a name.",
 }
-"""The commands that have subcommands. Without a subcommand, they run their first one."""
+"""The commands that have subcommands. Without a subcommand, the first subcommand runs."""
 
 COMMANDS = {
     "status": Command(
@@ -256,7 +256,7 @@ COMMANDS = {
         Option("-e --until-end", "", "Stop at the current end of the topic."),
         Option("--count", "N", "Stop after this many records.", type=values.number(1)),
         _PARTITIONS,
-        Option("-g --group", "GROUP", "Join this group, and commit the printed records."),
+        Option("-g --group", "GROUP", "Join this group, and commit offsets after printing."),
         Option("--read-uncommitted", "", "Include the records of open and aborted transactions."),
         Option("-v --verbose", "", "Also print the partition, offset, time, key and headers."),
     ),
@@ -276,10 +276,10 @@ COMMANDS = {
         Option(
             "--shift",
             "N",
-            "Move the offsets forward by N, or back by -N.",
+            "Move the offsets forward by N, or back if N is negative.",
             type=values.number(-(10**18), 10**18),
         ),
-        _repeated("--topic", "TOPIC", "Topic to reset (default: wherever the group has offsets)."),
+        _repeated("--topic", "TOPIC", "Topic to reset (default: all with committed offsets)."),
         _PARTITIONS,
         Option("--dry-run", "", "Only print the preview."),
         _YES,

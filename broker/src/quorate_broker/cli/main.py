@@ -42,7 +42,7 @@ def run(words: Sequence[str]) -> int:
 
 def main() -> None:
     """The console script."""
-    gc.set_threshold(100_000)  # collections during the imports would only delay the start
+    gc.set_threshold(100_000)  # garbage collection during the imports would delay the start
     prepare_output()
     # Like Ctrl-C, SIGTERM must stop the port forwarding and leave the consumer group.
     signal.signal(signal.SIGTERM, _terminate)
@@ -52,7 +52,7 @@ def main() -> None:
     except KeyboardInterrupt:
         sys.exit(128 + signal.SIGINT)
     finally:
-        gc.freeze()  # skips the collection at exit
+        gc.freeze()  # skips the garbage collection at exit
 
 
 def _terminate(number: int, frame: object) -> None:

@@ -1,6 +1,6 @@
 """Parses the arguments of `quorate` according to `grammar`.
 
-The command's words are found first, so that options may stand anywhere, and so that only one
+The command's name is found first, so that options may appear anywhere, and so that only one
 command's parser has to be built.
 """
 
@@ -43,7 +43,7 @@ def split(words: Sequence[str]) -> tuple[str, list[str]]:
 
 
 def subcommands(family: str) -> dict[str, str]:
-    """Return the descriptions of a family's commands, or of the top-level commands for ""."""
+    """Describe the subcommands of a command such as `topics`, or else the top-level commands."""
     found = {}
     for name, command in grammar.COMMANDS.items():
         first, _, second = name.partition(" ")

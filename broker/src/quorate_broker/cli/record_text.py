@@ -1,8 +1,8 @@
 """Converts between records and the text that `quorate produce` reads and `quorate consume` prints.
 
 Byte order marks, line endings and blank lines are not part of a record. Everything else is kept:
-a JSON line is validated but not reformatted, so its numbers keep their digits. Input that would
-need a guess is rejected with its line number. This module does no I/O.
+a JSON line is validated but not reformatted, so its numbers keep their digits. Ambiguous input
+is rejected with its line number. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class Layout(NamedTuple):
 
 
 def read(chunks: Iterable[bytes], layout: Layout) -> Iterator[list[Record]]:
-    """Yield the records of the lines that each chunk completes.
+    """For each chunk, yield the records of the lines that end in that chunk.
 
     An invalid line raises CommandError, after all records before it have been yielded.
     """
@@ -161,7 +161,7 @@ def _load(line: str, decoder: json.JSONDecoder) -> Any:
     except json.JSONDecodeError as error:
         raise ValueError(
             f"invalid JSON at column {error.colno}: {error.msg}; each line must be one JSON value "
-            "(`jq -c .` converts indented JSON, and `jq -c '.[]'` an array)"
+            "(`jq -c .` converts indented JSON, and `jq -c '.[]'` splits an array)"
         ) from None
 
 

@@ -73,5 +73,5 @@ def encoding(text: str) -> str:
     try:
         "a".encode(text)
     except (LookupError, UnicodeError):
-        raise ArgumentTypeError(f"{text!r} is not an encoding, such as cp1252") from None
+        raise ArgumentTypeError(f"{text!r} is not an encoding: use a name such as cp1252") from None
     return text

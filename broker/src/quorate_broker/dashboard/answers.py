@@ -1,4 +1,4 @@
-"""Sends `questions` to brokers, and answers them.
+"""Sends the dashboard's `questions` to brokers, and answers those that this broker receives.
 
 A Kafka request runs through the handler of the Kafka API, so the same ACLs, quotas and validation
 apply as for any client. The other answers are not filtered: the broker that serves the page removes
@@ -97,7 +97,10 @@ async def _run(context: BrokerContext, asked: questions.RunRequest) -> bytes:
 
 
 def _check_quota(context: BrokerContext, client: Client, quota: str) -> None:
-    """Refuse a user above a quota, since there is no connection that could be paused."""
+    """Refuse the request if the user has exceeded a quota.
+
+    The Kafka API would pause the client's connection, but this request has no Kafka connection.
+    """
     now_ms = context.clock.monotonic_ms()
     if wait_ms := context.quota_manager.throttle(
         quota, client.principal.name, CLIENT_ID, 0, now_ms

@@ -1,4 +1,4 @@
-"""The dashboard's routes. They serve only the page, and may change with any release.
+"""The dashboard's routes. They are meant only for the page, and may change with any release.
 
     GET  /ui/, /ui/FILE          the files in static/, which need no credentials
     GET  /ui/api/views/NAME      a view as JSON, or as a stream if the client accepts one
@@ -141,7 +141,7 @@ class Dashboard:
         try:
             self._survey()
         except KafkaError as error:
-            # A starting broker knows no users yet, and its 401 would sign the page out.
+            # A starting broker knows no users yet, and a 401 would sign the user out.
             return error_response(*describe_error(error))
         return self._api
 
@@ -175,7 +175,7 @@ class Dashboard:
 
     async def _plan(self, request: Request) -> Plan:
         kind, plan = _find(ACTIONS, request)
-        # Another site cannot send this type without a CORS preflight, which is never granted.
+        # Another site needs a CORS preflight for this content type, and never passes it.
         if request.headers.get("content-type") != "application/json":
             raise HTTPException(415, "send the body with Content-Type: application/json")
         user = self._user(request)

@@ -29,7 +29,7 @@ class Backend(Protocol):
     def overview(self) -> Overview:
         """Return `view.overview()` with the current metadata leader and reachability.
 
-        In a large cluster, that overview is rebuilt only every few seconds.
+        `view.overview()` alone can be outdated: a large cluster rebuilds it only every few seconds.
         """
         ...
 

@@ -1,4 +1,4 @@
-"""What the broker that serves a page asks the other brokers, and their answers.
+"""The requests and responses with which a broker collects the dashboard's data from other brokers.
 
 Read next: `answers`.
 """
@@ -30,7 +30,7 @@ class AskEvents(msgspec.Struct, frozen=True, tag="events"):
 
 
 class AskLogs(msgspec.Struct, frozen=True, tag="logs"):
-    """Ask for the `Logs` that the broker leads, of these topics or of all topics."""
+    """Ask for the `Logs` of the partitions that the broker leads. None means all topics."""
 
     topics: list[str] | None = None
 

@@ -82,7 +82,7 @@ class Scan:
     problem: str = ""
 
     async def run(self, wanted: Filter, max_bytes: int) -> AsyncGenerator[Match]:
-        """Yield matches until `max_bytes` are read, after decompression. Raises KafkaError."""
+        """Yield matches until `max_bytes` of decompressed data are read. Raises KafkaError."""
         while self.offset < self.end:
             before = self.offset
             for header, payload, outcome in await self._fetch(min(max_bytes, FETCH_BYTES)):

@@ -87,7 +87,7 @@ class Stream(Response):
         await write(_encode(b"renew", None))
 
     def _state(self) -> tuple[int, int]:
-        """Return a value that changes when the view should be sent ahead of time."""
+        """Return a value that changes when the view should be sent before the interval ends."""
         return self._backend.view.overview().version, self._backend.context.controller_id
 
 

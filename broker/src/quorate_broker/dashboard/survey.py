@@ -22,7 +22,7 @@ from quorate_broker.errors import KafkaError
 T = TypeVar("T")
 
 COUNTERS_TIMEOUT_MS = 700
-"""Short, so that a frozen broker does not delay the news of its own failure."""
+"""This timeout is short, so that waiting for a frozen broker does not delay showing its failure."""
 TIMEOUT_MS = 3_000
 INTERVAL_S = 2.0
 ITEMS_PER_S = 1_000
@@ -43,11 +43,11 @@ class Sample(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """The logs and groups of the whole cluster. A sum with an unknown part is None."""
+    """The logs and groups of the whole cluster. A lag is None if a leader did not answer."""
 
     logs: Logs
     sizes: Mapping[str, tuple[int, int]]
-    """The number of offsets and of bytes of each topic whose leaders have all answered."""
+    """Each topic's size in offsets and in bytes. A topic is missing if a leader did not answer."""
     groups: Mapping[str, Group]
     lags: Mapping[str, Mapping[str, int | None]]
     """The lag by group and topic."""
@@ -56,7 +56,7 @@ class Contents:
 
 
 class Shared(Generic[T]):
-    """A value that is collected for one caller at a time, and reused for `max_age_s`."""
+    """A value that is cached for `max_age_s`. Concurrent callers wait for the same collection."""
 
     def __init__(self, collect: Callable[[], Awaitable[T]]) -> None:
         self.max_age_s = INTERVAL_S

@@ -1,4 +1,4 @@
-"""Remembers the latest elections, moves and outages that this broker has seen, in memory.
+"""Keeps in memory the latest elections, replica moves and outages that this broker has seen.
 
 Events of one kind that follow each other closely are counted in one entry, so that the failover of
 thousands of partitions does not displace all other entries. Read next: `views.cluster`.
@@ -55,7 +55,7 @@ class Timeline:
             self._add("lost", node_id)
 
     def metadata_changed(self, image: Image, is_news: bool) -> None:
-        """Record finished moves, and changes of maintenance mode.
+        """Record finished replica moves, and changes of maintenance mode.
 
         `is_news` is false while a starting broker replays changes that happened earlier.
         """

@@ -42,7 +42,10 @@ WITH_TOPIC_NAMES = {ApiKey.FETCH: 12, ApiKey.PRODUCE: 12, ApiKey.OFFSET_COMMIT: 
 
 
 def find_refusal(settings: config.Settings, client: Client, switch: str) -> str | None:
-    """Return why a client may not use `RECORDS` or `CHANGES`, whatever its ACLs allow."""
+    """Return why a client may not read records or make changes, or None. ACLs are not checked.
+
+    `switch` is the setting that enables the feature: `RECORDS` or `CHANGES`.
+    """
     what, is_enabled = {
         RECORDS: ("read records", settings.dashboard_records_enable),
         CHANGES: ("make changes", settings.dashboard_changes_enable),
@@ -139,7 +142,7 @@ class User:
             principal.kind, principal.name, self.client.host, api.key, version, body
         )
         target = self.context.me if node_id is None else node_id
-        # Wait longer than the request itself, whose own timeout gives the more precise error.
+        # Wait longer than the request's own timeout, which gives a more precise error.
         answer = await answers.ask(self.survey.backend, target, question, bytes, 2 * TIMEOUT_MS)
         return codec.decode(response, version, memoryview(answer))[0]
 

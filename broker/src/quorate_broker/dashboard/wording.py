@@ -1,4 +1,4 @@
-"""Words numbers and errors for the page."""
+"""Formats numbers and errors for the page."""
 
 from __future__ import annotations
 

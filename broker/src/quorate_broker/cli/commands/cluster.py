@@ -43,7 +43,7 @@ def explain(session: Session, chosen: Namespace) -> None:
 
 
 def explain_group(session: Session, chosen: Namespace) -> None:
-    """The brokers diagnose the group and write the sentences."""
+    """Print the brokers' diagnosis of a group."""
     found = session.admin.call("GET", f"/v1/groups/{quote(chosen.group, safe='')}")
     first, *others = found["findings"]
     output.show(chosen, found, [first["message"], *_sentences(others)])

@@ -1,8 +1,8 @@
 """`quorate consume`: prints the records of a topic.
 
 aiokafka fetches the records, filters aborted transactions and takes part in the group. The topic
-and the credentials are checked first with `Kafka`, whose errors are more precise. Offsets are
-committed only after their records have been written to standard output.
+and the credentials are checked first with `connection.kafka`, whose errors are more precise.
+Offsets are committed only after their records have been written to standard output.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ _COLUMNS = "{:<9}  {:<10}  {:<24}  {:<16}  {:<16}  {}"
 def consume(session: Session, chosen: Namespace) -> None:
     if chosen.group and (chosen.partition or chosen.start not in (values.START, values.END)):
         raise CommandError(
-            "a group chooses its own partitions and offsets: omit --partition and --from, "
-            "and move the group with `quorate groups reset`"
+            "with --group, the group determines the partitions and offsets: omit --partition and "
+            "--from, and change the offsets with `quorate groups reset`"
         )
     kafka, topic = session.kafka, chosen.topic
     partitions = kafka.partitions(topic, chosen.partition)
@@ -53,7 +53,8 @@ def consume(session: Session, chosen: Namespace) -> None:
     try:
         kafka.runner.run(reader.start(starts))
         while not kafka.runner.run(reader.read_until_idle()):
-            offsets.look_up(kafka, topic, partitions, offsets.LATEST)  # aiokafka retries forever
+            # aiokafka retries forever, so this request detects unavailable partitions.
+            offsets.look_up(kafka, topic, partitions, offsets.LATEST)
     except (aiokafka.errors.KafkaError, TimeoutError, UnicodeError) as error:
         is_denied = "Authorization" in type(error).__name__
         advice = NOT_ALLOWED if is_denied else "check the cluster with `quorate status`"
@@ -152,7 +153,7 @@ class _Reader:
         self._printed += len(wanted)
 
     async def _advance(self) -> bool:
-        """Commit the printed records, and return whether --until-end is reached."""
+        """Commit the offsets of the printed records, and return whether --until-end is reached."""
         consumer = self._consumer
         try:
             reached = {

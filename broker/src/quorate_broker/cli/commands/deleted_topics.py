@@ -1,4 +1,4 @@
-"""Runs the commands of `undelete`, which `quorate-broker` also has, over a session."""
+"""`quorate topics deleted` and `topics undelete`, which share their code with `quorate-broker`."""
 
 from __future__ import annotations
 

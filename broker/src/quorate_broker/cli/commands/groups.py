@@ -33,7 +33,7 @@ _ABSENT = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
 
 
 def fetch_all(kafka: Kafka) -> list[Json]:
-    """Each broker lists only the groups that it coordinates."""
+    """List the groups of all brokers. Each broker knows only the groups that it coordinates."""
 
     def attempt() -> list[Json]:
         kafka.metadata([])

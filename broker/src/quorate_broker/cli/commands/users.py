@@ -44,7 +44,7 @@ def delete(session: Session, chosen: Namespace) -> None:
 
 
 def _find(session: Session, name: str) -> str:
-    """Return the path of an existing user."""
+    """Return the Admin API path of an existing user."""
     if name not in session.admin.call("GET", PATH):
         raise CommandError(f"there is no user {name!r}; `quorate users` lists the users")
     return f"{PATH}/{quote(name, safe='')}"

@@ -73,7 +73,10 @@ class BrokerCluster:
         return self._target(addresses, tls, listener["port"])
 
     def admin_target(self) -> Target:
-        """Without credentials, the operator's certificate is used, as by `kubectl quorate`."""
+        """Return the addresses and credentials for the Admin API.
+
+        If the user gave no credentials, use the operator's certificate, as `kubectl quorate` does.
+        """
         name, spec, tls = self._profile.cluster, self._resource["spec"], None
         domain = f"{name}-brokers.{self._resource['metadata']['namespace']}.svc"
         hosts = [f"{name}-broker-{ordinal}.{domain}" for ordinal in range(spec["replicas"])]
@@ -101,7 +104,10 @@ class BrokerCluster:
         return "tls" if self._profile.cert or "user.crt" in self._user else "none"
 
     def _load_tls(self, authority: bytes, secret: dict[str, bytes], stem: str) -> ssl.SSLContext:
-        """Python loads keys only from files, so they are briefly kept in a private directory."""
+        """Build a TLS context from a CA and a Secret.
+
+        Python loads keys only from files, so the key is briefly stored in a private directory.
+        """
         identity = b"\n".join(secret.get(f"{stem}.{kind}", b"") for kind in ("key", "crt"))
         files: Json = {}
         with tempfile.TemporaryDirectory() as folder:
@@ -149,7 +155,10 @@ class BrokerCluster:
         return found
 
     def _forward(self, addresses: tuple[Address, ...], port: int, address: Address) -> Address:
-        """`addresses` is in the order of the pods. A pod's own name also identifies it."""
+        """Return a local address that is forwarded to the broker at `address`.
+
+        The pod's ordinal comes from the host name, or else from the position in `addresses`.
+        """
         named = re.match(rf"{re.escape(self._profile.cluster)}-broker-([0-9]+)\.", address.host)
         if not named and address not in addresses:
             raise ConnectionError("the status of the BrokerCluster does not list this address")
@@ -179,7 +188,10 @@ class BrokerCluster:
 
 
 def choose_listener(listeners: list[Json], name: str, authentication: str) -> Json:
-    """Return the named listener, or one with that authentication, preferably an internal one."""
+    """Return a listener with the given type of authentication, preferably an internal listener.
+
+    If `name` is not empty, only the listener with that name is considered.
+    """
     kinds = {one["name"]: one.get("authentication", {}).get("type", "none") for one in listeners}
     for one in sorted(listeners, key=lambda one: one.get("type", "internal") != "internal"):
         if name in ("", one["name"]) and kinds[one["name"]] == authentication:

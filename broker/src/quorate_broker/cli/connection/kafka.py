@@ -27,7 +27,8 @@ CLIENT_ID = "quorate-cli"
 ELECTION_PAUSES_S = (0.05, 0.15, 0.3, 0.5, 1.0)
 RESPONSE_S = 15.0
 BROKER_TIMEOUT_MS = 10_000
-"""The timeout in requests. It is shorter than RESPONSE_S, so that the broker reports the reason."""
+"""The `timeout_ms` field of requests. It is shorter than RESPONSE_S, so that the broker can report
+why a request timed out before the command stops waiting."""
 NOT_ALLOWED = "use other credentials, or ask an administrator for an ACL (`quorate acls create`)"
 _STOP_MEMBERS = "the group has members, so stop its consumers first"
 _ADVICE = {
@@ -129,7 +130,7 @@ class Kafka:
         partitions: Iterable[int],
         send: Callable[[Address, list[int]], dict[int, Any]],
     ) -> dict[int, Any]:
-        """Call `send` for each leader with its partitions, and repeat it for those that fail."""
+        """Call `send` for each leader with its partitions, and retry the failed partitions."""
         wanted = sorted(partitions)
         done: dict[int, Any] = {}
 
@@ -194,7 +195,7 @@ class Kafka:
     def ask(self, address: Address, request: object, version: int) -> Any:
         """Send one request to one broker. Raises TemporaryError if the broker does not respond."""
         limit_s = min(RESPONSE_S, self.timeout_s)
-        # The task returns nothing, because asyncio.Runner formats its result, which may be large.
+        # The task returns nothing, because asyncio.Runner would call repr() on a large result.
         responses = []
 
         async def exchange() -> None:
@@ -205,7 +206,8 @@ class Kafka:
 
         try:
             if self.target.forward:
-                self.target.forward(address)  # kubectl may need longer than a connection may take
+                # Start kubectl first, because its start may exceed the connection timeout.
+                self.target.forward(address)
             self.runner.run(exchange())
         except KafkaError as error:
             raise TemporaryError(error.message) from None
@@ -216,7 +218,10 @@ class Kafka:
         return responses[0]
 
     def _ask_any(self, request: object, version: int) -> Any:
-        """If no broker has ever responded, the options are probably wrong, so there is no retry."""
+        """Try the known brokers in turn, and return the first response.
+
+        If no broker has ever responded, the options are probably wrong, so the error is permanent.
+        """
         failures = []
         known = [*self._responsive, *self.target.addresses, *self.brokers.values()]
         for address in dict.fromkeys(known):

@@ -17,7 +17,7 @@ LATEST, EARLIEST = -1, -2
 def look_up(
     kafka: Kafka, topic: str, partitions: Collection[int], timestamp: int, committed: bool = False
 ) -> dict[int, int]:
-    """Return an offset for each partition. With `committed`, an open transaction ends the log."""
+    """Return an offset for each partition. With `committed`, LATEST is the last stable offset."""
 
     def send(leader: Address, indexes: list[int]) -> dict[int, Any]:
         wanted = [
@@ -51,6 +51,6 @@ def resolve(kafka: Kafka, topic: str, position: Position, ends: dict[int, int]) 
 
 
 def clamp(kafka: Kafka, topic: str, wanted: dict[int, int], ends: dict[int, int]) -> dict[int, int]:
-    """Replace an offset outside its partition with the partition's start or end."""
+    """Replace an offset that is out of range with the partition's start or end."""
     starts = look_up(kafka, topic, wanted, EARLIEST)
     return {index: max(starts[index], min(offset, ends[index])) for index, offset in wanted.items()}

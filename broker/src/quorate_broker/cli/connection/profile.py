@@ -103,8 +103,8 @@ def given(chosen: Namespace) -> Json:
 def resolve(chosen: Namespace) -> Profile:
     """Combine the command line with a saved profile.
 
-    A command line that names a cluster uses a profile only with --profile, so that one cluster's
-    credentials are not sent to another.
+    If the command line names a cluster, the current profile is ignored, so that one cluster's
+    credentials are not sent to another. An explicit --profile still applies.
     """
     options, name = given(chosen), chosen.profile
     if not name and options.keys() & {"brokers", "admin", "cluster"}:

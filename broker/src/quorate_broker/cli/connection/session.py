@@ -53,7 +53,7 @@ class Session:
         found = target.admin_target(self.options, self._login)
         made = admin.Admin(found, self._chosen.timeout)
         if self.options.brokers and not self.options.admin:
-            # The port is a guess, and one host may run several clusters.
+            # The default Admin API port may belong to another cluster on the same host.
             expected = self.kafka.metadata([]).cluster_id
             if made.health()["cluster_id"] != expected:
                 raise CommandError(

@@ -126,7 +126,7 @@ def prompt(question: str) -> str:
 
 
 def read_secret(path: str) -> str:
-    """Return the only line of a file in any Unicode encoding, or of standard input for "-"."""
+    """Read a one-line secret in any Unicode encoding. The path "-" means standard input."""
     try:
         with open(0 if path == "-" else path, "rb", closefd=path != "-") as file:
             data = file.read(MAX_SECRET_BYTES + 1)

@@ -26,7 +26,7 @@ class Reset:
     offset: Int64 = 0
     partition: Int32 = -1
     previewed: dict[Int32, Int64] | None = None
-    """The offsets by partition that the user has confirmed."""
+    """The new offset of each partition, as the user confirmed it in the preview."""
 
 
 async def reset(user: User, asked: Reset) -> Plan:

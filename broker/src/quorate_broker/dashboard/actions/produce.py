@@ -20,7 +20,8 @@ from quorate_broker.wire.messages import produce
 class NewRecord:
     name: Name
     partition: Int32 = -1
-    """-1 chooses the partition of the key as Java's producer does, or partition 0 without a key."""
+    """With -1, the key determines the partition, as in Java's producer. A record without a key
+    then goes to partition 0."""
     key: str | None = None
     value: str = ""
     headers: Annotated[tuple[tuple[Name, Name], ...], msgspec.Meta(max_length=100)] = ()

@@ -85,7 +85,7 @@ async def create(user: User, asked: NewTopic) -> Plan:
 
     found = await send(validate_only=True)
     effects = [f"Topic {asked.name} will be created."]
-    if found.num_partitions > 0:  # the response has the numbers only with DescribeConfigs
+    if found.num_partitions > 0:  # reported only to a user with the DescribeConfigs permission
         effects.append(
             f"It will have {count(found.num_partitions, 'partition')} with "
             f"{count(found.replication_factor, 'replica')} each."
@@ -137,8 +137,8 @@ async def add_partitions(user: User, asked: Growth) -> Plan:
     await send(validate_only=True)
     effects = [
         f"Topic {asked.name} will grow from {before:,} to {asked.partitions:,} partitions.",
-        "New records of a key may go to another partition than its earlier records.",
-        "Partitions cannot be removed again.",
+        "A new record may go to a different partition than earlier records with the same key.",
+        "You cannot remove partitions later.",
     ]
     return Plan(effects, send)
 
@@ -174,7 +174,10 @@ async def delete(user: User, asked: Deletion) -> Plan:
 
 
 async def restore(user: User, asked: Restoration) -> Plan:
-    """Requires Alter on the cluster, as in the Admin API, because another name has other ACLs."""
+    """Plan to restore a deleted topic. As in the Admin API, this requires Alter on the cluster.
+
+    The user can choose a new name for the topic, and different ACLs may apply to that name.
+    """
     user.require(Operation.ALTER)
     deleted = user.context.image.deleted_topics.get(asked.id)
     if deleted is None:

@@ -27,7 +27,7 @@ export const duration = orDash((seconds) => {
   return `${number(Math.floor(seconds / size))} ${unit}`;
 });
 
-/** Returns the local time as "2030-01-31 23:59:59", which is the Swedish format. */
+/** Returns the local time as "2030-01-31 23:59:59". The Swedish locale produces this format. */
 export function time(ms) {
   const date = new Date(ms);
   return ms < 0 || Number.isNaN(date.getTime()) ? "–" : date.toLocaleString("sv");

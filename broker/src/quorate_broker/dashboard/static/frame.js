@@ -1,4 +1,4 @@
-// What surrounds every view: the navigation, the theme, signing in, and a lost connection.
+// The parts around every view: navigation, theme, sign-in, and the notice of a lost connection.
 
 import * as api from "./api.js";
 import { h, render } from "./dom.js";

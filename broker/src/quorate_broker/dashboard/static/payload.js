@@ -30,7 +30,7 @@ function isJson(text) {
   }
 }
 
-// JSON.stringify would round large integers and drop repeated names, so only white space changes.
+// Changes only white space, because re-encoding would round large integers and drop repeated names.
 function indent(json) {
   let depth = 0;
   const newLine = (step) => `\n${"  ".repeat(Math.min((depth += step), MAX_INDENT))}`;

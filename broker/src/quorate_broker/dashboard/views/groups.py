@@ -24,7 +24,8 @@ from quorate_broker.security.principal import Operation, ResourceType
 from quorate_broker.wire.messages import share_group_describe
 
 TIMES_PER_GROUP = 3
-"""In the list, a group's lag in seconds comes from the partitions that have waited longest."""
+"""The number of partitions from which the list of groups computes a group's lag in seconds. The
+list uses the lagging partitions whose committed offsets have not advanced for the longest time."""
 MAX_TIMES = 100
 MAX_MEMBERS = 500
 LEVELS = {"up-to-date": "good", "stands-still": "warning"}
@@ -81,14 +82,14 @@ async def read(user: User, name: str) -> Json:
     try:
         found = await user.view.explain_group(name)
     except KafkaError as error:
-        if error.code is not ErrorCode.INVALID_REQUEST:  # the refusal to explain a share group
+        if error.code is not ErrorCode.INVALID_REQUEST:  # this code means that it is a share group
             raise
         return await _read_share_group(user, name)
     return _shape(hide_topics(found, functools.cache(user.sees_topic)))
 
 
 def hide_topics(found: GroupExplanation, sees: Callable[[str], bool]) -> GroupExplanation:
-    """Remove the topics that a user may not see, before any sentence is written about them."""
+    """Remove the topics that a user may not see, so that no finding mentions them."""
     report = found.report
     departures = [
         one

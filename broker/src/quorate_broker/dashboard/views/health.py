@@ -42,7 +42,7 @@ def _of_partitions(overview: Overview) -> Iterator[Json]:
     if number := len(overview.unavailable_partitions):
         yield finding(
             "bad",
-            f"Clients cannot use {count(number, 'partition')} without a leader.",
+            f"Clients cannot use {count(number, 'partition')}, because no leader is elected.",
             "If this lasts, start the brokers that are down. If their disks are lost, run "
             "quorate-broker recover.",
         )

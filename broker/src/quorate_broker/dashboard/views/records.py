@@ -1,7 +1,7 @@
 """Searches the partitions of a topic for records, within limits of bytes and time.
 
-Each result has a cursor with the next offset of every partition. The page sends it back to continue
-a search, or to resume a live view on a new connection. Read next: `scan`.
+Each result has a cursor with the next offset of every partition. The page sends the cursor back to
+continue a search, or to resume a live view on a new connection. Read next: `scan`.
 """
 
 from __future__ import annotations
@@ -119,7 +119,10 @@ class Search:
         return scans
 
     async def _run(self, scans: list[Scan]) -> tuple[list[Match], int]:
-        """Return up to a page of matches per partition in order of time, and the number found."""
+        """Return the matches in order of time, and the total number of matches.
+
+        At most `PAGE_ROWS` matches of each partition are returned.
+        """
         left = MAX_LIVE_BYTES if self._query.start == "live" else MAX_BYTES
         kept: list[deque[Match]] = []
         count = 0

@@ -12,7 +12,7 @@ MECHANISMS = {1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
 
 
 async def session(user: User, query: Listing) -> Json:
-    """Tell the page what to offer to this user, and where the other brokers serve it."""
+    """Return what this user may do, and the addresses of the other brokers' dashboards."""
     context, client = user.context, user.client
     ports = {}
     if user.may(Operation.DESCRIBE):
