@@ -126,7 +126,7 @@ class TestWriting:
 
     def test_nothing_else_writes_to_a_transport(self) -> None:
         folder = pathlib.Path(next(iter(quorate_broker.__path__)))
-        writes = re.compile(r"transport\.write(lines)?\(|\.writelines\(")
+        writes = re.compile(r"transport\.write(lines)?\(|(?<!stdout|stderr|buffer)\.writelines\(")
         found = {
             str(path.relative_to(folder))
             for path in folder.rglob("*.py")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import types
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, cast
 
@@ -10,6 +11,7 @@ import msgspec
 
 from quorate_broker.node.gossip import FULL_GOSSIP_ROUNDS, INTERVAL_MS, GossipService
 from quorate_broker.node.replicas.leaders import Gossip, LeaderClaim, Leaders
+from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.messages import Peer
 
 
@@ -62,6 +64,10 @@ class Part:
 
 class FakeReplicaManager(list[Part]):
     walks = 0
+    clock = types.SimpleNamespace(monotonic_ms=lambda: 0)
+
+    def __init__(self) -> None:
+        self.health = BrokerHealth()
 
     def __iter__(self) -> Iterator[Part]:
         self.walks += 1
