@@ -9,12 +9,11 @@ from __future__ import annotations
 import functools
 import json
 import sys
-import urllib.parse
-import uuid
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
+from quorate_broker.cli import shared
 from quorate_broker.web.admin_client import (
     RefusedError,
     UnreachableError,
@@ -25,7 +24,6 @@ from quorate_broker.web.admin_client import (
 Json = dict[str, Any]
 
 EXIT_FAILED: Final = 1
-PATH: Final = "/v1/deleted_topics"
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +43,7 @@ class Options:
 def main(options: Options) -> NoReturn:
     """Run the command and exit."""
     try:
-        found = request(options, "GET", PATH)
+        found = request(options, "GET", shared.DELETED_TOPICS_PATH)
         if options.topic:
             post = functools.partial(request_repeatedly, options, "POST")
             result, text = restore("quorate-broker", post, found, options.topic, options.new_name)
@@ -71,31 +69,20 @@ def restore(
 
     Returns the response, and a sentence for the user.
     """
-    chosen = [one for one in found if topic in (one["name"], one["id"])]
-    # A topic id is sent even if it is not listed, because the topic may already have been restored.
-    if not chosen and not _is_id(topic):
-        raise RefusedError(
-            f"there is no deleted topic {topic!r} whose files are still kept; "
-            f"`{program} topics deleted` lists those that can be restored"
-        )
-    topic_id = chosen[-1]["id"] if chosen else topic
-    query = urllib.parse.urlencode({"name": new_name} if new_name else {})
     try:
-        restored = post(f"{PATH}/{topic_id}/restore?{query}")
+        topic_id = shared.find_deleted_id(found, topic)
+    except LookupError as error:
+        raise RefusedError(
+            f"{error}; `{program} topics deleted` lists those that can be restored"
+        ) from None
+    try:
+        restored = post(shared.restore_path(topic_id, new_name))
     except UnreachableError as error:
         again = (
             f"the topic may have been restored; to be sure, run: {program} topics undelete "
             f"{topic_id}"
         )
         raise UnreachableError(f"{error}\n{again}") from error
-    old_name = chosen[-1]["name"] if chosen else restored["name"]
+    old_name = next((one["name"] for one in found if one["id"] == topic_id), restored["name"])
     renamed = "" if restored["name"] == old_name else f" as {restored['name']}"
     return restored, f"topic {old_name} is restored{renamed}"
-
-
-def _is_id(text: str) -> bool:
-    try:
-        uuid.UUID(text)
-    except ValueError:
-        return False
-    return True

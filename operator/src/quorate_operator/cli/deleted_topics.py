@@ -7,13 +7,12 @@ requests. Read next: `app.py`.
 from __future__ import annotations
 
 import json
-import uuid
 from collections.abc import Callable
 from typing import Any, Final
-from urllib.parse import urlencode
 
 from rich.table import Table
 
+from quorate_operator.cli import shared
 from quorate_operator.cli.talk import CommandFailed, Kubectl
 
 Json = dict[str, Any]
@@ -22,12 +21,11 @@ WORD: Final = "undelete"
 USAGE: Final = (
     f"topics takes the name of a BrokerCluster, or `{WORD}` and the name of a deleted topic"
 )
-PATH: Final = "/v1/deleted_topics"
 
 
 def fetch(kubectl: Kubectl, namespace: str, pod: str) -> list[Json]:
     """Lists the topics that can be restored, the most recently deleted last."""
-    found: list[Json] = kubectl.admin(namespace, pod, PATH)
+    found: list[Json] = kubectl.admin(namespace, pod, shared.DELETED_TOPICS_PATH)
     return found
 
 
@@ -51,29 +49,17 @@ def restore(
     which is safe to retry.
     """
     topic_id = call(lambda where, pod: _find_id(fetch(kubectl, where, pod), topic))
-    query = urlencode({"name": new_name} if new_name else {})
-    path = f"{PATH}/{topic_id}/restore?{query}"
+    path = shared.restore_path(topic_id, new_name)
     restored: Json = json.loads(call(lambda where, pod: kubectl.admin_post(where, pod, path)))
     return restored
 
 
 def _find_id(found: list[Json], topic: str) -> str:
     """Returns the id of the most recently deleted topic with that name. Raises CommandFailed."""
-    chosen: list[str] = [one["id"] for one in found if topic in (one["name"], one["id"])]
-    # a topic id may be missing from the list because the topic is already restored
-    if not chosen and _is_id(topic):
-        return topic
-    if not chosen:
-        raise CommandFailed(
-            f"there is no deleted topic {topic!r} whose files are still kept. To list the topics "
-            "that can be restored: kubectl quorate topics CLUSTER --deleted"
-        )
-    return chosen[-1]
-
-
-def _is_id(text: str) -> bool:
     try:
-        uuid.UUID(text)
-    except ValueError:
-        return False
-    return True
+        return shared.find_deleted_id(found, topic)
+    except LookupError as error:
+        raise CommandFailed(
+            f"{error}. To list the topics that can be restored: kubectl quorate topics CLUSTER"
+            " --deleted"
+        ) from None

@@ -16,6 +16,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from quorate_operator.cli import shared
 from quorate_operator.manifests import parsing
 from quorate_operator.plan.status import summary
 
@@ -220,20 +221,17 @@ def explanation_text(name: str, found: Json) -> RenderableType:
 
 def topics(partitions: list[Json]) -> list[Json]:
     """Aggregates partitions into one row per topic, with counts of unhealthy partitions."""
-    found: dict[str, list[Json]] = {}
+    found: dict[str, list[shared.Replicas]] = {}
     for one in partitions:
         if one["ns"] == "kafka":
-            found.setdefault(one["topic"], []).append(one)
-    return [
-        {
-            "topic": name,
-            "partitions": len(several),
-            "replicas": max(len(one["replicas"]) for one in several),
-            "leaderless": sum(one["leader_id"] < 0 for one in several),
-            "behind": sum(len(one["in_sync_replicas"]) < len(one["replicas"]) for one in several),
-        }
-        for name, several in sorted(found.items())
+            counts = len(one["replicas"]), len(one["in_sync_replicas"])
+            found.setdefault(one["topic"], []).append(shared.Replicas(one["leader_id"], *counts))
+    rows: list[Json] = [
+        {"topic": name, **shared.summarize_topic(found[name])} for name in sorted(found)
     ]
+    for row in rows:
+        row["behind"] = row.pop("under_replicated")
+    return rows
 
 
 def topics_table(rows: list[Json]) -> RenderableType:

@@ -5,9 +5,8 @@ from __future__ import annotations
 import time
 from argparse import Namespace
 from collections.abc import Iterator
-from urllib.parse import quote
 
-from quorate_broker.cli import output
+from quorate_broker.cli import output, shared
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json, counted
 
@@ -44,9 +43,8 @@ def explain(session: Session, chosen: Namespace) -> None:
 
 def explain_group(session: Session, chosen: Namespace) -> None:
     """Print the brokers' diagnosis of a group."""
-    found = session.admin.call("GET", f"/v1/groups/{quote(chosen.group, safe='')}")
-    first, *others = found["findings"]
-    output.show(chosen, found, [first["message"], *_sentences(others)])
+    found = session.admin.call("GET", shared.group_path(chosen.group))
+    output.show(chosen, found, [line.text for line in shared.explain_group(found)])
 
 
 def _observe(session: Session) -> tuple[Json, list[Json]]:
@@ -85,10 +83,7 @@ def _headline(health: Json, findings: list[Json]) -> str:
 
 
 def _sentences(findings: list[Json]) -> Iterator[str]:
-    for one in findings:
-        yield f"  {one['message']}"
-        if one["advice"]:
-            yield f"    {one['advice']}"
+    return (line.text for line in shared.describe_findings(findings))
 
 
 def _findings(health: Json, brokers: list[Json]) -> list[Json]:

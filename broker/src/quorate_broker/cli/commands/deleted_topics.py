@@ -5,19 +5,19 @@ from __future__ import annotations
 import functools
 from argparse import Namespace
 
-from quorate_broker.cli import output, undelete
+from quorate_broker.cli import output, shared, undelete
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError
 from quorate_broker.web.admin_client import RefusedError
 
 
 def list_all(session: Session, chosen: Namespace) -> None:
-    found = session.admin.call("GET", undelete.PATH)
+    found = session.admin.call("GET", shared.DELETED_TOPICS_PATH)
     output.show(chosen, found, undelete.table(found))
 
 
 def restore(session: Session, chosen: Namespace) -> None:
-    found = session.admin.call("GET", undelete.PATH)
+    found = session.admin.call("GET", shared.DELETED_TOPICS_PATH)
     post = functools.partial(session.admin.call, "POST")
     try:
         restored, text = undelete.restore("quorate", post, found, chosen.topic, chosen.new_name)

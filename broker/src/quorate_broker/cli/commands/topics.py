@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from quorate_broker.cli import output
+from quorate_broker.cli import output, shared
 from quorate_broker.cli.connection import offsets
 from quorate_broker.cli.connection.kafka import BROKER_TIMEOUT_MS, Kafka
 from quorate_broker.cli.connection.session import Session
@@ -27,11 +27,11 @@ def list_all(session: Session, chosen: Namespace) -> None:
     rows = [
         {
             "name": topic.name,
-            "partitions": len(topic.partitions),
-            "replicas": min((len(one.replica_nodes) for one in topic.partitions), default=0),
-            "leaderless": sum(one.leader_id < 0 for one in topic.partitions),
-            "under_replicated": sum(
-                len(one.isr_nodes) < len(one.replica_nodes) for one in topic.partitions
+            **shared.summarize_topic(
+                [
+                    shared.Replicas(one.leader_id, len(one.replica_nodes), len(one.isr_nodes))
+                    for one in topic.partitions
+                ]
             ),
         }
         for topic in sorted(session.kafka.metadata().topics, key=lambda one: one.name or "")
