@@ -88,7 +88,7 @@ def test_a_folder_that_cannot_be_deleted_is_reported_and_removed_at_the_next_sta
         disk.fault = lambda operation, _: errno.EIO if operation == "rmtree" else None
         async with running_node(disk) as single:
             await single.node.context.controller(commands.DeleteTopics(("many",)))
-            await single.until(lambda: "Could not delete a replica's files" in caplog.text)
+            await single.until(lambda: "could not delete the replica's files" in caplog.text)
             assert disk.exists(f"{DATA}/deleting")
         disk.fault = None
         async with running_node(disk) as single:
