@@ -108,7 +108,7 @@ class Group:
     def until_read(self, count: int) -> None:
         def is_read() -> bool:
             self.poll()
-            return len(self.read) >= count
+            return len(set(self.read)) >= count  # a rebalance may repeat uncommitted records
 
         eventually(is_read, f"{count} records read", PATIENCE_S)
 
