@@ -12,22 +12,11 @@ import logging
 import math
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from quorate_broker import config
 from quorate_broker.logger_names import current_name
-
-
-def _escape(text: str, quote: Callable[[str], str] = repr) -> str:
-    """Replace each unprintable character with the escape sequence that `quote` writes for it.
-
-    Log messages contain names that clients chose. Such a name must not be able to start a new log
-    line, or to control the reader's terminal.
-    """
-    if text.isprintable():
-        return text
-    escapes = {ord(one): quote(one)[1:-1] for one in set(text) if not one.isprintable()}
-    return text.translate(escapes)
+from quorate_broker.text import escape
 
 
 class _Text(logging.Formatter):
@@ -43,10 +32,10 @@ class _Text(logging.Formatter):
         )
 
     def formatMessage(self, record: logging.LogRecord) -> str:
-        return _escape(super().formatMessage(record))
+        return escape(super().formatMessage(record))
 
     def format(self, record: logging.LogRecord) -> str:
-        return "\n  ".join(_escape(line) for line in super().format(record).split("\n"))
+        return "\n  ".join(escape(line) for line in super().format(record).split("\n"))
 
 
 class _Json(logging.Formatter):
@@ -66,7 +55,7 @@ class _Json(logging.Formatter):
         }
         if record.exc_info:
             fields["error"] = self.formatException(record.exc_info)
-        return _escape(json.dumps(fields, ensure_ascii=False), json.dumps)
+        return escape(json.dumps(fields, ensure_ascii=False), json.dumps)
 
 
 class TemporaryLevels:

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 from quorate_broker.clock import SystemClock
+from quorate_broker.text import escape
 
 Json = dict[str, Any]
 PROGRESS_MS = 200
@@ -24,17 +25,6 @@ LOGGED_PROGRESS_MS = 5_000
 
 class CommandError(Exception):
     """The command failed. The message says why, and what the user can do."""
-
-
-def escape(text: str) -> str:
-    """Replace control characters and other invisible characters with backslash escapes."""
-    if text.isprintable():
-        return text
-    return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in text)
-
-
-def counted(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
 def size(count: float) -> str:

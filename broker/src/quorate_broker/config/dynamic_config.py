@@ -93,7 +93,7 @@ class DynamicConfig:
             self._change(cluster)
 
     def reread(self, file: Settings) -> None:
-        """Reload NODE settings from a changed file, except those that need a restart."""
+        """Apply this broker's own settings from a changed file, unless they need a restart."""
         values = {attribute: getattr(file, attribute) for attribute in _REREAD}
         self.file = dataclasses.replace(self.file, **values)
         self._change(self.cluster)

@@ -1,4 +1,4 @@
-"""Formats numbers and errors for the page."""
+"""Formats errors for the page."""
 
 from __future__ import annotations
 
@@ -7,10 +7,6 @@ from starlette.exceptions import HTTPException
 from quorate_broker.admin.app import STATUS_OF
 from quorate_broker.api.error_messages import message_of
 from quorate_broker.errors import ErrorCode, KafkaError
-
-
-def count(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
 def describe_error(error: KafkaError | HTTPException) -> tuple[int, str]:

@@ -185,7 +185,10 @@ class StateJournal:
         self._size = len(job.content) if job.rewrite else self._size + len(job.content)
 
     def close(self) -> None:
-        """Write pending changes and close the file. Blocking; no job may be running."""
+        """Write pending changes and close the file.
+
+        This call blocks. The caller must first wait for any running write job to finish.
+        """
         if self.failed is None:
             if self._job is not None and self._job.done:
                 self.job_done(self._job)

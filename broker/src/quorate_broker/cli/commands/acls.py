@@ -8,8 +8,9 @@ from typing import NamedTuple
 from quorate_broker.cli import output
 from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.output import CommandError, Json, counted
+from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.text import counted
 from quorate_broker.wire.messages import acls
 
 _ANY = 1

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 
 from quorate_broker.cli import output, shared
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.output import CommandError, Json, counted
+from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.text import counted
 
 POLL_S = 0.5
 NAMED_PARTITIONS = 3

@@ -25,7 +25,8 @@ from quorate_broker.cli.connection import offsets
 from quorate_broker.cli.connection.kafka import CLIENT_ID, NOT_ALLOWED, Kafka
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.connection.target import Login
-from quorate_broker.cli.output import CommandError, counted
+from quorate_broker.cli.output import CommandError
+from quorate_broker.text import counted, escape
 from quorate_broker.wire.records import Record
 
 POLL_MS = 500
@@ -177,14 +178,14 @@ def _format(one: Any, chosen: Namespace, is_terminal: bool) -> bytes:
         content = record_text.to_json(Record(one.key, one.value, tuple(one.headers)))
         return json.dumps(place | content).encode()
     if chosen.verbose:
-        headers = ",".join(f"{output.escape(key)}={_text(value)}" for key, value in one.headers)
+        headers = ",".join(f"{escape(key)}={_text(value)}" for key, value in one.headers)
         cells = (_time(one.timestamp), _text(one.key), headers or "-", _text(one.value))
         return _COLUMNS.format(one.partition, one.offset, *cells).encode()
     return _text(one.value).encode() if is_terminal else one.value or b""
 
 
 def _text(data: bytes | None) -> str:
-    return "(null)" if data is None else output.escape(data.decode(errors="backslashreplace"))
+    return "(null)" if data is None else escape(data.decode(errors="backslashreplace"))
 
 
 def _time(at_ms: int | None) -> str:

@@ -12,8 +12,9 @@ from quorate_broker.cli import output
 from quorate_broker.cli.connection import offsets
 from quorate_broker.cli.connection.kafka import Kafka, check
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.output import CommandError, Json, counted
+from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.errors import ErrorCode
+from quorate_broker.text import counted
 from quorate_broker.wire import codec, frames
 from quorate_broker.wire.messages import (
     consumer_group_describe,

@@ -8,8 +8,9 @@ from quorate_broker.cli import output, shared
 from quorate_broker.cli.connection import offsets
 from quorate_broker.cli.connection.kafka import BROKER_TIMEOUT_MS, Kafka
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.output import CommandError, Json, counted
+from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.errors import ErrorCode
+from quorate_broker.text import counted
 from quorate_broker.wire.messages import (
     create_partitions,
     create_topics,

@@ -13,7 +13,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from quorate_broker.cli.connection.profile import Profile
-from quorate_broker.cli.output import CommandError, escape
+from quorate_broker.cli.output import CommandError
+from quorate_broker.text import escape
 
 KAFKA_PORT = 9092
 ADMIN_PORT = 9644

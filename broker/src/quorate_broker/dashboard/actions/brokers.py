@@ -11,8 +11,8 @@ from quorate_broker.cluster import commands, rebalancing
 from quorate_broker.cluster.topics import eligible_brokers
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.user import Int32, Name, User
-from quorate_broker.dashboard.wording import count
 from quorate_broker.security.principal import Operation
+from quorate_broker.text import counted
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,12 +45,13 @@ async def set_maintenance(user: User, asked: Maintenance) -> Plan:
     led = [one for one in view.partitions() if one.leader_id == node_id]
     single = sum(len(one.replicas) == 1 for one in led)
     effects = [
-        f"Broker {node_id} will transfer the leadership of {count(len(led) - single, 'partition')} "
+        f"Broker {node_id} will transfer the leadership of "
+        f"{counted(len(led) - single, 'partition')} "
         "to other brokers. It will keep its replicas, and continue to replicate."
     ]
     if single:
         effects.append(
-            f"It has the only replica of {count(single, 'partition')}, which clients cannot use "
+            f"It has the only replica of {counted(single, 'partition')}, which clients cannot use "
             "while the broker is stopped."
         )
     return Plan(effects, carry_out)
@@ -85,7 +86,7 @@ async def rebalance(user: User, asked: object) -> Plan:
     members = [one.node_id for one in eligible_brokers(user.view.image)]
     average = held.total() // max(1, len(members))
     effects = [
-        f"Broker {node_id} has {count(held[node_id], 'replica')}, and will receive up to "
+        f"Broker {node_id} has {counted(held[node_id], 'replica')}, and will receive up to "
         f"{average - held[node_id]:,} from other brokers while clients continue to work."
         for node_id in members
         if held[node_id] < average

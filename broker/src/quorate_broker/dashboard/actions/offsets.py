@@ -12,8 +12,8 @@ from quorate_broker.cluster.image import Topic
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.user import Int32, Int64, Name, User, check
 from quorate_broker.dashboard.views import groups
-from quorate_broker.dashboard.wording import count
 from quorate_broker.security.principal import Operation, ResourceType
+from quorate_broker.text import counted
 from quorate_broker.wire.messages import offset_commit, share_group_offsets
 
 
@@ -34,7 +34,7 @@ async def reset(user: User, asked: Reset) -> Plan:
     topic = user.topic(asked.topic, Operation.READ, asked.partition)
     group = await groups.read(user, asked.name)
     if group["members"]:
-        members = count(len(group["members"]), "member")
+        members = counted(len(group["members"]), "member")
         raise HTTPException(409, f"group {asked.name} has {members}: stop its consumers first")
     after = asked.previewed or await _find_offsets(user, topic, asked)
     before = {
@@ -45,13 +45,13 @@ async def reset(user: User, asked: Reset) -> Plan:
 
     async def carry_out() -> str:
         await (_move_share_group if group["kind"] == "share" else _commit)(user, asked, after)
-        return f"The offsets of {count(len(after), 'partition')} were reset."
+        return f"The offsets of {counted(len(after), 'partition')} were reset."
 
     shifts = [offset - before[index] for index, offset in after.items() if index in before]
     effect = (
         f"In topic {topic.name}, group {asked.name} will read "
-        f"{count(-sum(one for one in shifts if one < 0), 'record')} again and skip "
-        f"{count(sum(one for one in shifts if one > 0), 'record')}."
+        f"{counted(-sum(one for one in shifts if one < 0), 'record')} again and skip "
+        f"{counted(sum(one for one in shifts if one > 0), 'record')}."
     )
     rows = [{"partition": i, "before": before.get(i), "after": after[i]} for i in sorted(after)]
     return Plan([effect], carry_out, rows, pinned={"previewed": after})

@@ -9,9 +9,9 @@ import msgspec
 
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.user import TIMEOUT_MS, Int32, Name, User, check
-from quorate_broker.dashboard.wording import count
 from quorate_broker.proxy.partitioner import partition_for_key
 from quorate_broker.security.principal import Operation
+from quorate_broker.text import counted
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import produce
 
@@ -48,7 +48,7 @@ async def write(user: User, asked: NewRecord) -> Plan:
         return f"The record was written to partition {index} at offset {result.base_offset}."
 
     effects = [
-        f"A record with a value of {count(len(value), 'byte')} will be written to partition "
+        f"A record with a value of {counted(len(value), 'byte')} will be written to partition "
         f"{index} of topic {topic.name}.",
         "The topic's consumers will receive it like any other record.",
     ]

@@ -15,8 +15,8 @@ from quorate_broker.cluster import commands, records
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.user import TIMEOUT_MS, Int32, Name, User, check
 from quorate_broker.dashboard.views.topics import TOPIC_RESOURCE
-from quorate_broker.dashboard.wording import count
 from quorate_broker.security.principal import Operation
+from quorate_broker.text import counted
 from quorate_broker.wire.messages import create_partitions, create_topics, delete_topics
 from quorate_broker.wire.messages import incremental_alter_configs as alter
 
@@ -87,8 +87,8 @@ async def create(user: User, asked: NewTopic) -> Plan:
     effects = [f"Topic {asked.name} will be created."]
     if found.num_partitions > 0:  # reported only to a user with the DescribeConfigs permission
         effects.append(
-            f"It will have {count(found.num_partitions, 'partition')} with "
-            f"{count(found.replication_factor, 'replica')} each."
+            f"It will have {counted(found.num_partitions, 'partition')} with "
+            f"{counted(found.replication_factor, 'replica')} each."
         )
     effects += [f"Its {name} will be {value}." for name, value in asked.settings.items()]
     return Plan(effects, carry_out)
@@ -165,7 +165,7 @@ async def delete(user: User, asked: Deletion) -> Plan:
     )
     effects = [
         f"Topic {topic.name} will be deleted, with all records in its "
-        f"{count(len(topic.partitions), 'partition')}. Its producers and consumers will fail.",
+        f"{counted(len(topic.partitions), 'partition')}. Its producers and consumers will fail.",
         f"It can be restored for {span(kept_ms)}, unless the brokers need its disk space earlier."
         if is_kept
         else "It cannot be restored.",

@@ -5,8 +5,8 @@ from __future__ import annotations
 from quorate_broker.dashboard.user import User
 from quorate_broker.dashboard.views import health
 from quorate_broker.dashboard.views.listing import Json, Listing
-from quorate_broker.dashboard.wording import count
 from quorate_broker.security.principal import Operation
+from quorate_broker.text import counted
 
 SENTENCES = {
     "started": "Broker {id} started.",
@@ -52,7 +52,7 @@ async def describe(user: User, query: Listing) -> Json:
                 "at_ms": one.at_ms,
                 "kind": one.kind,
                 "message": SENTENCES[one.kind].format(
-                    id=one.node_id, term=one.number, partitions=count(one.number, "partition")
+                    id=one.node_id, term=one.number, partitions=counted(one.number, "partition")
                 ),
             }
             for one in events

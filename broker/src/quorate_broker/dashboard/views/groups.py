@@ -18,9 +18,9 @@ from quorate_broker.dashboard.survey import total
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.dashboard.views.health import finding
 from quorate_broker.dashboard.views.listing import Json, Listing
-from quorate_broker.dashboard.wording import count
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import Operation, ResourceType
+from quorate_broker.text import counted
 from quorate_broker.wire.messages import share_group_describe
 
 TIMES_PER_GROUP = 3
@@ -160,9 +160,9 @@ async def _read_share_group(user: User, name: str) -> Json:
     ages = await _find_ages(user, [one for one, lag in lags.items() if lag][:MAX_TIMES])
     unread = total(lags.values())
     message = (
-        f"Share group {name} is {group.group_state}, with {count(len(group.members), 'member')}"
+        f"Share group {name} is {group.group_state}, with {counted(len(group.members), 'member')}"
     )
-    message += "." if unread is None else f" and {count(unread, 'unacknowledged record')}."
+    message += "." if unread is None else f" and {counted(unread, 'unacknowledged record')}."
     is_abandoned = unread and not group.members
     advice = "No consumer is running. Start one to process these records." if is_abandoned else ""
     return {

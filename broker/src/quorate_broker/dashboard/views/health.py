@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from quorate_broker.admin.view import BrokerInfo, Overview
 from quorate_broker.dashboard.views.listing import Json
-from quorate_broker.dashboard.wording import count
+from quorate_broker.text import counted
 
 LEVELS = ("bad", "warning", "good", "note")
 
@@ -42,20 +42,20 @@ def _of_partitions(overview: Overview) -> Iterator[Json]:
     if number := len(overview.unavailable_partitions):
         yield finding(
             "bad",
-            f"Clients cannot use {count(number, 'partition')}, because no leader is elected.",
+            f"Clients cannot use {counted(number, 'partition')}, because no leader is elected.",
             "If this lasts, start the brokers that are down. If their disks are lost, run "
             "quorate-broker recover.",
         )
     if number := len(overview.unwritable_partitions):
         yield finding(
             "bad",
-            f"Writes with acks=all fail in {count(number, 'partition')}.",
+            f"Writes with acks=all fail in {counted(number, 'partition')}.",
             "Start the brokers that are down, or lower the topic's min.insync.replicas.",
         )
     if number := len(overview.under_replicated_partitions):
         yield finding(
             "warning",
-            f"Replicas are out of sync in {count(number, 'partition')}.",
+            f"Replicas are out of sync in {counted(number, 'partition')}.",
             "They catch up when their broker is running. Stop no other broker until then.",
         )
 

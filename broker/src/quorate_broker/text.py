@@ -1,0 +1,21 @@
+"""Formats text for logs, the command line and the dashboard."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+
+def escape(text: str, quote: Callable[[str], str] = repr) -> str:
+    """Replace each unprintable character with the escape sequence that `quote` writes for it.
+
+    Logs and tables contain names that clients chose. Such a name must not be able to start a new
+    line, or to control the reader's terminal.
+    """
+    if text.isprintable():
+        return text
+    escapes = {ord(one): quote(one)[1:-1] for one in set(text) if not one.isprintable()}
+    return text.translate(escapes)
+
+
+def counted(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
