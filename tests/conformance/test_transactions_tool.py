@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from quorate_broker.wire import batch
+from quorate_broker.wire.messages import describe_producers
 from quorate_testkit.broker.clients.kafka_client import KafkaClient, produce_request
 from quorate_testkit.broker.processes import Cluster, eventually
 
@@ -64,6 +65,17 @@ def begin(two: Cluster, topic: str, transactional_id: str) -> Producer:
     return producer
 
 
+def ask(two, node_id, request, version):
+    async def send():
+        host, port = two.bootstrap.split(",")[node_id - 1].split(":")
+        client = await KafkaClient.connect(int(port), host)
+        response = await client.ask(request, version)
+        await client.close()
+        return response
+
+    return asyncio.run(send())
+
+
 def write_hanging(two: Cluster, topic: str) -> None:
     """A record of a transaction that no coordinator will ever end."""
     raw = batch.build(
@@ -76,16 +88,7 @@ def write_hanging(two: Cluster, topic: str) -> None:
     )
     request = produce_request(topic, memoryview(raw))
     request.transactional_id = "lost"
-
-    async def send() -> int:
-        host, port = two.bootstrap.split(",")[0].split(":")
-        client = await KafkaClient.connect(int(port), host)
-        response = await client.ask(request, 11)
-        await client.close()
-        code: int = response.responses[0].partition_responses[0].error_code
-        return code
-
-    assert asyncio.run(send()) == 0
+    assert ask(two, 1, request, 11).responses[0].partition_responses[0].error_code == 0
 
 
 def read_committed_behind(two: Cluster, topic: str) -> list[bytes | None]:
@@ -135,6 +138,18 @@ def test_each_replica_describes_its_producers(two: Cluster, transactions: Run) -
     for node_id in ("1", "2"):
         assert transactions("describe-producers", "--broker-id", node_id, *place) == by_leader
     producer.abort_transaction(TIMEOUT_S)
+
+
+def test_a_follower_knows_a_producer_as_soon_as_its_record_is_acknowledged(two: Cluster) -> None:
+    create(two, "fresh")
+    wanted = describe_producers.TopicRequest(name="fresh", partition_indexes=[0])
+    request = describe_producers.DescribeProducersRequest(topics=[wanted])
+    producer = Producer({"bootstrap.servers": two.bootstrap, "enable.idempotence": True})
+    for sequence in range(10):
+        producer.produce("fresh", b"record")
+        assert producer.flush(TIMEOUT_S) == 0
+        found = ask(two, 2, request, 0).topics[0].partitions[0]
+        assert [one.last_sequence for one in found.active_producers] == [sequence]
 
 
 def test_a_hanging_transaction_is_found_and_aborted(two: Cluster, transactions: Run) -> None:

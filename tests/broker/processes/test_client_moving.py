@@ -172,13 +172,16 @@ def test_a_compacted_topic_needs_keys(
 
 def test_log_directories_include_partition_sizes(cluster: Cluster, python: Any, topic: str) -> None:
     produce(cluster, 100)
-    sizes = [
-        partition["partition_size"]
-        for broker in python.describe_log_dirs()
-        for directory in broker["log_dirs"]
-        for one in directory["topics"]
-        if one["name"] == "t"
-        for partition in one["partitions"]
-    ]
-    assert len(sizes) == 2
-    assert min(sizes) > 100
+
+    def has_both_sizes() -> bool:
+        sizes = [
+            partition["partition_size"]
+            for broker in python.describe_log_dirs()
+            for directory in broker["log_dirs"]
+            for one in directory["topics"]
+            if one["name"] == "t"
+            for partition in one["partitions"]
+        ]
+        return len(sizes) == 2 and min(sizes) > 100
+
+    eventually(has_both_sizes, "the sizes of both replicas")  # a follower learns of a commit later

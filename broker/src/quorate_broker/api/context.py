@@ -253,6 +253,10 @@ class PartitionView(Protocol):
         """Load the batches for `read` into memory. Returns None if they are already in memory."""
         ...
 
+    def recall_loan(self) -> None:
+        """Take the log back from the native extension, so that `state` has all appended entries."""
+        ...
+
     def confirm_leadership(self) -> asyncio.Future[Any]:
         """Return a future that is done when a majority confirms that this replica still leads.
 

@@ -69,6 +69,10 @@ async def _answer(context: PartitionContext, call: Call, name: str, index: int) 
 
 
 async def _describe(view: PartitionView) -> list[messages.ProducerState]:
+    if not view.is_leader:
+        # The extension reports only committed entries, and a follower learns of a commit later
+        # than the producer does.
+        view.recall_loan()
     known = sorted(view.state.describe_producers(), key=_priority, reverse=True)
     times = [await _last_time_ms(view, one.last_offset) for one in known[:MAX_TIMES]]
     times += [-1] * (len(known) - len(times))

@@ -169,6 +169,9 @@ class MemoryPartition:
         for waiter in list(self.waiters):
             waiter()
 
+    def recall_loan(self) -> None:
+        """This log is never lent."""
+
     def prefetch(self, offset: int, max_bytes: int) -> asyncio.Future[None] | None:
         if self.is_cold:
             self.warming = asyncio.get_running_loop().create_future()
