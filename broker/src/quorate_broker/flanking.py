@@ -16,17 +16,21 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import importlib.metadata
 import logging
 import random
 import socket
+from typing import TYPE_CHECKING
 
 import aiohttp
+import msgspec
 from starlette.types import Scope
 
 from quorate_broker import config
 from quorate_broker.admin import app as admin_app
 from quorate_broker.admin import flanking_app, metrics_port
+from quorate_broker.admin.flanking_nodes import RegistrationResult
 from quorate_broker.admin.flanking_registry import REGISTER_INTERVAL_MS
 from quorate_broker.clock import Clock, new_uuid
 from quorate_broker.errors import KafkaError
@@ -35,6 +39,7 @@ from quorate_broker.net.tls_ports import make_https
 from quorate_broker.proxy import app as proxy_app
 from quorate_broker.proxy.client_tls import ClientTls
 from quorate_broker.proxy.connections import Brokers
+from quorate_broker.proxy.reading.entry import AwaitSettings, Loader
 from quorate_broker.proxy.remote import RemotePort
 from quorate_broker.proxy.remote_users import RemoteIdentity, RemoteUsers
 from quorate_broker.tcp import listening
@@ -43,6 +48,9 @@ from quorate_broker.tcp.reloading import CHECK_INTERVAL_S
 from quorate_broker.web import authentication, serve
 from quorate_broker.web.authentication import SignIn
 from quorate_broker.web.other_sites import RebindingGuard
+
+if TYPE_CHECKING:
+    from quorate_broker.proxy.reading.remote import RemoteBackend
 
 log = logging.getLogger(__name__)
 
@@ -92,6 +100,8 @@ class FlankingNode:
         self._anonymous_may_read = True
         """Whether the brokers allow unauthenticated clients to read the brokers' Admin API."""
         self._ready_changed = asyncio.Event()
+        self._has_answer = asyncio.Event()
+        """Set once a broker has accepted a registration."""
         # The broker that answered most recently comes first. The initial order is random, so that
         # many flanking nodes do not all use the same broker.
         self._urls = list(settings.admin_urls)
@@ -115,12 +125,6 @@ class FlankingNode:
             admin = flanking_app.build(self, self._may_read, sign_in)
             admin.add_middleware(RebindingGuard, lambda: settings, admin_app.error_response)
             await metrics_port.open_if_wanted(stack, admin, lambda: settings)
-            proxy = proxy_app.build(
-                self._port,
-                settings.proxy_request_max_bytes,
-                middleware=authentication.middleware(sign_in, proxy_app.error_response),
-            )
-            proxy.add_middleware(RebindingGuard, lambda: settings, proxy_app.error_response)
             await stack.enter_async_context(
                 serve.serving(
                     admin,
@@ -129,13 +133,8 @@ class FlankingNode:
                     make_https("Admin API", settings.admin_tls, self._clock),
                 )
             )
-            await stack.enter_async_context(
-                serve.serving(
-                    proxy,
-                    settings.proxy_host,
-                    settings.proxy_port,
-                    make_https("HTTP Proxy", settings.proxy_tls, self._clock),
-                )
+            await self._open_proxy(
+                stack, await stack.enter_async_context(serve.task_group()), sign_in
             )
             session = await stack.enter_async_context(_session())
             async with asyncio.TaskGroup() as group:
@@ -146,6 +145,42 @@ class FlankingNode:
                 for task in (connecting, registering, maintaining):
                     task.cancel()
             await self._deregister(session)
+
+    async def _open_proxy(
+        self, stack: contextlib.AsyncExitStack, tasks: asyncio.TaskGroup, sign_in: SignIn | None
+    ) -> None:
+        settings = self.settings
+        proxy = proxy_app.build(
+            self._port,
+            settings.proxy_request_max_bytes,
+            middleware=authentication.middleware(sign_in, proxy_app.error_response),
+        )
+        reading = Loader(self._load_backend, tasks)
+        reading.add_to(proxy, lambda: self.settings)
+        stack.callback(reading.close)
+        if not settings.proxy_records_enable:
+            proxy.add_middleware(AwaitSettings, self._has_answer)
+        proxy.add_middleware(RebindingGuard, lambda: settings, proxy_app.error_response)
+        https = make_https("HTTP Proxy", settings.proxy_tls, self._clock)
+        await stack.enter_async_context(
+            serve.serving(proxy, settings.proxy_host, settings.proxy_port, https)
+        )
+        stack.callback(reading.end_reads)
+
+    def _load_backend(self) -> RemoteBackend:
+        from quorate_broker.proxy.reading.remote import RemoteBackend
+
+        return RemoteBackend(self._brokers, self._clock, lambda: self.settings)
+
+    def _adopt_settings(self, answer: bytes) -> None:
+        """Apply the cluster's settings for reading, if a broker's response has them."""
+        with contextlib.suppress(msgspec.MsgspecError):
+            found = msgspec.json.decode(answer, type=RegistrationResult)
+            self.settings = dataclasses.replace(
+                self.settings,
+                proxy_records_enable=found["proxy_records_enable"],
+                proxy_allowed_origins=found["proxy_allowed_origins"],
+            )
 
     def _make_sign_in(self) -> SignIn | None:
         """Create the authenticator of HTTP clients, or return None if the brokers have no SASL.
@@ -210,6 +245,8 @@ class FlankingNode:
         while True:
             self._ready_changed.clear()
             before, self.registered = self.registered, await self._register(session)
+            if self.registered:
+                self._has_answer.set()
             if before != self.registered:
                 log.info(
                     "Registered with a broker"
@@ -250,6 +287,7 @@ class FlankingNode:
                     **content,  # type: ignore[arg-type]
                 ) as response:
                     if response.ok:
+                        self._adopt_settings(await response.read())
                         return True
                     log.debug("%s: %d %s", path, response.status, await response.text())
             except (aiohttp.ClientError, OSError, TimeoutError) as error:

@@ -43,6 +43,7 @@ ON_THEIR_OWN = {
     "command-line": "tests/broker/cli/test_with_brokers.py",
     "dashboard": "tests/broker/dashboard/test_in_browser.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",
+    "read-over-http": "tests/broker/proxy/reading/test_on_nodes.py",
     "test-applications": "tests/plugin/test_guide.py",
     "without-kubernetes": "tests/docs/test_without_kubernetes.py",
 }

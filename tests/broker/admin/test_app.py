@@ -272,7 +272,10 @@ def test_a_flanking_node_registers_is_listed_and_leaves() -> None:
     view = FakeView()
     body = {"pod": "q-flanking-0", "incarnation": "x", "ready": True, "version": "1"}
     answer = ask(view, "PUT", "/v1/flanking/101", json={**body, "proxy": "h:1"})
-    assert (answer.status_code, answer.json()) == (200, {"ttl_ms": 10_000})
+    assert (answer.status_code, answer.json()) == (
+        200,
+        {"ttl_ms": 10_000, "proxy_records_enable": False, "proxy_allowed_origins": ""},
+    )
     assert view.registered == [FLANKING]
     view.now = dataclasses.replace(HEALTHY, flanking=(FLANKING,))
     listed = get(view, "/v1/flanking")

@@ -10,8 +10,8 @@ from starlette.responses import Response
 
 from quorate_broker import config
 from quorate_broker.dashboard.entry import Entry
-from quorate_broker.dashboard.user import CHANGES, RECORDS, find_refusal
 from quorate_broker.security.principal import Client, Principal
+from quorate_broker.web.switches import DASHBOARD_CHANGES, DASHBOARD_RECORDS, Switch, find_refusal
 
 ADMIN, PAGE, REFUSED = 200, 201, 403
 BROWSER = {"user-agent": "Mozilla/5.0 Gecko/20100101 Firefox/140.0"}
@@ -58,16 +58,16 @@ MUTUAL_TLS = config.Listener(name="b", host="", port=2, protocol="SSL", ssl_clie
 OPEN = config.Listener(name="c", host="", port=3, protocol="SSL", ssl_client_auth="requested")
 
 
-@pytest.mark.parametrize("switch", [RECORDS, CHANGES])
-def test_anonymous_users_need_a_listener_that_accepts_them(switch: str) -> None:
+@pytest.mark.parametrize("switch", [DASHBOARD_RECORDS, DASHBOARD_CHANGES])
+def test_anonymous_users_need_a_listener_that_accepts_them(switch: Switch) -> None:
     def refusal(client: Client, *listeners: config.Listener) -> str | None:
-        settings = config.Settings(listeners=listeners, **{switch.replace(".", "_"): True})
-        return find_refusal(settings, client, switch)
+        settings = config.Settings(listeners=listeners, **{switch.setting.replace(".", "_"): True})
+        return find_refusal(settings, client.principal, switch)
 
     assert "sign in" in str(refusal(Client(), SASL, MUTUAL_TLS))
     assert refusal(Client(), SASL, OPEN) is None
     assert refusal(Client(Principal("reader")), SASL) is None
-    assert switch in str(find_refusal(config.Settings(), Client(Principal("reader")), switch))
+    assert switch.setting in str(find_refusal(config.Settings(), Principal("reader"), switch))
 
 
 def test_a_broker_starts_without_importing_the_views() -> None:

@@ -179,7 +179,7 @@ OWN_NAME = {
 
 
 def test_every_method_between_brokers_has_its_row() -> None:
-    assert OWN_NAME | {peer_requests.PRODUCE, "dashboard"} == peer_requests.SERVED
+    assert OWN_NAME | {peer_requests.PRODUCE, "dashboard", "kafka-request"} == peer_requests.SERVED
 
 
 def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:

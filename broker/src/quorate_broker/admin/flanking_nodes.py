@@ -33,8 +33,10 @@ class Registration(msgspec.Struct, forbid_unknown_fields=True):
     proxy: Text = ""
 
 
-class RegistrationLifetime(TypedDict):
+class RegistrationResult(TypedDict):
     ttl_ms: int
+    proxy_records_enable: bool
+    proxy_allowed_origins: str
 
 
 class View(ClusterView, Protocol):
@@ -56,14 +58,18 @@ def routes(view: View) -> list[Endpoint]:
     async def flanking(request: Request) -> list[responses.FlankingNode]:
         return [shapes.flanking(node) for node in view.overview().flanking]
 
-    async def register(request: Request) -> RegistrationLifetime:
+    async def register(request: Request) -> RegistrationResult:
         """Register a flanking node. The node repeats the request every 3 s, and the registration
         expires after 10 s."""
         node_id = _flanking_id(request)
         body: Registration = await requests.decode_body(request, Registration)
         node = FlankingNode(node_id=node_id, **msgspec.structs.asdict(body))
         await view.register_flanking(node)
-        return {"ttl_ms": flanking_registry.TIME_TO_LIVE_MS}
+        return {
+            "ttl_ms": flanking_registry.TIME_TO_LIVE_MS,
+            "proxy_records_enable": view.settings.proxy_records_enable,
+            "proxy_allowed_origins": view.settings.proxy_allowed_origins,
+        }
 
     async def deregister(request: Request) -> None:
         incarnation = request.query_params.get("incarnation")

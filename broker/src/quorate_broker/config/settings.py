@@ -138,6 +138,19 @@ class Settings(ShareGroupSettings):
         minimum=100,
         maximum=600_000,
     )
+    proxy_records_enable: bool = broker(
+        "proxy.records.enable",
+        Kind.BOOLEAN,
+        False,
+        "Whether users may read records through the HTTP Proxy, as far as their ACLs allow",
+    )
+    proxy_allowed_origins: str = broker(
+        "proxy.allowed.origins",
+        Kind.STRING,
+        "",
+        "Comma-separated origins, such as `https://app.example.com`, whose web pages may read "
+        "records through the HTTP Proxy",
+    )
 
     # dashboard
     dashboard_records_enable: bool = broker(

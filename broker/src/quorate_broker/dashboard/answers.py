@@ -9,14 +9,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import inspect
-import math
 from typing import TypeVar
 
 import msgspec
 
-from quorate_broker.api.context import Call, CloseAfterResponse, Pending
-from quorate_broker.api.dispatch import ROUTES, BrokerContext, CloseConnection
+from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.dashboard import questions
 from quorate_broker.dashboard.backend import Backend
 from quorate_broker.dashboard.entry import PEER_METHOD
@@ -26,12 +23,8 @@ from quorate_broker.groups.commands import ListGroups
 from quorate_broker.groups.group_report import ListPositions
 from quorate_broker.groups.share.commands import FetchShareOffsets
 from quorate_broker.groups.share.deliveries import Deliveries
-from quorate_broker.net.clients.throttling import ConnectionThrottle
+from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
-from quorate_broker.quotas.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE
-from quorate_broker.security.principal import Client, Principal
-from quorate_broker.wire import codec
-from quorate_broker.wire.apis import APIS, ApiKey
 
 T = TypeVar("T")
 
@@ -40,7 +33,6 @@ MAX_POSITIONS = 20_000
 """The number of committed offsets that are listed per partition of `__consumer_offsets`."""
 STEP = 100
 """The number of items after which a long loop lets the broker's other tasks run."""
-BYTE_RATES: dict[int, str] = {ApiKey.PRODUCE: PRODUCER_BYTE_RATE, ApiKey.FETCH: CONSUMER_BYTE_RATE}
 
 
 async def ask(
@@ -68,8 +60,8 @@ async def serve(backend: Backend, body: bytes) -> bytes:
     question: Question = msgspec.msgpack.decode(body, type=Question)
     answer: object
     match question:
-        case questions.RunRequest():
-            answer = await _run(backend.context, question)
+        case on_behalf.RunRequest():
+            answer = await on_behalf.run(backend.context, question, CLIENT_ID)
         case questions.AskCounters():
             answer = backend.counters()
         case questions.AskEvents():
@@ -79,60 +71,6 @@ async def serve(backend: Backend, body: bytes) -> bytes:
         case questions.AskGroups():
             answer = await _list_groups(backend.context)
     return msgspec.msgpack.encode(answer)
-
-
-async def _run(context: BrokerContext, asked: questions.RunRequest) -> bytes:
-    client = Client(Principal(asked.principal_name, asked.principal_kind), asked.host)
-    call = Call(asked.version, CLIENT_ID, client=client)
-    body = memoryview(bytearray(asked.body))  # Produce writes offsets into its batches
-    request, _ = codec.decode(APIS[asked.api_key].request, asked.version, body)
-    _check_quota(context, client, REQUEST_PERCENTAGE)
-    if asked.api_key in BYTE_RATES:
-        _check_quota(context, client, BYTE_RATES[asked.api_key])
-    throttle = ConnectionThrottle(context.quota_manager, context.clock, resume=lambda: None)
-    with contextlib.closing(throttle):
-        throttle.received(call, request, len(body))
-        response = await throttle.measure_steps(_handle(context, call, asked.api_key, request))
-        return b"".join(codec.encode(throttle.answer(response), asked.version))
-
-
-def _check_quota(context: BrokerContext, client: Client, quota: str) -> None:
-    """Refuse the request if the user has exceeded a quota.
-
-    The Kafka API would pause the client's connection, but this request has no Kafka connection.
-    """
-    now_ms = context.clock.monotonic_ms()
-    if wait_ms := context.quota_manager.throttle(
-        quota, client.principal.name, CLIENT_ID, 0, now_ms
-    ):
-        raise KafkaError(
-            ErrorCode.THROTTLING_QUOTA_EXCEEDED,
-            f"{client.principal} has exceeded the quota {quota}: try again in "
-            f"{math.ceil(wait_ms / 1000)} s",
-        )
-
-
-async def _handle(context: BrokerContext, call: Call, api_key: int, request: object) -> object:
-    try:
-        result = ROUTES[api_key].handle(context, call, request)
-        if inspect.iscoroutine(result):
-            result = await result
-        if isinstance(result, Pending):
-            result = await _finish(result)
-    except CloseConnection as error:
-        raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
-    return result.response if isinstance(result, CloseAfterResponse) else result
-
-
-async def _finish(pending: Pending[T]) -> T:
-    try:
-        if pending.futures:
-            await asyncio.wait(pending.futures)
-    except asyncio.CancelledError:
-        if pending.abandon is not None:
-            pending.abandon()
-        raise
-    return pending.finish()
 
 
 async def _list_logs(backend: Backend, names: list[str] | None) -> Logs:

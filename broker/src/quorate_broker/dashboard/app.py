@@ -33,12 +33,12 @@ from quorate_broker.dashboard.actions import topics as topic_actions
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.entry import PREFIX
 from quorate_broker.dashboard.survey import Survey
-from quorate_broker.dashboard.user import CHANGES, User
+from quorate_broker.dashboard.user import User
 from quorate_broker.dashboard.views import cluster, groups, records, security, topics, transactions
 from quorate_broker.dashboard.views.listing import Json, Listing
 from quorate_broker.dashboard.wording import describe_error
 from quorate_broker.errors import KafkaError
-from quorate_broker.web import authentication, paths
+from quorate_broker.web import authentication, paths, switches
 
 T = TypeVar("T")
 
@@ -179,7 +179,7 @@ class Dashboard:
         if request.headers.get("content-type") != "application/json":
             raise HTTPException(415, "send the body with Content-Type: application/json")
         user = self._user(request)
-        user.require_enabled(CHANGES)
+        user.require_enabled(switches.DASHBOARD_CHANGES)
         return await plan(user, await requests.decode_body(request, kind, MAX_BODY_BYTES))
 
     async def _preview(self, request: Request) -> Response:

@@ -9,16 +9,7 @@ from typing import NamedTuple
 
 import msgspec
 
-
-class RunRequest(msgspec.Struct, frozen=True, tag="request"):
-    """Run an encoded Kafka request for a user. The answer is the encoded response."""
-
-    principal_kind: str
-    principal_name: str
-    host: str
-    api_key: int
-    version: int
-    body: bytes
+from quorate_broker.net.clients.on_behalf import RunRequest
 
 
 class AskCounters(msgspec.Struct, frozen=True, tag="counters"):

@@ -8,7 +8,7 @@ Read next: `views.records`.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Iterable, Iterator
+from collections.abc import AsyncGenerator, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple, cast
 
@@ -17,6 +17,7 @@ from quorate_broker.dashboard.answers import STEP
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.wire import batch, compression, records
 from quorate_broker.wire.messages import fetch
+from quorate_broker.wire.transaction_outcomes import mark_transactions
 
 FETCH_BYTES = 256 << 10
 MAX_BATCH_BYTES = 16 << 20
@@ -48,25 +49,6 @@ class Match(NamedTuple):
     offset: int
     transaction: str | None
     record: records.Record
-
-
-def mark_transactions(
-    data: memoryview, aborted: Iterable[fetch.AbortedTransaction], is_stable: bool
-) -> Iterator[tuple[batch.BatchHeader, memoryview, str | None]]:
-    """Yield each batch's header and payload, and the outcome of its transaction if it has one."""
-    upcoming = sorted(((one.first_offset, one.producer_id) for one in aborted), reverse=True)
-    aborting: set[int] = set()
-    for at, header in batch.headers(data, partial_ok=True):
-        while upcoming and upcoming[-1][0] <= header.last_offset:
-            aborting.add(upcoming.pop()[1])
-        outcome = None
-        if header.is_control:
-            aborting.discard(header.producer_id)
-        elif header.is_transactional and not is_stable:
-            outcome = "pending"
-        elif header.is_transactional:
-            outcome = "aborted" if header.producer_id in aborting else "committed"
-        yield header, data[at + batch.HEADER_SIZE : at + header.size], outcome
 
 
 @dataclass(slots=True)

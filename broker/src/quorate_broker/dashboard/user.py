@@ -11,19 +11,19 @@ from typing import Annotated, TypeVar
 import msgspec
 from starlette.exceptions import HTTPException
 
-from quorate_broker import config
 from quorate_broker.cluster.image import Topic
-from quorate_broker.dashboard import answers, questions
+from quorate_broker.dashboard import answers
 from quorate_broker.dashboard.survey import Survey
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import placement
+from quorate_broker.net.clients import on_behalf
 from quorate_broker.security.principal import (
-    ANONYMOUS,
     CLUSTER_NAME,
     Client,
     Operation,
     ResourceType,
 )
+from quorate_broker.web.switches import DASHBOARD_CHANGES, Switch, find_refusal
 from quorate_broker.wire import codec
 from quorate_broker.wire.apis import BY_REQUEST, ApiKey
 from quorate_broker.wire.messages import list_offsets
@@ -34,30 +34,9 @@ Name = Annotated[str, msgspec.Meta(max_length=4_096)]
 Int32 = Annotated[int, msgspec.Meta(ge=-1, le=2**31 - 1)]
 Int64 = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
-RECORDS = "dashboard.records.enable"
-CHANGES = "dashboard.changes.enable"
 TIMEOUT_MS = 10_000
 WITH_TOPIC_NAMES = {ApiKey.FETCH: 12, ApiKey.PRODUCE: 12, ApiKey.OFFSET_COMMIT: 9}
 """The last versions of these requests that identify a topic by its name."""
-
-
-def find_refusal(settings: config.Settings, client: Client, switch: str) -> str | None:
-    """Return why a client may not read records or make changes, or None. ACLs are not checked.
-
-    `switch` is the setting that enables the feature: `RECORDS` or `CHANGES`.
-    """
-    what, is_enabled = {
-        RECORDS: ("read records", settings.dashboard_records_enable),
-        CHANGES: ("make changes", settings.dashboard_changes_enable),
-    }[switch]
-    if not is_enabled:
-        return f"the dashboard may not {what} in this cluster: set {switch} to true"
-    if client.principal == ANONYMOUS and all(
-        one.authentication == "sasl" or (one.uses_tls and one.ssl_client_auth == "required")
-        for one in settings.listeners
-    ):
-        return f"sign in to {what}: every Kafka listener of this broker requires a user"
-    return None
 
 
 def check(code: int, message: str | None = None) -> None:
@@ -107,10 +86,10 @@ class User:
     @property
     def may_change(self) -> bool:
         """Whether the page offers the actions that the user's ACLs allow."""
-        return find_refusal(self.context.settings, self.client, CHANGES) is None
+        return find_refusal(self.context.settings, self.client.principal, DASHBOARD_CHANGES) is None
 
-    def require_enabled(self, switch: str) -> None:
-        if refusal := find_refusal(self.context.settings, self.client, switch):
+    def require_enabled(self, switch: Switch) -> None:
+        if refusal := find_refusal(self.context.settings, self.client.principal, switch):
             raise HTTPException(403, refusal)
 
     def topic(self, name: str, operation: Operation, partition: int = -1) -> Topic:
@@ -135,12 +114,9 @@ class User:
 
     async def send(self, request: object, response: type[T], node_id: int | None = None) -> T:
         """Run a Kafka request on a broker, by default on this one. Raises KafkaError."""
-        api, principal = BY_REQUEST[type(request)], self.client.principal
+        api = BY_REQUEST[type(request)]
         version = WITH_TOPIC_NAMES.get(api.key, api.max_version)
-        body = b"".join(codec.encode(request, version))
-        question = questions.RunRequest(
-            principal.kind, principal.name, self.client.host, api.key, version, body
-        )
+        question = on_behalf.encode(self.client, request, version)
         target = self.context.me if node_id is None else node_id
         # Wait longer than the request's own timeout, which gives a more precise error.
         answer = await answers.ask(self.survey.backend, target, question, bytes, 2 * TIMEOUT_MS)

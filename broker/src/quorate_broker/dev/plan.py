@@ -60,7 +60,7 @@ class Options:
     restart: bool = False
     overrides: tuple[str, ...] = ()
     unlocks_dashboard: bool = False
-    """Whether the dashboard of a new cluster may read records and make changes."""
+    """Whether a new cluster serves records over HTTP, and its dashboard may make changes."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -204,6 +204,7 @@ def _broker(options: Options, base: pathlib.Path, index: int) -> Node:
     )
     if options.unlocks_dashboard:
         text += _toml({"dashboard.records.enable": True, "dashboard.changes.enable": True})
+        text += _toml({"proxy.records.enable": True})
     listener = {"name": "PLAINTEXT", "host": options.host, "port": ports["port"]}
     listener |= {"authentication": "none", "advertised": str(advertised(options, index))}
     text += "\n[[listeners]]\n" + _toml(listener)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+from typing import TYPE_CHECKING
 
 from quorate_broker import config
 from quorate_broker.admin import access
@@ -21,9 +22,13 @@ from quorate_broker.node.security.security_status import SecurityState
 from quorate_broker.proxy import app as proxy_app
 from quorate_broker.proxy import throttling
 from quorate_broker.proxy.local import LocalPort
+from quorate_broker.proxy.reading.entry import Loader
 from quorate_broker.web import authentication
 from quorate_broker.web import serve as http
 from quorate_broker.web.other_sites import RebindingGuard
+
+if TYPE_CHECKING:
+    from quorate_broker.node.proxy_reads import LocalBackend
 
 
 async def open_all(
@@ -54,6 +59,17 @@ async def open_all(
         limit,
     )
 
+    await _open_proxy(stack, tasks, broker, security)
+    return opened
+
+
+async def _open_proxy(
+    stack: contextlib.AsyncExitStack,
+    tasks: asyncio.TaskGroup,
+    broker: Broker,
+    security: SecurityState,
+) -> None:
+    parts, context, settings = broker.parts, broker.context, broker.parts.settings
     sign_in = make_sign_in(
         parts.dynamic_config,
         parts.clock,
@@ -70,6 +86,9 @@ async def open_all(
         ],
         client_of=access.client_of,
     )
+    reading = Loader(lambda: _load_backend(broker), tasks)
+    reading.add_to(proxy, lambda: parts.settings)
+    stack.callback(reading.close)
     proxy.add_middleware(RebindingGuard, lambda: parts.settings, proxy_app.error_response)
     parts.dynamic_config.on_change(
         ("proxy.request.max.bytes",),
@@ -80,7 +99,13 @@ async def open_all(
     await stack.enter_async_context(
         http.serving(proxy, settings.proxy_host, settings.proxy_port, https)
     )
-    return opened
+    stack.callback(reading.end_reads)
+
+
+def _load_backend(broker: Broker) -> LocalBackend:
+    from quorate_broker.node.proxy_reads import LocalBackend
+
+    return LocalBackend(broker.context, broker.parts.peers)
 
 
 def limits(settings: config.Settings) -> ConnectionLimits:

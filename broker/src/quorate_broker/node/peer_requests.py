@@ -15,6 +15,7 @@ import msgspec
 from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.dashboard import entry as dashboard
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, unread_records
@@ -48,6 +49,7 @@ SERVED_WITH_CONTEXT = {
     open_transactions.METHOD: open_transactions.serve,
     read_offsets.METHOD: read_offsets.serve,
     share_states.METHOD: share_states.serve,
+    on_behalf.METHOD: on_behalf.serve,
 }
 
 SERVED = frozenset(
@@ -72,8 +74,8 @@ SERVED = frozenset(
 
 These requests need no ACL check, because the sending broker is identified when it connects. If a
 broker acts for a client, it authorizes the client before it sends the request. Only `PRODUCE` is
-authorized a second time by the receiver. The dashboard's Kafka requests name their user, and the
-receiver authorizes them.
+authorized a second time by the receiver. The Kafka requests of the dashboard and of the HTTP Proxy
+name their user, and the receiver authorizes them.
 """
 
 

@@ -10,7 +10,7 @@ with the password and the connections. Read next: `remote`.
 from __future__ import annotations
 
 import hmac
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.clock import Clock
@@ -43,6 +43,7 @@ class RemoteIdentity(Identity):
     brokers."""
 
     port: RemotePort
+    credential: Credential = field(repr=False)
 
 
 class RemoteUsers:
@@ -77,7 +78,7 @@ class RemoteUsers:
         except KafkaError as error:
             raise AuthenticationUnavailable(error.message) from None
         principal = TOKEN_OWNER if isinstance(step, CheckToken) else Principal(step.name)
-        return RemoteIdentity(principal, port=port)
+        return RemoteIdentity(principal, port=port, credential=step)
 
     def close_idle(self) -> None:
         """Remove idle users and close their connections. Call this method regularly."""

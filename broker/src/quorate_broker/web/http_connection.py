@@ -5,7 +5,8 @@ middle of a request or does not read its response would keep its connection fore
 accepts only a limited number of connections. In this module, a connection that waits for its client
 is closed after `STALLED_SECONDS` without traffic.
 
-The `Principal` of the client's certificate is stored in the `state` of each request's ASGI scope.
+The `state` of each request's ASGI scope has the `principal` of the client's certificate, and the
+function `has_hung_up`, which returns whether the client has closed its side of the connection.
 
 A client may close its sending side after the request (`nc` does) and still read the response. The
 server cannot distinguish such a client from a client that has disconnected, so the response must be
@@ -43,7 +44,11 @@ class HttpConnection(h11_impl.H11Protocol):
         self._unsent = 0
         self._half_closed_at: float | None = None
         principal = transport.get_extra_info("principal", ANONYMOUS)
-        self.app_state = {**self.app_state, "principal": principal}
+        self.app_state = {
+            **self.app_state,
+            "principal": principal,
+            "has_hung_up": lambda: self._half_closed_at is not None or transport.is_closing(),
+        }
         self._header_since: float | None = None
         super().connection_made(cast(asyncio.Transport, writing.FilledWrites(transport)))
         if len(self.connections) > MAX_CONNECTIONS:

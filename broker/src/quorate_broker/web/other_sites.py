@@ -76,6 +76,30 @@ def is_from_another_site(method: str, headers: Headers) -> bool:
     return origin is not None and origin.partition("://")[2] != headers.get("host")
 
 
+def is_allowed_origin(origin: str, settings: config.Settings) -> bool:
+    listed = (one.strip().lower().rstrip("/") for one in settings.proxy_allowed_origins.split(","))
+    return "://" in origin and origin in listed  # any site can send the origin `null`
+
+
+def find_reading_problem(headers: Headers, settings: config.Settings, changes: bool) -> str | None:
+    """Return an error message if a request for records may come from another site.
+
+    `changes` is true if the request has an effect even if the site cannot see the response.
+    """
+    if not is_browser(headers) or is_allowed_origin(headers.get("origin", ""), settings):
+        return None
+    is_foreign = is_from_another_site("POST" if changes else "GET", headers)
+    if changes and "sec-fetch-site" not in headers and "origin" not in headers:
+        # Over plain HTTP, only Referer reveals that another site has embedded this URL.
+        is_foreign = headers.get("referer", "").split("/")[2:3] != [headers.get("host")]
+    if is_foreign:
+        return (
+            "pages of other sites may not read records: add the page's origin to the setting "
+            "proxy.allowed.origins"
+        )
+    return None if "sec-fetch-site" in headers else find_host_problem(headers, settings)
+
+
 def find_host_problem(headers: Headers, settings: config.Settings) -> str | None:
     """Return an error message if `Host` is neither an IP address nor a name of this node."""
     host = _host_name(headers.get("host", ""))

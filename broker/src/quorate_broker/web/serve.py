@@ -113,20 +113,26 @@ async def serving(
     server = HttpServer(app, host, port, tls)
     server.bind()
     try:
-        async with asyncio.TaskGroup() as group:
+        async with task_group() as group:
             group.create_task(server.serve(), name=f"http {server.port}")
             try:
                 yield server
             finally:
                 server.close()
+    finally:
+        server.release()
+
+
+@contextlib.asynccontextmanager
+async def task_group() -> AsyncIterator[asyncio.TaskGroup]:
+    """A task group that raises a single failure directly, not wrapped in an exception group."""
+    try:
+        async with asyncio.TaskGroup() as group:
+            yield group
     except BaseExceptionGroup as failures:
-        # A single failure of the block or the server is raised directly, not wrapped in an
-        # exception group.
         if len(failures.exceptions) == 1:
             raise failures.exceptions[0] from None
         raise
-    finally:
-        server.release()
 
 
 class _Server(uvicorn.Server):

@@ -476,6 +476,8 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "dashboard.changes.enable": looked_up("true"),
     "dashboard.records.enable": looked_up("true"),
     "proxy.produce.timeout.ms": looked_up("4096"),
+    "proxy.records.enable": looked_up("true"),
+    "proxy.allowed.origins": looked_up("https://app.example.com"),
     "quota.window.num": of_quotas("5", Windows(5, 1000)),
     "quota.window.size.seconds": of_quotas("5", Windows(11, 5000)),
     "replica.lag.time.max.ms": lag,

@@ -19,12 +19,13 @@ import msgspec
 from quorate_broker.cluster.image import Topic
 from quorate_broker.dashboard.questions import Log
 from quorate_broker.dashboard.scan import Filter, Match, Scan
-from quorate_broker.dashboard.user import RECORDS, Int32, Int64, Name, User
+from quorate_broker.dashboard.user import Int32, Int64, Name, User
 from quorate_broker.dashboard.views.listing import PAGE_ROWS, Json
 from quorate_broker.dashboard.views.topics import permissions
 from quorate_broker.dashboard.wording import describe_error
 from quorate_broker.errors import KafkaError
 from quorate_broker.security.principal import Operation
+from quorate_broker.web import switches
 
 MAX_BYTES = 32 << 20
 MAX_LIVE_BYTES = 4 << 20
@@ -69,7 +70,7 @@ class Search:
 
     async def read_next(self) -> Json:
         user, query = self._user, self._query
-        user.require_enabled(RECORDS)
+        user.require_enabled(switches.DASHBOARD_RECORDS)
         topic = user.topic(query.name, Operation.READ, query.partition)
         indexes = [query.partition] if query.partition >= 0 else range(len(topic.partitions))
         notes = []

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from quorate_broker import config
-from quorate_broker.dashboard.user import CHANGES, User, check, find_refusal
+from quorate_broker.dashboard.user import User, check
 from quorate_broker.dashboard.views.listing import Json, Listing
 from quorate_broker.security.principal import ANONYMOUS, Operation, ResourceType
+from quorate_broker.web import switches
 from quorate_broker.wire.messages import describe_client_quotas, scram_credentials
 
 MECHANISMS = {1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
@@ -23,7 +24,9 @@ async def session(user: User, query: Listing) -> Json:
         "user": None if client.principal == ANONYMOUS else client.principal.name,
         "accepts_credentials": context.authenticator.has_users,
         "broker": context.me,
-        "changes_refusal": find_refusal(context.settings, client, CHANGES),
+        "changes_refusal": switches.find_refusal(
+            context.settings, client.principal, switches.DASHBOARD_CHANGES
+        ),
         "may_describe": user.may(Operation.DESCRIBE),
         "may_describe_configs": user.may(Operation.DESCRIBE_CONFIGS),
         "may_alter": user.may_change and user.may(Operation.ALTER),

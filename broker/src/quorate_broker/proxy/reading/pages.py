@@ -1,0 +1,142 @@
+"""Fills a page, which is the rendered records that one reader holds in memory.
+
+A reader gets its next page only after the previous page has been sent. A page may use a fraction of
+the node's free `Budget`, so slow readers make the pages of other readers smaller but do not stop
+them. Read next: `fetching`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+from dataclasses import dataclass
+from typing import Self, cast
+
+from quorate_broker.proxy.payload import OTHER, Refusal
+from quorate_broker.proxy.reading.gateway import Partition, Positions
+from quorate_broker.proxy.reading.rendering import Render
+from quorate_broker.wire import batch, compression, records
+from quorate_broker.wire.messages import fetch
+from quorate_broker.wire.transaction_outcomes import mark_transactions
+
+MAX_PAGE_BYTES = 4 << 20
+MIN_PAGE_BYTES = 16 << 10
+SHARED_BYTES = 32 << 20
+MAX_HELD_BYTES = 48 << 20
+"""Pages can exceed `SHARED_BYTES`, because each page may have at least one record."""
+MAX_BATCH_BYTES = 32 << 20
+"""The maximum size of a batch after decompression."""
+MAX_RECORDS = 1_000_000
+STEP = 250
+"""The number of records after which decoding lets the node's other tasks run."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wanted:
+    """What a reader asks for. A page exceeds `max_bytes` only if it has a single record."""
+
+    render: Render
+    separator: bytes = b","
+    max_bytes: int = MAX_PAGE_BYTES
+    max_records: int = MAX_RECORDS
+    timeout_ms: int = 0
+    """How long to wait for the first record."""
+    read_committed: bool = False
+    topic_id: uuid.UUID | None = None
+    """If this is set, the read fails when the topic has another id."""
+
+
+@dataclass(slots=True)
+class Budget:
+    """The memory of all pages of a node."""
+
+    held_bytes: int = 0
+
+    @property
+    def page_bytes(self) -> int:
+        share = (SHARED_BYTES - self.held_bytes) * MAX_PAGE_BYTES // SHARED_BYTES
+        return max(MIN_PAGE_BYTES, share)
+
+    def check(self) -> None:
+        if self.held_bytes >= MAX_HELD_BYTES:
+            raise Refusal(503, "slow readers hold all memory for reading; try again", 1)
+
+
+class Page:
+    """Rendered records, and the positions after them. Leaving the `with` block frees the page."""
+
+    def __init__(self, budget: Budget, positions: Positions, wanted: Wanted) -> None:
+        self.body = bytearray()
+        self.count = 0
+        self.positions = dict(positions)
+        self.wanted = wanted
+        self.is_full = False
+        self._budget = budget
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
+
+    def release(self) -> None:
+        self._budget.held_bytes -= len(self.body)
+        self.body = bytearray()
+
+    @property
+    def max_bytes(self) -> int:
+        return min(self.wanted.max_bytes, self._budget.page_bytes)
+
+    async def add(self, partition: Partition, fetched: fetch.PartitionData) -> None:
+        """Add fetched records until the page is full. Raises Refusal."""
+        data, aborted = cast(memoryview, fetched.records), fetched.aborted_transactions or ()
+        for number, (header, payload, outcome) in enumerate(mark_transactions(data, aborted, True)):
+            if not header.is_control and outcome != "aborted":
+                self._budget.check()
+                try:
+                    await self._add_batch(partition, header, await _decompress(header, payload))
+                except (compression.CompressionError, records.RecordError) as error:
+                    raise Refusal(
+                        OTHER,
+                        f"cannot decode the batch at offset {header.base_offset} of "
+                        f"{partition.topic}/{partition.number}: {error}; use a Kafka client, or "
+                        f"continue at offset {header.next_offset}",
+                    ) from None
+            if self.is_full:
+                return
+            self.positions[partition] = max(self.positions[partition], header.next_offset)
+            if number % STEP == STEP - 1:
+                await asyncio.sleep(0)
+
+    async def _add_batch(self, partition: Partition, header: batch.BatchHeader, raw: bytes) -> None:
+        wanted, max_bytes, first = self.wanted, self.max_bytes, self.positions[partition]
+        append_ms = header.append_time_ms
+        for number, record in enumerate(records.iterate(raw, header.count), self.count + 1):
+            if number % STEP == 0:
+                await asyncio.sleep(0)
+            offset = header.base_offset + record.offset_delta
+            if offset < first:
+                continue
+            at_ms = append_ms if append_ms >= 0 else header.base_timestamp + record.timestamp_delta
+            text = wanted.render(partition, offset, at_ms, record)
+            if self.count:
+                text = wanted.separator + text
+                if len(self.body) + len(text) > max_bytes:
+                    self.is_full = True
+                    return
+            self.body += text
+            self._budget.held_bytes += len(text)
+            self.count += 1
+            self.positions[partition] = offset + 1
+            if self.count == wanted.max_records:
+                self.is_full = True
+                return
+
+
+async def _decompress(header: batch.BatchHeader, payload: memoryview) -> bytes:
+    chunks: list[bytes] = []
+    for chunk in compression.decompressed(header.codec, payload, MAX_BATCH_BYTES):
+        if chunks:
+            await asyncio.sleep(0)
+        chunks.append(chunk)
+    return b"".join(chunks)

@@ -1,0 +1,137 @@
+"""The position of one request in a topic: where it starts, how it advances, and its commits.
+
+For each partition, the first of these that exists is the start: the request's cursor, the group's
+committed offset, and the request's time or offset. Read next: `fetching`.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Sequence
+
+from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.proxy.payload import Refusal
+from quorate_broker.proxy.reading import cursors, offsets, pages
+from quorate_broker.proxy.reading.cursors import Cursor
+from quorate_broker.proxy.reading.fetching import Access, Fetcher, OutOfRange, TopicReplaced
+from quorate_broker.proxy.reading.gateway import Partition, Positions
+from quorate_broker.proxy.reading.queries import MAX_NUMBER, Query
+from quorate_broker.proxy.reading.rendering import Render
+
+_HAS_MEMBERS = (
+    ErrorCode.UNKNOWN_MEMBER_ID,
+    ErrorCode.ILLEGAL_GENERATION,
+    ErrorCode.REBALANCE_IN_PROGRESS,
+    ErrorCode.GROUP_ID_NOT_FOUND,
+)
+
+
+class TopicReader:
+    """Call `start` first. All methods raise Refusal, KafkaError and AuthenticationFailed."""
+
+    def __init__(self, fetcher: Fetcher, access: Access, query: Query) -> None:
+        self.query = query
+        self.clock = access.gateway.clock
+        self.cursor: Cursor
+        self.records_left = query.limit or MAX_NUMBER
+        self._fetcher = fetcher
+        self._access = access
+        self._gateway = access.gateway
+        self._topic_id: uuid.UUID
+        self._committed: Positions = {}
+
+    async def start(self) -> None:
+        """Find the start and commit it, which also checks that the client may use the group."""
+        query = self.query
+        if query.cursor is None:  # the client may have just created the topic again
+            self._gateway.expire_metadata()
+        topic = await self._gateway.retry(lambda: self._gateway.topic(query.topic))
+        if query.cursor is not None and query.cursor.topic_tag != cursors.tag_of(topic.id):
+            self._gateway.expire_metadata()
+            topic = await self._gateway.retry(lambda: self._gateway.topic(query.topic))
+        self._topic_id, tag = topic.id, cursors.tag_of(topic.id)
+        if query.cursor is None:
+            partitions = self._list(query.partitions or range(len(topic.leaders)))
+            self.cursor = Cursor(tag, await self._find_start(partitions), not query.partitions)
+        elif query.cursor.topic_tag == tag:
+            self.cursor = query.cursor
+            await self._gateway.by_leader(self.cursor.positions)  # checks that they all exist
+            await self.add_new_partitions()
+        else:
+            raise TopicReplaced(query.topic)
+        await self.commit()
+
+    async def add_new_partitions(self) -> None:
+        topic = await self._gateway.retry(lambda: self._gateway.topic(self.query.topic))
+        known = self.cursor.positions
+        if self.cursor.is_whole_topic and len(topic.leaders) > len(known):
+            added = self._list(range(len(topic.leaders)))[len(known) :]
+            starts = await offsets.find(self._gateway, added, offsets.EARLIEST)
+            self.cursor = self.cursor._replace(positions=known | starts)
+
+    async def read(self, render: Render, separator: bytes, timeout_ms: int) -> pages.Page:
+        """Read a page, and move the cursor past it."""
+        wanted = pages.Wanted(
+            render=render,
+            separator=separator,
+            max_bytes=self.query.max_bytes,
+            max_records=self.records_left,
+            timeout_ms=timeout_ms,
+            read_committed=self.query.read_committed,
+            topic_id=self._topic_id,
+        )
+        page = await self._fetcher.read(self._access, self.cursor.positions, wanted)
+        self.cursor = self.cursor._replace(positions=page.positions)
+        self.records_left -= page.count
+        return page
+
+    @property
+    def needs_commit(self) -> bool:
+        is_wanted = self.query.group is not None and self.query.commits_sent
+        return is_wanted and self.cursor.positions != self._committed
+
+    async def commit(self) -> None:
+        group = self.query.group
+        if group is None:
+            return
+        try:
+            await offsets.commit(self._gateway, group, self.cursor.positions)
+        except KafkaError as error:
+            if error.code not in _HAS_MEMBERS:
+                raise
+            message = f"other consumers use group {group}: stop them, or choose another group"
+            raise Refusal(409, message) from None
+        self._committed = self.cursor.positions
+
+    def _list(self, numbers: Sequence[int]) -> list[Partition]:
+        if len(numbers) > cursors.MAX_PARTITIONS:
+            raise Refusal(
+                40002,
+                f"a request can read {cursors.MAX_PARTITIONS} partitions, not {len(numbers)}: "
+                "choose some with partition=0,1,2",
+            )
+        return [Partition(self.query.topic, number) for number in numbers]
+
+    async def _find_start(self, partitions: list[Partition]) -> Positions:
+        firsts = await offsets.find(self._gateway, partitions, offsets.EARLIEST)
+        found: Positions = {}
+        if self.query.group is not None:
+            found = await offsets.committed(self._gateway, self.query.group, partitions)
+        found |= await self._find_asked({p: at for p, at in firsts.items() if p not in found})
+        return {one: max(firsts[one], offset) for one, offset in found.items()}
+
+    async def _find_asked(self, firsts: Positions) -> Positions:
+        """Return the positions at the request's time or offset."""
+        query, gateway, offset = self.query, self._gateway, self.query.offset
+        if query.time_ms is None and offset == "earliest":
+            return firsts
+        if isinstance(offset, int) and offset >= 0:
+            for one, end in (await offsets.find(gateway, firsts, offsets.LATEST)).items():
+                if not firsts[one] <= offset <= end:
+                    raise OutOfRange(one, offset)
+            return dict.fromkeys(firsts, offset)
+        # The ends come first, so that a record that arrives between two requests is not skipped.
+        ends = await offsets.find(gateway, firsts, offsets.LATEST, query.read_committed)
+        if query.time_ms is not None:
+            return ends | await offsets.find(gateway, firsts, query.time_ms, query.read_committed)
+        return {one: end + (offset if isinstance(offset, int) else 0) for one, end in ends.items()}

@@ -1,0 +1,57 @@
+"""The memory that readers hold is bounded, and a node without readers does not load their code."""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import sys
+
+import pytest
+
+from quorate_broker.proxy.payload import Refusal
+from quorate_broker.proxy.reading import pages
+from quorate_broker.proxy.reading.gateway import Partition
+from quorate_broker.proxy.reading.service import MAX_READERS
+from quorate_broker.wire import batch
+from quorate_broker.wire.messages import fetch
+
+PARTITION = Partition("t", 0)
+RECORDS = memoryview(batch.build([batch.Record(None, b"x")] * 1000, timestamp_ms=1))
+
+
+async def hold(budget: pages.Budget, readers: int, record_bytes: int) -> list[pages.Page]:
+    wanted = pages.Wanted(render=lambda *_: bytes(record_bytes))
+    held = [pages.Page(budget, {PARTITION: 0}, wanted) for _ in range(readers)]
+    for page in held:
+        await page.add(PARTITION, fetch.PartitionData(records=RECORDS))
+    return held
+
+
+def test_every_reader_gets_records_while_all_others_are_stalled() -> None:
+    budget = pages.Budget()
+    held = asyncio.run(hold(budget, MAX_READERS, 8_000))
+    assert all(page.positions[PARTITION] == page.count > 0 for page in held)
+    assert max(len(page.body) for page in held) <= pages.MAX_PAGE_BYTES
+    assert sum(len(page.body) for page in held) == budget.held_bytes < pages.MAX_HELD_BYTES
+    for page in held:
+        page.release()
+    assert budget.held_bytes == 0
+
+
+def test_large_records_exceed_the_budget_by_at_most_one_record() -> None:
+    budget = pages.Budget()
+    with pytest.raises(Refusal, match="slow readers"):
+        asyncio.run(hold(budget, MAX_READERS, 1 << 20))
+    assert budget.held_bytes <= pages.MAX_HELD_BYTES + (1 << 20)
+
+
+def test_a_batch_above_the_limit_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pages, "MAX_BATCH_BYTES", 100)
+    with pytest.raises(Refusal, match="continue at offset 1000"):
+        asyncio.run(hold(pages.Budget(), 1, 1))
+
+
+def test_a_node_starts_without_importing_the_routes() -> None:
+    program = "import sys, quorate_broker.node.main, quorate_broker.flanking; print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
+    assert [name.rpartition(".")[2] for name in modules if ".proxy.reading." in name] == ["entry"]
