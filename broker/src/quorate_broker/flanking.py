@@ -6,7 +6,7 @@ registration to the metadata leader (Kafka's controller). A registration expires
 removed immediately on a clean shutdown.
 
 The node runs next to users' containers, so the brokers do not trust it. The node's own principal
-has only the permission to register. If the brokers require authentication, the node uses the
+may only register and list the nodes. If the brokers require authentication, the node uses the
 credentials of each HTTP client for that client's requests. The node becomes ready as soon as it
 reaches a broker, which requires no credentials. Read next: `admin.flanking_registry` (the
 registrations), `proxy.remote_users`.
@@ -39,6 +39,7 @@ from quorate_broker.net.tls_ports import make_https
 from quorate_broker.proxy import app as proxy_app
 from quorate_broker.proxy.client_tls import ClientTls
 from quorate_broker.proxy.connections import Brokers
+from quorate_broker.proxy.consumers import entry as consumer_entry
 from quorate_broker.proxy.reading.entry import AwaitSettings, Loader
 from quorate_broker.proxy.remote import RemotePort
 from quorate_broker.proxy.remote_users import RemoteIdentity, RemoteUsers
@@ -50,6 +51,7 @@ from quorate_broker.web.authentication import SignIn
 from quorate_broker.web.other_sites import RebindingGuard
 
 if TYPE_CHECKING:
+    from quorate_broker.proxy.consumers.remote import RemoteCluster
     from quorate_broker.proxy.reading.remote import RemoteBackend
 
 log = logging.getLogger(__name__)
@@ -158,6 +160,9 @@ class FlankingNode:
         reading = Loader(self._load_backend, tasks)
         reading.add_to(proxy, lambda: self.settings)
         stack.callback(reading.close)
+        consumers = consumer_entry.Loader(reading, lambda: self._load_cluster(reading))
+        consumers.add_to(proxy)
+        stack.push_async_callback(consumers.close)
         if not settings.proxy_records_enable:
             proxy.add_middleware(AwaitSettings, self._has_answer)
         proxy.add_middleware(RebindingGuard, lambda: settings, proxy_app.error_response)
@@ -171,6 +176,11 @@ class FlankingNode:
         from quorate_broker.proxy.reading.remote import RemoteBackend
 
         return RemoteBackend(self._brokers, self._clock, lambda: self.settings)
+
+    def _load_cluster(self, reading: Loader) -> RemoteCluster:
+        from quorate_broker.proxy.consumers.remote import RemoteCluster
+
+        return RemoteCluster(reading.get(), self._tls, self._urls)
 
     def _adopt_settings(self, answer: bytes) -> None:
         """Apply the cluster's settings for reading, if a broker's response has them."""

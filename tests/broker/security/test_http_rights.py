@@ -99,7 +99,7 @@ def test_a_route_of_the_admin_api_needs_to_describe_or_alter_the_cluster(
 
 
 @pytest.mark.parametrize("name", ["quorate-flanking", "CN=quorate-flanking"])
-def test_a_flanking_node_may_register_and_nothing_else(
+def test_a_flanking_node_may_only_register_and_list_the_proxies(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = Client(Principal(name), ALICE.host)
@@ -114,7 +114,7 @@ def test_a_flanking_node_may_register_and_nothing_else(
     }
     registration = {(method, "/v1/flanking/{id:int}") for method in ("PUT", "DELETE")}
     for_everybody = {row for row, right in PROXY.items() if right is None}
-    assert allowed == OPEN | registration | for_everybody
+    assert allowed == OPEN | registration | {("GET", "/v1/proxies")} | for_everybody
     assert asyncio.run(request(proxied, "GET", "/topics")).json() == []
 
 
@@ -166,6 +166,7 @@ OWN_NAME = {
     "metadata-quorum",
     "moved-by-hand",
     "probe",
+    "proxy-address",
     "read-offsets",
     "recovery-go-on",
     "recovery-survey",
@@ -179,7 +180,8 @@ OWN_NAME = {
 
 
 def test_every_method_between_brokers_has_its_row() -> None:
-    assert OWN_NAME | {peer_requests.PRODUCE, "dashboard", "kafka-request"} == peer_requests.SERVED
+    for_clients = {peer_requests.PRODUCE, "dashboard", "kafka-request", "proxy-consumer"}
+    assert OWN_NAME | for_clients == peer_requests.SERVED
 
 
 def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:

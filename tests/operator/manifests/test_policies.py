@@ -264,6 +264,9 @@ def test_each_port_can_have_its_own_peers(name: str, port: int) -> None:
     if name == "admin":
         assert passes(own, OPERATOR, BROKER, port), "no list shuts the operator out"
         assert passes(own, BROKER, BROKER, port)
+    if name == "proxy":
+        for source, target in ((BROKER, FLANKING), (FLANKING, BROKER), (FLANKING, FLANKING)):
+            assert passes(own, source, target, port), "nodes forward the requests of consumers"
 
 
 NODE = "10.0.0.1"

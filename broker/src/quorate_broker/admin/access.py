@@ -4,7 +4,7 @@ Reading requires DESCRIBE on the cluster, and all other requests require ALTER. 
 requires no permission, since the kubelet has no credentials. Unauthenticated clients are ANONYMOUS.
 
 Flanking nodes (the nodes that only serve the HTTP Proxy) may register with the brokers without an
-ACL. This is safe, because the list of registered nodes is only informational. A flanking node's
+ACL, and may list the nodes to which they forward the requests of HTTP consumers. A flanking node's
 certificate grants no other permission, because the node's pod may also run users' containers.
 """
 
@@ -42,7 +42,7 @@ class Guard:
         self._authorizer = authorizer
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "http" and scope["path"] not in OPEN_PATHS and not _registers(scope):
+        if scope["type"] == "http" and scope["path"] not in OPEN_PATHS and not _is_exempt(scope):
             who = client_of(scope)
             operation = Operation.DESCRIBE if scope["method"] in READING else Operation.ALTER
             if not self._authorizer.allows(who, operation, ResourceType.CLUSTER, CLUSTER_NAME):
@@ -53,13 +53,12 @@ class Guard:
         await self._app(scope, receive, send)
 
 
-def _registers(scope: Scope) -> bool:
-    """Whether the request comes from a flanking node, and adds or removes a registration."""
-    return (
-        scope["method"] in ("PUT", "DELETE")
-        and REGISTRATION.fullmatch(scope["path"]) is not None
-        and client_of(scope).principal in FLANKING_NODES
-    )
+def _is_exempt(scope: Scope) -> bool:
+    """Whether a flanking node adds or removes a registration, or lists the HTTP Proxies."""
+    method, path = scope["method"], scope["path"]
+    registers = method in ("PUT", "DELETE") and REGISTRATION.fullmatch(path) is not None
+    is_granted = registers or (method, path) == ("GET", "/v1/proxies")
+    return is_granted and client_of(scope).principal in FLANKING_NODES
 
 
 def client_of(scope: Scope) -> Client:

@@ -39,6 +39,11 @@ class RegistrationResult(TypedDict):
     proxy_allowed_origins: str
 
 
+class ProxyAddress(TypedDict):
+    node_id: int
+    address: str
+
+
 class View(ClusterView, Protocol):
     """What these routes need from the broker."""
 
@@ -47,6 +52,10 @@ class View(ClusterView, Protocol):
 
         Raises KafkaError NOT_CONTROLLER if there is no leader.
         """
+        ...
+
+    async def proxy_addresses(self) -> dict[int, str]:
+        """Return the `host:port` of the HTTP Proxy of each running node."""
         ...
 
     async def remove_flanking(self, node_id: int, incarnation: str) -> None:
@@ -79,7 +88,14 @@ def routes(view: View) -> list[Endpoint]:
             )
         await view.remove_flanking(_flanking_id(request), incarnation)
 
+    async def proxies(request: Request) -> list[ProxyAddress]:
+        """List the addresses to which nodes forward the requests of HTTP consumers. The address of
+        a broker that does not answer is empty."""
+        found = await view.proxy_addresses()
+        return [{"node_id": node_id, "address": found[node_id]} for node_id in sorted(found)]
+
     return [
+        Endpoint("GET /v1/proxies", proxies, "List the HTTP Proxies of all running nodes"),
         Endpoint("GET /v1/flanking", flanking, "List the registered flanking nodes"),
         Endpoint(
             "PUT /v1/flanking/{id:int}",

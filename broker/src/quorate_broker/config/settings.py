@@ -144,6 +144,16 @@ class Settings(ShareGroupSettings):
         False,
         "Whether users may read records through the HTTP Proxy, as far as their ACLs allow",
     )
+    proxy_consumer_idle_ms: int = broker(
+        "proxy.consumer.idle.ms",
+        Kind.INTEGER,
+        300_000,
+        "How long a consumer instance of the HTTP Proxy may get no request before it leaves its "
+        "group and is deleted",
+        unit="ms",
+        minimum=1_000,
+        maximum=86_400_000,
+    )
     proxy_allowed_origins: str = broker(
         "proxy.allowed.origins",
         Kind.STRING,

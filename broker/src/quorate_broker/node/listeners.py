@@ -21,6 +21,7 @@ from quorate_broker.node.security.http_sign_in import make_sign_in
 from quorate_broker.node.security.security_status import SecurityState
 from quorate_broker.proxy import app as proxy_app
 from quorate_broker.proxy import throttling
+from quorate_broker.proxy.consumers import entry as consumer_entry
 from quorate_broker.proxy.local import LocalPort
 from quorate_broker.proxy.reading.entry import Loader
 from quorate_broker.web import authentication
@@ -29,6 +30,7 @@ from quorate_broker.web.other_sites import RebindingGuard
 
 if TYPE_CHECKING:
     from quorate_broker.node.proxy_reads import LocalBackend
+    from quorate_broker.proxy.consumers.forwarding import Cluster
 
 
 async def open_all(
@@ -36,6 +38,7 @@ async def open_all(
     tasks: asyncio.TaskGroup,
     broker: Broker,
     security: SecurityState,
+    requests: peer_requests.PeerRequests,
 ) -> list[server.Server]:
     """Open the listeners, which `stack` closes again. Raises OSError if a port is in use."""
     parts, context, settings = broker.parts, broker.context, broker.parts.settings
@@ -59,7 +62,7 @@ async def open_all(
         limit,
     )
 
-    await _open_proxy(stack, tasks, broker, security)
+    await _open_proxy(stack, tasks, broker, security, requests)
     return opened
 
 
@@ -68,6 +71,7 @@ async def _open_proxy(
     tasks: asyncio.TaskGroup,
     broker: Broker,
     security: SecurityState,
+    requests: peer_requests.PeerRequests,
 ) -> None:
     parts, context, settings = broker.parts, broker.context, broker.parts.settings
     sign_in = make_sign_in(
@@ -89,6 +93,9 @@ async def _open_proxy(
     reading = Loader(lambda: _load_backend(broker), tasks)
     reading.add_to(proxy, lambda: parts.settings)
     stack.callback(reading.close)
+    consumers = _make_consumers(broker, reading, requests)
+    consumers.add_to(proxy)
+    stack.push_async_callback(consumers.close)
     proxy.add_middleware(RebindingGuard, lambda: parts.settings, proxy_app.error_response)
     parts.dynamic_config.on_change(
         ("proxy.request.max.bytes",),
@@ -106,6 +113,24 @@ def _load_backend(broker: Broker) -> LocalBackend:
     from quorate_broker.node.proxy_reads import LocalBackend
 
     return LocalBackend(broker.context, broker.parts.peers)
+
+
+def _make_consumers(
+    broker: Broker, reading: Loader, requests: peer_requests.PeerRequests
+) -> consumer_entry.Loader:
+    def load_cluster() -> Cluster:
+        from quorate_broker.node import proxy_consumers
+
+        return proxy_consumers.LocalCluster(broker, reading.get())
+
+    async def serve(body: bytes) -> bytes:
+        from quorate_broker.node import proxy_consumers
+
+        return await proxy_consumers.serve(consumers.get(), body)
+
+    consumers = consumer_entry.Loader(reading, load_cluster)
+    requests.serve_consumers = serve
+    return consumers
 
 
 def limits(settings: config.Settings) -> ConnectionLimits:

@@ -302,7 +302,9 @@ class Node:
                         await member.users.wait_for_first()
             await self._authorization.follow(parts.controller)
             if self._environment.listens:
-                opened = await listeners.open_all(stack, tasks, member, self._security)
+                opened = await listeners.open_all(
+                    stack, tasks, member, self._security, self._requests
+                )
                 self._view.servers.extend(opened)
             self._view.serving = self._has_served = True
             self._view.refresh()

@@ -26,10 +26,17 @@ from quorate_broker.node.coordinators import (
     transactions,
 )
 from quorate_broker.node.maintenance import dropped_records, read_offsets
-from quorate_broker.node.membership import flanking_nodes, formation, joining, reassignment_progress
+from quorate_broker.node.membership import (
+    flanking_nodes,
+    formation,
+    joining,
+    proxy_addresses,
+    reassignment_progress,
+)
 from quorate_broker.node.metadata import controller, metadata_propagation, metadata_quorum
 from quorate_broker.node.replicas import leadership_transfer, quorum_recovery, replica_removal
 from quorate_broker.node.replicas.replica_manager import group_name
+from quorate_broker.proxy.consumers import entry as consumers
 from quorate_broker.security.principal import Client, Operation, Principal, ResourceType
 from quorate_broker.wire.schema import Buffer
 
@@ -40,6 +47,7 @@ SYNCHRONOUS_HANDLERS = {
     reassignment_progress.METHOD: reassignment_progress.serve,
     metadata_quorum.METHOD: metadata_quorum.serve,
     dropped_records.METHOD: dropped_records.serve,
+    proxy_addresses.METHOD: proxy_addresses.serve,
     quorum_recovery.SURVEY: quorum_recovery.serve_survey,
     quorum_recovery.RECOVER: quorum_recovery.serve_recover,
 }
@@ -67,6 +75,7 @@ SERVED = frozenset(
         unread_records.METHOD,
         group_explanation.METHOD,
         dashboard.PEER_METHOD,
+        consumers.PEER_METHOD,
         *SERVED_WITH_CONTEXT,
     }
 )
@@ -113,6 +122,8 @@ class PeerRequests:
         self, forming: formation.Formation, serve_dashboard: Callable[[bytes], Awaitable[bytes]]
     ) -> None:
         self._serve_dashboard = serve_dashboard
+        self.serve_consumers: Callable[[bytes], Awaitable[bytes]] = _refuse_while_starting
+        """`listeners` replaces this function when it opens the HTTP Proxy."""
         self._formation = forming
         self._parts: BrokerComponents | None = None
         self._context: BrokerContext | None = None
@@ -162,8 +173,9 @@ class PeerRequests:
             return await unread_records.serve(self._parts, body)
         if method == group_explanation.METHOD:
             return await group_explanation.serve(self._parts, self._context, body)
-        if method == dashboard.PEER_METHOD:
-            return await self._serve_dashboard(body)
+        if method in (dashboard.PEER_METHOD, consumers.PEER_METHOD):
+            is_dashboard = method == dashboard.PEER_METHOD
+            return await (self._serve_dashboard if is_dashboard else self.serve_consumers)(body)
         if method in SERVED_WITH_CONTEXT:
             return await SERVED_WITH_CONTEXT[method](self._context, body)
         assert method == PRODUCE, f"no handler for the method {method}"
@@ -171,6 +183,10 @@ class PeerRequests:
         _check_sender(self._context, asked)
         offset = await append_here(self._context, asked, bulk)
         return msgspec.msgpack.encode(Produced(offset))
+
+
+async def _refuse_while_starting(body: bytes) -> bytes:
+    raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
 
 
 def _check_sender(context: BrokerContext, asked: Produce) -> None:

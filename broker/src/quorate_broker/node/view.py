@@ -51,6 +51,7 @@ from quorate_broker.node.maintenance.dropped_records import DROP_OLDEST
 from quorate_broker.node.membership import (
     decommission_status,
     maintenance_mode,
+    proxy_addresses,
     reassignment_progress,
 )
 from quorate_broker.node.membership.flanking_nodes import FlankingNodes
@@ -322,6 +323,11 @@ class NodeView:
 
     async def remove_flanking(self, node_id: int, incarnation: str) -> None:
         await self._require_flanking_nodes().remove(node_id, incarnation)
+
+    async def proxy_addresses(self) -> dict[int, str]:
+        found = await proxy_addresses.of_brokers(self._require_parts())
+        nodes = self._require_flanking_nodes().nodes()
+        return found | proxy_addresses.of_flanking(nodes, self.settings)
 
     def _require_flanking_nodes(self) -> FlankingNodes:
         if self._flanking_nodes is None:

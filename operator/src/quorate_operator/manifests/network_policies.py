@@ -8,10 +8,10 @@
     flanking.containers   all peers                                   networkPolicyPeers.containers
     rpc                the brokers of the same cluster                -
 
-The cluster's own nodes can always reach its internal listeners and the Admin API, and the operator
-can always reach the Admin API. All other ingress is denied. Egress is not restricted. The kubelet's
-probes come from the Kubernetes node and are always allowed. `docs/guides/connect.md` has the same
-table for users.
+The cluster's own nodes can always reach its internal listeners, the HTTP Proxy and the Admin API,
+and the operator can always reach the Admin API. All other ingress is denied. Egress is not
+restricted. The kubelet's probes come from the Kubernetes node and are always allowed.
+`docs/guides/connect.md` has the same table for users.
 
 This module does no I/O. Read next: `listeners.py`, for Services that preserve the client address
 for an `ipBlock`.
@@ -44,6 +44,8 @@ def spec_of(spec: BrokerClusterSpec, names: Names, role: Role, operator: str) ->
     ingress = _broker(spec, names) if role == "broker" else _flanking(spec)
     ingress.append(_rule(model.ADMIN_PORT, _admin_peers(peers.admin, names, operator)))
     proxy = _internal_listener_peers(spec, names) if peers.proxy is None else peers.proxy
+    if proxy and _pods(names) not in proxy:  # nodes forward the requests of HTTP consumers
+        proxy = [*proxy, _pods(names)]
     ingress.append(_rule(model.PROXY_PORT, proxy))
     if spec.metrics.enabled:
         ingress.append(_rule(model.METRICS_PORT, peers.metrics))

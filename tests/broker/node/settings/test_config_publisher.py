@@ -332,7 +332,7 @@ async def open_doors(one: Running):  # type: ignore[no-untyped-def]
     """Open the listeners of a broker whose environment has none."""
     async with asyncio.TaskGroup() as tasks, contextlib.AsyncExitStack() as stack:
         node = one.single.node
-        yield await listeners.open_all(stack, tasks, node.broker, node._security)
+        yield await listeners.open_all(stack, tasks, node.broker, node._security, node._requests)
 
 
 async def offsets_topic(one: Running) -> None:
@@ -475,6 +475,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "dashboard.allowed.hosts": looked_up("kafka.example.com"),
     "dashboard.changes.enable": looked_up("true"),
     "dashboard.records.enable": looked_up("true"),
+    "proxy.consumer.idle.ms": looked_up("4096"),
     "proxy.produce.timeout.ms": looked_up("4096"),
     "proxy.records.enable": looked_up("true"),
     "proxy.allowed.origins": looked_up("https://app.example.com"),

@@ -34,7 +34,8 @@ class SecuritySettings(ClientSettings):
     ssl_truststore_location: str = string(
         "ssl.truststore.location",
         "",
-        "PEM file with the CAs that sign the certificates of clients",
+        "PEM file with the CAs that sign the certificates of clients. The HTTP Proxy also trusts"
+        " them when it forwards a consumer's request to another node",
     )
     ssl_client_auth: str = string(
         "ssl.client.auth",

@@ -145,7 +145,9 @@ def find_unused(settings: Settings) -> Iterator[str]:
         of_tls = ("ssl.keystore.", "ssl.enabled.protocols", *_CLIENT_CERTIFICATES)
         groups["no listener or HTTP port uses TLS"] = _changed(settings, of_tls)
     elif all(files.client_auth == "none" for files in ports):
-        groups["no port asks clients for a certificate"] = _changed(settings, _CLIENT_CERTIFICATES)
+        # With HTTPS, the HTTP Proxy uses the truststore to verify the nodes that it forwards to.
+        unused = ("ssl.principal.mapping.rules",) if settings.proxy_tls else _CLIENT_CERTIFICATES
+        groups["no port asks clients for a certificate"] = _changed(settings, unused)
     if settings.node_role == "broker":
         for switch, names in (
             ("authorizer.class.name", _AUTHORIZER),

@@ -8,7 +8,9 @@ them. Read next: `fetching`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import uuid
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Self, cast
 
@@ -56,6 +58,15 @@ class Budget:
     def page_bytes(self) -> int:
         share = (SHARED_BYTES - self.held_bytes) * MAX_PAGE_BYTES // SHARED_BYTES
         return max(MIN_PAGE_BYTES, share)
+
+    @contextlib.contextmanager
+    def holding(self, size: int) -> Iterator[None]:
+        """Count memory that is not in a page, such as a forwarded response."""
+        self.held_bytes += size
+        try:
+            yield
+        finally:
+            self.held_bytes -= size
 
     def check(self) -> None:
         if self.held_bytes >= MAX_HELD_BYTES:

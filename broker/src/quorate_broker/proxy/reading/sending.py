@@ -39,7 +39,7 @@ class Output:
         raw = [(name.encode(), value.encode()) for name, value in named.items()]
         await self._send({"type": "http.response.start", "status": 200, "headers": raw})
 
-    async def write(self, data: bytes | bytearray) -> None:
+    async def write(self, data: bytes | bytearray | memoryview) -> None:
         """Send data in chunks. Each chunk waits until the connection's buffer has room."""
         for at in range(0, len(data), CHUNK_BYTES):
             chunk = bytes(data[at : at + CHUNK_BYTES])

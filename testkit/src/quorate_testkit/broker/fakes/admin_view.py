@@ -237,6 +237,9 @@ class FakeView:
             raise self.error
         self.registered.append(node)
 
+    async def proxy_addresses(self) -> dict[int, str]:
+        return {node.node_id: node.proxy for node in self.registered}
+
     async def remove_flanking(self, node_id: int, incarnation: str) -> None:
         self.removed.append((node_id, incarnation))
 

@@ -1,0 +1,107 @@
+"""Forwards the requests of HTTP consumers from a broker, and serves those of other brokers.
+
+Between brokers, a request travels over the peer connection and names its client. This also works
+for a client that has presented a certificate. Read next: `proxy.consumers.forwarding`.
+"""
+
+from __future__ import annotations
+
+import collections
+from typing import TYPE_CHECKING
+
+import msgspec
+from starlette.datastructures import Headers
+from starlette.types import Scope
+
+from quorate_broker.admin import access
+from quorate_broker.admin.flanking_registry import FIRST_ID
+from quorate_broker.errors import KafkaError
+from quorate_broker.net.peers.peers import PeerLost
+from quorate_broker.node.broker import Broker
+from quorate_broker.node.membership import proxy_addresses
+from quorate_broker.node.peer_requests import Sender
+from quorate_broker.proxy.consumers import entry, owners
+from quorate_broker.proxy.consumers.calls import Call, Reply
+from quorate_broker.proxy.consumers.forwarding import ABSENT, Unreachable, timeout_s
+from quorate_broker.proxy.consumers.service import Consumers
+from quorate_broker.proxy.payload import Refusal
+from quorate_broker.proxy.reading.fetching import Access
+from quorate_broker.proxy.reading.service import Reading
+from quorate_broker.security.principal import ANONYMOUS
+from quorate_broker.security.sasl import AuthenticationFailed
+
+if TYPE_CHECKING:
+    from quorate_broker.proxy.consumers.http_link import HttpLink
+
+MAX_IN_FLIGHT = 128
+"""The number of slow requests to one broker. The rest of the peer connection's limit is left for
+the brokers' own requests."""
+
+
+class Forwarded(msgspec.Struct, frozen=True):
+    sender: Sender
+    call: Call
+
+
+class LocalCluster:
+    """Implements `proxy.consumers.forwarding.Cluster`."""
+
+    def __init__(self, broker: Broker, reading: Reading) -> None:
+        self._parts = broker.parts
+        self._flanking_nodes = broker.flanking_nodes
+        self._budget = reading.fetcher.budget
+        self._in_flight: collections.Counter[int] = collections.Counter()
+        self._link: HttpLink | None = None
+
+    async def others(self) -> dict[int, str]:
+        flanking = proxy_addresses.of_flanking(self._flanking_nodes.nodes(), self._parts.settings)
+        return dict.fromkeys(proxy_addresses.connected_brokers(self._parts), "") | flanking
+
+    async def send(self, node_id: int, address: str, call: Call, scope: Scope) -> Reply:
+        client = access.client_of(scope)
+        if node_id < FIRST_ID:
+            sender = Sender(client.principal.kind, client.principal.name, client.host)
+            return await self._ask_broker(node_id, Forwarded(sender, call))
+        if client.principal != ANONYMOUS and "authorization" not in Headers(scope=scope):
+            return ABSENT  # flanking nodes do not accept client certificates
+        if self._link is None:
+            from quorate_broker.proxy.consumers.http_link import HttpLink  # aiohttp is large
+
+            truststore = self._parts.settings.ssl_truststore_location
+            self._link = HttpLink(truststore, self._budget, self._parts.clock)
+        return await self._link.send(node_id, address, call, scope)
+
+    async def close(self) -> None:
+        if self._link is not None:
+            await self._link.session.close()
+
+    async def _ask_broker(self, node_id: int, asked: Forwarded) -> Reply:
+        is_slow = not asked.call.is_immediate
+        if is_slow and self._in_flight[node_id] >= MAX_IN_FLIGHT:
+            raise Unreachable(node_id, f"{MAX_IN_FLIGHT} requests to it are in progress")
+        body, timeout_ms = msgspec.msgpack.encode(asked), int(timeout_s(asked.call) * 1000)
+        self._in_flight[node_id] += is_slow
+        try:
+            peers = self._parts.peers
+            answer = await peers.request(node_id, entry.PEER_METHOD, body, (), timeout_ms)
+        except PeerLost as error:
+            raise Unreachable(node_id, str(error)) from None
+        except KafkaError as error:
+            if error.code in proxy_addresses.NO_CONSUMERS:
+                return ABSENT
+            raise Unreachable(node_id, error.message or error.code.name) from None
+        finally:
+            self._in_flight[node_id] -= is_slow
+        return msgspec.msgpack.decode(answer, type=Reply)
+
+
+async def serve(consumers: Consumers, body: bytes) -> bytes:
+    """The sending broker has admitted the client, and checks that again before it sends records."""
+    asked = msgspec.msgpack.decode(body, type=Forwarded)
+    client = asked.sender.client
+    admitted = Access(consumers.reading.gateway(client), check=lambda: None)
+    try:
+        reply = await consumers.registry.run(owners.owner_of(client), asked.call, admitted)
+    except AuthenticationFailed as failure:  # from a later request to the same instance
+        reply = Reply.refusing(Refusal(401, str(failure)))
+    return msgspec.msgpack.encode(reply)

@@ -1,0 +1,219 @@
+"""The parts of HTTP consumers that need no cluster: dialects, positions, limits and addresses."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import types
+from typing import Any
+
+import pytest
+
+from quorate_broker import config
+from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.node.membership import proxy_addresses
+from quorate_broker.proxy.consumers import registry, shapes
+from quorate_broker.proxy.consumers.calls import Call
+from quorate_broker.proxy.consumers.instance import Instance
+from quorate_broker.proxy.consumers.membership import Member
+from quorate_broker.proxy.consumers.progress import Progress
+from quorate_broker.proxy.consumers.registry import Key, Registry
+from quorate_broker.proxy.payload import Refusal
+from quorate_broker.proxy.reading.fetching import Access
+from quorate_broker.proxy.reading.gateway import Gateway, Partition, Topic
+from quorate_broker.proxy.reading.service import Reading
+from quorate_testkit.broker.fakes import virtual_time
+
+A, B = Partition("t", 0), Partition("t", 1)
+SEVEN = [{"topic": "t", "partition": 0, "offset": 7}]
+CONFLUENT, STRIMZI = {"auto.commit.enable": "false"}, {"enable.auto.commit": False}
+DEFAULTS = shapes.options(b"", "n")
+
+
+def encoded(content: object) -> bytes:
+    return json.dumps(content).encode()
+
+
+@pytest.mark.parametrize(
+    ("settings", "body", "stored", "status"),
+    [
+        (CONFLUENT, {"offsets": SEVEN}, {A: 8}, 200),
+        (CONFLUENT, {"partitions": SEVEN}, {A: 7}, 204),
+        (STRIMZI, {"offsets": SEVEN}, {A: 7}, 204),
+        ({"unknown": 1}, {"offsets": SEVEN}, {A: 7}, 204),
+        (CONFLUENT, {"offsets": []}, {}, 200),
+        (CONFLUENT, {}, None, 200),
+        (STRIMZI, {}, None, 204),
+    ],
+)
+def test_a_commit_follows_its_dialect(settings: Any, body: Any, stored: Any, status: int) -> None:
+    options = shapes.options(encoded(settings), "n")
+    assert options.auto_commit is (settings not in (CONFLUENT, STRIMZI))
+    assert shapes.commit(encoded(body), options.is_confluent) == (stored, {}, status)
+
+
+@pytest.mark.parametrize(
+    ("decode", "body"),
+    [
+        *(
+            (lambda body: shapes.options(body, "n"), body)
+            for body in (
+                b"{",
+                b'{"x":' + b"[" * 100_000,
+                b'{"name": "\xff"}',
+                *(encoded({"name": name}) for name in ("..", "a\n", " ", "x" * 256, "\ud800")),
+                encoded({"format": "avro"}),
+                encoded({"auto.offset.reset": "soon"}),
+                encoded({"auto.commit.enable": "maybe"}),
+            )
+        ),
+        (lambda body: shapes.commit(body, False), encoded({"offset": SEVEN})),
+        (lambda body: shapes.commit(body, False), encoded({"offsets": [], "partitions": []})),
+        (shapes.positions, encoded({"offsets": [SEVEN[0] | {"offset": 2**63}]})),
+        (shapes.partitions, encoded({"partitions": SEVEN * 1_001})),
+        (shapes.subscription, b""),
+        (shapes.subscription, encoded({"topics": ["t"] * 101})),
+        (shapes.subscription, encoded({"topics": ["t"], "topic_pattern": "t"})),
+    ],
+    ids=lambda value: repr(value[:30]) if isinstance(value, bytes) else "",
+)
+def test_an_invalid_body_is_the_clients_error(decode: Any, body: bytes) -> None:
+    with pytest.raises(Refusal) as refused:
+        decode(body)
+    assert refused.value.status in (400, 409, 422)
+
+
+def started() -> Progress:
+    progress = Progress()
+    progress.assign({A, B})
+    progress.positions = {A: 0, B: 0}
+    return progress
+
+
+def test_records_are_passed_once_confirmed_and_committed_once_processed() -> None:
+    progress = started()
+    abandoned = progress.offer({A: 9, B: 9})
+    receipt = progress.offer({A: 5, B: 0})
+    progress.confirm(abandoned)
+    assert progress.positions == {A: 0, B: 0}
+    progress.confirm(receipt)
+    assert (progress.positions, progress.busy, progress.to_commit()) == ({A: 5, B: 0}, {A}, {})
+    progress.finish()
+    assert progress.to_commit() == {A: 5}
+    progress.note_commit([A])
+    assert progress.to_commit() == {}
+
+
+def test_a_late_confirmation_undoes_neither_a_seek_nor_a_revocation() -> None:
+    progress = started()
+    receipt = progress.offer({A: 5, B: 5})
+    progress.seek({A: 1})
+    progress.assign({A})
+    progress.confirm(receipt)
+    assert progress.positions == {A: 1}
+
+
+class Group(Member):
+    """A coordinator that wants the member to have `target`, and a clock."""
+
+    now_ms = 0
+    target: Any = None
+
+    def monotonic_ms(self) -> int:
+        return self.now_ms
+
+    async def heartbeat(self, *_: object) -> Any:
+        return self.target
+
+
+def test_a_revoked_partition_is_kept_for_30_s_while_its_records_are_processed() -> None:
+    async def scenario() -> None:
+        group: Any = Group("g", "m")
+        access = Access(Gateway(group, group), lambda: None)
+        instance = Instance(group, DEFAULTS, access, group, lambda added: None)
+        group.target = {A: "id", B: "id"}
+        await instance.subscribe(shapes.Subscription(("t",)))
+        progress = instance.progress
+        progress.seek({A: 0, B: 3})
+        progress.confirm(progress.offer({A: 5}))
+        for now_ms, target, positions in (
+            (29_000, {B: "id"}, {A: 5, B: 3}),
+            (30_000, {B: "id"}, {B: 3}),
+            (31_000, {B: "the id of a recreated topic"}, {}),
+        ):
+            group.now_ms, group.target = now_ms, target
+            await instance.keep_alive()
+            assert progress.positions == positions
+            assert group.owned.keys() == progress.assigned == {B, *positions}
+
+    asyncio.run(scenario())
+
+
+class WideTopics(Gateway):
+    """Every topic exists, and has 1,000 partitions."""
+
+    async def topic(self, name: str) -> Topic:
+        return Topic(None, (1,) * 1_000, 0)  # type: ignore[arg-type]
+
+
+def make_registry(tasks: asyncio.TaskGroup) -> tuple[Registry, Access]:
+    loop = asyncio.get_running_loop()
+    clock: Any = types.SimpleNamespace(monotonic_ms=lambda: int(loop.time() * 1000))
+    backend: Any = types.SimpleNamespace(clock=clock, settings=config.Settings())
+    access = Access(WideTopics(backend, clock), lambda: None)
+    return Registry(Reading(backend, tasks, asyncio.Event())), access
+
+
+def test_an_instance_expires_five_minutes_after_its_last_request() -> None:
+    async def scenario() -> None:
+        async with asyncio.TaskGroup() as tasks:
+            instances, access = make_registry(tasks)
+            instances.add(Key("u", "g", "n"), DEFAULTS, access)
+            for seconds, code in ((299, 200), (299, 200), (301, 40403)):
+                await asyncio.sleep(seconds)
+                assert (
+                    await instances.run("u", Call("assignments", "g", "n"), access)
+                ).code == code
+
+    virtual_time.run(scenario())
+
+
+def test_the_instances_and_partitions_of_a_node_are_limited() -> None:
+    wide = encoded({"partitions": [{"topic": "t", "partition": n} for n in range(1_000)]})
+
+    async def scenario() -> None:
+        async with asyncio.TaskGroup() as tasks:
+            instances, access = make_registry(tasks)
+            for user, refused, reason in (("a", "a", "user has 200"), ("b", "c", "node has 400")):
+                for number in range(registry.MAX_INSTANCES_PER_USER):
+                    instances.add(Key(user, "g", str(number)), DEFAULTS, access)
+                with pytest.raises(Refusal, match=reason):
+                    instances.add(Key(refused, "g", "more"), DEFAULTS, access)
+            assigning = [Call("assign", "g", str(number), wide) for number in range(21)]
+            asked = [*assigning, Call("delete", "g", "0"), assigning[-1]]
+            codes = [(await instances.run("a", call, access)).code for call in asked]
+            assert codes == [204] * 20 + [503, 204, 204]
+            instances.add(Key("c", "g", "more"), DEFAULTS, access)
+            await instances.close()
+
+    virtual_time.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("own_pod", "registered", "address"),
+    [
+        ("q-broker-0", "q-flanking-0:8082", "q-flanking-0.q-brokers.shop.svc:8082"),
+        ("q-broker-0", "[::1]:8082", "[::1]:8082"),
+        ("", "q-flanking-0:8082", "q-flanking-0:8082"),
+    ],
+)
+def test_a_flanking_pod_is_in_the_domain_of_the_brokers(
+    own_pod: str, registered: str, address: str
+) -> None:
+    settings = config.Settings(
+        pod_name=own_pod, rpc_advertised_address="q-broker-0.q-brokers.shop.svc:1"
+    )
+    node = FlankingNode(
+        node_id=101, pod="q-flanking-0", incarnation="", ready=True, version="", proxy=registered
+    )
+    assert proxy_addresses.of_flanking([node], settings) == {101: address}
