@@ -37,7 +37,7 @@ def size(count: float) -> str:
 
 
 def table(rows: Sequence[Json], empty: str = "") -> list[str]:
-    """Align the rows under their keys. Without rows, the result is the sentence `empty`."""
+    """Format the rows as a table, with their keys as headings. Without rows, return `empty`."""
     if not rows:
         return [empty] if empty else []
     cells = [[name.upper().replace("_", "-") for name in rows[0]]]

@@ -28,7 +28,7 @@ _MARKS = {
 _FIELDS = {"key", "key_base64", "value", "value_base64", "headers"}
 _IGNORED_FIELDS = {"topic", "partition", "offset", "timestamp"}
 _INVALID = "\udcff"
-"""Stands for undecodable bytes until the number of their line is known."""
+"""A placeholder for undecodable bytes, so that the parser can report them with a line number."""
 
 
 def _mark_invalid(error: UnicodeError) -> tuple[str, int]:

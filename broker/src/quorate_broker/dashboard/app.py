@@ -175,7 +175,7 @@ class Dashboard:
 
     async def _plan(self, request: Request) -> Plan:
         kind, plan = _find(ACTIONS, request)
-        # Another site needs a CORS preflight for this content type, and never passes it.
+        # This content type forces other sites to send a CORS preflight, which always fails.
         if request.headers.get("content-type") != "application/json":
             raise HTTPException(415, "send the body with Content-Type: application/json")
         user = self._user(request)

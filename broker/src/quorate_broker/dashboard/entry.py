@@ -18,7 +18,7 @@ from quorate_broker.web import other_sites
 
 PREFIX = "/ui/"
 PEER_METHOD = "dashboard"
-"""The name of the request between brokers that carries one of `questions`."""
+"""The name of the inter-broker request that carries the messages of the module `questions`."""
 
 
 class Entry:

@@ -21,7 +21,7 @@ from quorate_broker.wire.transaction_outcomes import mark_transactions
 
 FETCH_BYTES = 256 << 10
 MAX_BATCH_BYTES = 16 << 20
-"""A batch that is larger after decompression is skipped."""
+"""The maximum size of a decompressed batch. Larger batches are skipped."""
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 
 

@@ -46,9 +46,10 @@ class SequenceGapError(KafkaError):
     rejected.
 
     If an earlier batch was rejected, the producer automatically retries it and all later batches.
-    Returning OUT_OF_ORDER_SEQUENCE_NUMBER would do harm: librdkafka would bump its epoch and
-    renumber its retries to other partitions, which could then no longer recognize those retries as
-    duplicates.
+    While such retries are likely, the replica reports this error as NOT_LEADER_OR_FOLLOWER instead
+    of OUT_OF_ORDER_SEQUENCE_NUMBER. The latter makes librdkafka bump its producer epoch and assign
+    new sequence numbers to its pending batches, including those for other partitions. Those
+    partitions could then store a retried batch twice.
     """
 
 

@@ -150,8 +150,11 @@ class Progress:
             self.mark = (last_index, now_ms)
 
     def record_contact(self, at_ms: int) -> None:
-        """Count the follower as alive and in sync until `at_ms`. With shared heartbeats, the leader
-        gets no heartbeat replies, so it uses the last frame from the follower's broker."""
+        """Record that the follower was alive and in sync at the time `at_ms`.
+
+        While heartbeats are shared, the follower sends no heartbeat replies for this partition.
+        `at_ms` is then the time at which the leader last received any message from its broker.
+        """
         self.last_reply_ms = max(self.last_reply_ms, at_ms)
         self.last_advance_ms = max(self.last_advance_ms, at_ms)
         self.caught_up_ms = max(self.caught_up_ms, at_ms)

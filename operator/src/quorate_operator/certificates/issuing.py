@@ -64,8 +64,9 @@ def find_name_problem(user: str) -> str:
     """Returns why the user name is invalid in a client certificate, or "" if the name is valid.
 
     Brokers use the RFC 2253 form of the name as the principal. That form escapes special
-    characters, so a name that contains them would differ from its principal, and is rejected. Only
-    `+` is allowed, because email addresses contain it (see `facts.DeclaredUser.declares`).
+    characters, so a name that contains them would differ from its principal. Such names are
+    rejected. The only exception is `+`, because email addresses can contain it
+    (see `facts.DeclaredUser.declares`).
     """
     if not 1 <= len(user) <= MAX_COMMON_NAME:
         return f"the user name in a certificate must have 1 to {MAX_COMMON_NAME} characters"

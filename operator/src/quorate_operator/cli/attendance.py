@@ -32,7 +32,7 @@ IMPACT: Final = (
 
 
 def find_absence(kubectl: Kubectl, cluster: Json | None, now: datetime.datetime) -> str:
-    """Describes since when no operator has managed the cluster, and how to find the cause.
+    """Returns a warning that says when an operator last managed the cluster, and what to check.
 
     Returns "" if an operator manages it.
 

@@ -98,7 +98,7 @@ class _Tunnel:
 
 
 class _Relay:
-    """Passes the connections to the local port on to one ready broker at a time."""
+    """Accepts connections on the local port, and relays them to one ready broker at a time."""
 
     def __init__(
         self, kubectl: Kubectl, namespace: str, name: str, announce: Callable[[], None]

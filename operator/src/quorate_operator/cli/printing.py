@@ -1,6 +1,6 @@
 """Handles errors that occur when a command writes its output.
 
-The broker has a copy of this module, because the broker and the operator share no code.
+The broker has a copy of this module, because the broker and the operator are installed separately.
 
 `… | head` closes the pipe after ten lines, a disk may be full, and a terminal may support only
 ASCII. These situations are not bugs in the program, so the command prints no traceback.

@@ -69,7 +69,7 @@ def describe(session: Session, chosen: Namespace) -> None:
 
 
 def _settings(kafka: Kafka, name: str, everything: bool) -> list[Json] | None:
-    """Return the settings, the topic's own first, or None if the user may not read them."""
+    """Return the settings (overrides first), or None if the user may not read them."""
     resource = describe_configs.DescribeConfigsResource(
         resource_type=_TOPIC_RESOURCE, resource_name=name
     )

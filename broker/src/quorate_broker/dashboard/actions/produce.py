@@ -20,8 +20,8 @@ from quorate_broker.wire.messages import produce
 class NewRecord:
     name: Name
     partition: Int32 = -1
-    """With -1, the key determines the partition, as in Java's producer. A record without a key
-    then goes to partition 0."""
+    """The partition, or -1 to choose it by key, as Java's producer does. With -1, a record without
+    a key goes to partition 0."""
     key: str | None = None
     value: str = ""
     headers: Annotated[tuple[tuple[Name, Name], ...], msgspec.Meta(max_length=100)] = ()

@@ -39,7 +39,7 @@ class SettingChange:
     name: Name
     setting: Name
     value: Name | None = None
-    """None returns the setting to its default."""
+    """The new value, or None to reset the setting to its default."""
 
 
 @dataclass(frozen=True, slots=True)

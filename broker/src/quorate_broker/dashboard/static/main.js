@@ -1,4 +1,4 @@
-// Shows the view that the address names, and keeps it up to date.
+// Shows the view that the URL selects, and keeps it up to date.
 
 import * as api from "./api.js";
 import { h, render } from "./dom.js";

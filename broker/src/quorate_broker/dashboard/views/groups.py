@@ -24,8 +24,8 @@ from quorate_broker.text import counted
 from quorate_broker.wire.messages import share_group_describe
 
 TIMES_PER_GROUP = 3
-"""The number of partitions from which the list of groups computes a group's lag in seconds. The
-list uses the lagging partitions whose committed offsets have not advanced for the longest time."""
+"""The list of groups estimates a group's lag in seconds from this many partitions. It samples the
+lagging partitions that have gone longest without progress."""
 MAX_TIMES = 100
 MAX_MEMBERS = 500
 LEVELS = {"up-to-date": "good", "stands-still": "warning"}

@@ -32,7 +32,7 @@ MAX_LIVE_BYTES = 4 << 20
 MAX_SECONDS = 3.0
 MAX_PARTITIONS = 256
 FILTERED_WINDOW = 10_000
-"""The number of each partition's newest offsets that are searched when there is a filter."""
+"""A filtered search for the newest records covers this many offsets of each partition."""
 MAX_SHOWN_BYTES = 64 << 10
 MAX_HEADERS = 32
 MAX_HEADER_BYTES = 1 << 10

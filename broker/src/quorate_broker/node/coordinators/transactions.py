@@ -1,10 +1,12 @@
 """The transaction coordinators of this broker, and the requests that other brokers send them.
 
-Each local replica of `__transaction_state` has a state machine, which is active while that replica
-is the leader. Each time a coordinator becomes active, a `MarkerWriter` starts to write the markers
-of the transactions that the coordinator commits or aborts. A partition's leader calls `verify`
-before it accepts the first batch of a transaction. `verify` asks the coordinator, which may be on
-another broker, whether the partition belongs to the transaction. Next: `transaction_markers`.
+Each local replica of `__transaction_state` has a coordinator, which is active while that replica
+is the leader. Each active coordinator has a `MarkerWriter`, which writes the commit or abort
+markers to a transaction's partitions when the transaction ends.
+
+A partition's leader calls `verify` before it accepts the first batch of a transaction. `verify`
+asks the coordinator, which may be on another broker, whether the partition belongs to the
+transaction. Read next: `transaction_markers`.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
 """Plans to cancel a volume expansion that has not taken effect yet. For example, a user may have
 requested 20Ti instead of 20Gi.
 
-A volume never shrinks, but an unfulfilled request can be lowered to the current capacity.
-Kubernetes requires the new request to exceed the capacity, so the operator adds one byte. Requests
-that a user made manually are left unchanged.
+A volume never shrinks, but Kubernetes lets a volume claim lower its requested size, as long as the
+request stays above the volume's current capacity. To cancel an expansion, the operator therefore
+requests the current capacity plus one byte. If a user has edited the claim's size directly, the
+operator leaves the claim unchanged.
 
 This module does no I/O. Read next: `volumes.py`, which expands volumes; `model/cluster.py`, which
 allows the lower size in the spec.
