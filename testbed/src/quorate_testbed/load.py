@@ -17,7 +17,7 @@ DEFAULT_PATIENCE_S = 40
 BUSY, LIGHT = 100, 20
 """Records per second. A busy load has records in flight when a broker is killed, and costs half a
 core. A light load suits long procedures, which only need clients that keep writing."""
-ANSWER_S = 70
+RESPONSE_TIMEOUT_S = 70
 FINISH_S = 120
 START = """
 cat >/tmp/load.py && cd /tmp && rm -f "$2".in "$2".out && mkfifo "$2".in "$2".out || exit
@@ -83,13 +83,13 @@ class Load:
         Returns the number of acknowledged records. Raises CommandError with the script's output if
         the wait takes too long.
         """
-        acknowledged: int = json.loads(self._ask("", ANSWER_S))[0]
+        acknowledged: int = json.loads(self._ask("", RESPONSE_TIMEOUT_S))[0]
         return acknowledged
 
     def slowest_s(self) -> float:
         """Waits like `goes_on`, and returns the latency of the slowest acknowledgement since the
         last call of either method."""
-        slowest_ms: int = json.loads(self._ask("", ANSWER_S))[1]
+        slowest_ms: int = json.loads(self._ask("", RESPONSE_TIMEOUT_S))[1]
         return slowest_ms / 1000
 
     def finish(self) -> Written:

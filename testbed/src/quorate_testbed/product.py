@@ -30,7 +30,7 @@ Json = dict[str, Any]
 _LOADS = itertools.count(1)
 ADMIN_PORT = 9644
 FIRST_FLANKING_ID = 101
-ANSWER_S = 30
+RESPONSE_TIMEOUT_S = 30
 """The request timeout, which outlasts a leadership transfer and an API server on a busy machine."""
 SETTLED_S = 300
 REACH = """
@@ -54,7 +54,7 @@ class Api:
     def get(self, path: str) -> Json | None:
         """The JSON at that path; None if it does not exist or the server does not answer."""
         try:
-            with urllib.request.urlopen(self.url + path, timeout=ANSWER_S) as reply:
+            with urllib.request.urlopen(self.url + path, timeout=RESPONSE_TIMEOUT_S) as reply:
                 found: Json = json.load(reply)
                 return found
         except urllib.error.HTTPError as error:
@@ -67,14 +67,14 @@ class Api:
         """The HTTP status of a POST without a body."""
         request = urllib.request.Request(self.url + path, method="POST", data=b"")
         try:
-            with urllib.request.urlopen(request, timeout=ANSWER_S) as reply:
+            with urllib.request.urlopen(request, timeout=RESPONSE_TIMEOUT_S) as reply:
                 return int(reply.status)
         except urllib.error.HTTPError as error:
             error.close()
             return error.code
 
     def text(self, path: str) -> str:
-        with urllib.request.urlopen(self.url + path, timeout=ANSWER_S) as reply:
+        with urllib.request.urlopen(self.url + path, timeout=RESPONSE_TIMEOUT_S) as reply:
             text: bytes = reply.read()
             return text.decode()
 

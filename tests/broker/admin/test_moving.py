@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 
-from quorate_broker.admin.view import Decommission, Leaving, Moving
+from quorate_broker.admin.view import Decommission, PartitionMove, RemainingPartition
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes.admin_view import HEALTHY, LOGS, FakeView, ask, get, member
@@ -12,8 +12,10 @@ from quorate_testkit.broker.fakes.admin_view import HEALTHY, LOGS, FakeView, ask
 
 def test_the_progress_of_a_decommission_has_the_fields_that_redpandas_clients_read() -> None:
     view = FakeView()
-    going = Leaving(namespace="kafka", topic="t", partition=1, moving_to=(4,), size_bytes=9)
-    waiting = Leaving(
+    going = RemainingPartition(
+        namespace="kafka", topic="t", partition=1, moving_to=(4,), size_bytes=9
+    )
+    waiting = RemainingPartition(
         namespace="kafka", topic="t", partition=2, moving_to=(), size_bytes=0, is_lost=True
     )
     view.leaving = {
@@ -55,8 +57,8 @@ def test_the_progress_of_a_decommission_has_the_fields_that_redpandas_clients_re
 
 def move(
     partition: int, before: tuple[int, ...], after: tuple[int, ...], size: int, moved: int
-) -> Moving:
-    return Moving(
+) -> PartitionMove:
+    return PartitionMove(
         topic="t",
         partition=partition,
         before=before,

@@ -65,7 +65,7 @@ def test_a_power_cut_at_any_step_of_that_changes_nothing(new_bench: Callable[...
             bench.append(size=300)
         bench.sync()
         entries = bench.entries()
-        bench.disk.let_go()
+        bench.disk.release_handles()
         bench.disk.fill()
         bench.disk.cut_power_after = step
         try:
@@ -110,8 +110,8 @@ def test_a_full_disk_still_takes_what_must_be_written() -> None:
 
 def test_the_ballast_is_there_again_for_the_next_process() -> None:
     disk, ballast = ballasted()
-    ballast.let_go()
-    disk.let_go()
+    ballast.release_handles()
+    disk.release_handles()
     disk.fill()
     after = BallastDisk(disk, "/d", MIB)
     with pytest.raises(OSError, match="No space"):

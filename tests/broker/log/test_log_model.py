@@ -290,7 +290,7 @@ class LogAgainstList(RuleBasedStateMachine):
             is_open = True
         self.disk.empty()
         if not is_open:
-            self.disk.let_go()
+            self.disk.release_handles()
             self._reopen()
 
     def _reopen(self) -> None:

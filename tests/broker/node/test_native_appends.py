@@ -66,7 +66,7 @@ class Broker:
         self.disks.close()
         for log in self.logs:
             log.close()
-        self.ballast.let_go()
+        self.ballast.release_handles()
 
 
 def run(folder, natively, test):

@@ -44,7 +44,7 @@ async def killed() -> SimDisk:
         _, partition = await single.topic("t", retention_ms="-1")
         await produce(partition, (b"k", b"before"))
         left = copy.deepcopy(disk)
-    left.let_go()
+    left.release_handles()
     return left
 
 

@@ -56,7 +56,7 @@ MAX_WATCHERS = 500
 WATCH_TIMEOUT_MS = 30_000
 MAX_WATCH_TIMEOUT_MS = 60_000
 
-EVERYBODY = AllowAll()
+ALLOW_ALL = AllowAll()
 
 STATUS_OF = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: 404,
@@ -111,7 +111,7 @@ class AdminView(
 
 
 def build(
-    view: AdminView, authorizer: Authorizer = EVERYBODY, sign_in: SignIn | None = None
+    view: AdminView, authorizer: Authorizer = ALLOW_ALL, sign_in: SignIn | None = None
 ) -> Starlette:
     """Build a broker's app for `web.serve`. Without `sign_in`, credentials are ignored."""
     handlers = _Handlers(view)

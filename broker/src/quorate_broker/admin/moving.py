@@ -14,7 +14,7 @@ from starlette.requests import Request
 
 from quorate_broker.admin import requests, responses, shapes
 from quorate_broker.admin.openapi import Endpoint, Integer
-from quorate_broker.admin.view import ClusterView, Decommission, Moving
+from quorate_broker.admin.view import ClusterView, Decommission, PartitionMove
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 
@@ -56,7 +56,7 @@ class View(ClusterView, Protocol):
         Raises KeyError if the broker is unknown."""
         ...
 
-    async def moving(self, node_id: int | None = None) -> Sequence[Moving]:
+    async def moving(self, node_id: int | None = None) -> Sequence[PartitionMove]:
         """Return the current and planned moves, with the sizes that their brokers report."""
         ...
 
@@ -174,7 +174,7 @@ class _Handlers:
             raise _unknown(node_id) from None
         if status is None:
             raise HTTPException(400, f"broker {node_id} is not being decommissioned")
-        found: list[Moving] = []
+        found: list[PartitionMove] = []
         if status.partitions:
             found.extend(await self._view.moving(node_id))
         moving = {(one.topic, one.partition): one for one in found}

@@ -16,11 +16,11 @@ from quorate_broker.admin.flanking_registry import FlankingNode
 from quorate_broker.admin.view import (
     BrokerInfo,
     Decommission,
-    Leaving,
     MaintenanceStatus,
-    Moving,
     Overview,
+    PartitionMove,
     PartitionState,
+    RemainingPartition,
 )
 from quorate_broker.partition.replica_state import NO_LEADER
 
@@ -183,7 +183,7 @@ def partition_summary(states: Sequence[PartitionState]) -> responses.PartitionSu
 
 
 def decommission(
-    status: Decommission, moving: Mapping[tuple[str, int], Moving]
+    status: Decommission, moving: Mapping[tuple[str, int], PartitionMove]
 ) -> responses.Decommission:
     """Return the response to GET /v1/brokers/{id}/decommission. Moving partitions come first.
 
@@ -207,7 +207,9 @@ def decommission(
     }
 
 
-def _decommission_entry(one: Leaving, moving: Moving | None) -> responses.DecommissionedPartition:
+def _decommission_entry(
+    one: RemainingPartition, moving: PartitionMove | None
+) -> responses.DecommissionedPartition:
     size, moved = (moving.size_bytes, moving.moved_bytes) if moving else (one.size_bytes, 0)
     return {
         "ns": one.namespace,
@@ -220,7 +222,7 @@ def _decommission_entry(one: Leaving, moving: Moving | None) -> responses.Decomm
     }
 
 
-def reconfiguration(one: Moving) -> responses.Reconfiguration:
+def reconfiguration(one: PartitionMove) -> responses.Reconfiguration:
     """Returns one element of GET /v1/partitions/reconfigurations."""
     return {
         "ns": "kafka",

@@ -164,7 +164,7 @@ class MaintenanceStatus:
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
-class Moving:
+class PartitionMove:
     """A partition with a running or planned reassignment."""
 
     topic: str
@@ -178,7 +178,7 @@ class Moving:
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
-class Leaving:
+class RemainingPartition:
     """A partition that still has to be moved from a broker."""
 
     namespace: str
@@ -198,7 +198,7 @@ class Decommission:
 
     finished: bool
     """Whether the broker has no replicas and is no longer a member."""
-    partitions: tuple[Leaving, ...] = ()
+    partitions: tuple[RemainingPartition, ...] = ()
     stuck: tuple[str, ...] = ()
     """The partitions that cannot be moved to another broker, as `ns/topic/partition`."""
 

@@ -27,7 +27,7 @@ Json = dict[str, Any]
 
 EXIT_FAILED: Final = 1
 EXIT_UNCONFIRMED: Final = 2
-PASSES_S: Final = 180.0
+RECOVERY_TIMEOUT_S: Final = 180.0
 PAUSE_S: Final = 1.0
 TOPICS_SHOWN: Final = 10
 DISKS: Final = {
@@ -125,7 +125,7 @@ def _confirm(found: Json, waiting: Sequence[str]) -> bool:
 def _run_passes(options: Options) -> int:
     """Repeat the request until the recovery is complete."""
     body = json.dumps({"lost": options.lost, "begin_empty": options.begin_empty})
-    end_s = time.monotonic() + PASSES_S  # noqa: TID251 - runs in a command, not in a broker
+    end_s = time.monotonic() + RECOVERY_TIMEOUT_S  # noqa: TID251 - runs in a command, not in a broker
     while True:
         try:
             found = _request(options, "POST", "/v1/recovery", body)

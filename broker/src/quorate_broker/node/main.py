@@ -226,7 +226,7 @@ class Node:
                 # Move the files only after all disk jobs have ended, because a job may create a
                 # directory.
                 self._set_aside()
-            self._disk.let_go()
+            self._disk.release_handles()
             self._datadir.close()  # release the directory lock only after all writes have ended
         if self._retired and not self.restarts:
             log.warning(
@@ -355,7 +355,7 @@ class Node:
             self._disks.use_journal(StateJournal.open(self._disk, datadir.journal_path))
             self._disk.refill()
         except BaseException:
-            self._disk.let_go()
+            self._disk.release_handles()
             datadir.close()
             raise
         return datadir

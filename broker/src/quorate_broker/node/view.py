@@ -31,8 +31,8 @@ from quorate_broker.admin.view import (
     DiskSpace,
     GroupExplanation,
     MaintenanceStatus,
-    Moving,
     Overview,
+    PartitionMove,
     PartitionState,
     SecurityStatus,
 )
@@ -298,7 +298,7 @@ class NodeView:
     def decommission_status(self, node_id: int) -> Decommission | None:
         return decommission_status.status(self._require_parts(), node_id)
 
-    async def moving(self, node_id: int | None = None) -> Sequence[Moving]:
+    async def moving(self, node_id: int | None = None) -> Sequence[PartitionMove]:
         return await reassignment_progress.list_moves(self._require_parts(), node_id)
 
     async def wait_until_applied(self, is_applied: Callable[[Image], bool]) -> None:

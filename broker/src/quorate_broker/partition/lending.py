@@ -47,7 +47,7 @@ from quorate_broker.wire.batch import BatchHeader
 if TYPE_CHECKING:
     from quorate_native import Appended, Report, Waiter
 
-WANTED_MS = 10_000
+RECENT_APPEND_MS = 10_000
 """How long after its last append a log still qualifies for a loan. After a recall, most logs are
 therefore lent again without waiting for another append."""
 SHORT_LOAN_MS = 1_000
@@ -150,7 +150,7 @@ class Lender:
     def wants_loan(self) -> bool:
         if self.loan is not None:
             return False
-        return self._paused_until_ms <= self._raft.now_ms < self._appended_ms + WANTED_MS
+        return self._paused_until_ms <= self._raft.now_ms < self._appended_ms + RECENT_APPEND_MS
 
     def pause(self, pause_ms: int) -> None:
         """Prevents a new loan for at least `pause_ms`."""

@@ -21,7 +21,7 @@ import urllib.parse
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
-ANSWER_S: Final = 60.0
+RESPONSE_TIMEOUT_S: Final = 60.0
 REPEAT_S: Final = 60.0
 """How long a request is retried: long enough for a broker's restart or a leader election."""
 PAUSE_S: Final = 1.0
@@ -81,7 +81,7 @@ class AdminClient:
     """A forwarded port that leads to the node. The certificate must still match `host`."""
 
     def send(
-        self, method: str, path: str, body: str | None = None, timeout_s: float = ANSWER_S
+        self, method: str, path: str, body: str | None = None, timeout_s: float = RESPONSE_TIMEOUT_S
     ) -> tuple[int, bytes]:
         """Send `body`, which is JSON, and return the status and body of the response.
 

@@ -27,7 +27,7 @@ from quorate_testkit.broker.clients.kafka_client import (
 )
 from quorate_testkit.broker.fakes.stub_node import StubNode
 
-EVERYBODY = Entity(DEFAULT)
+DEFAULT_USER = Entity(DEFAULT)
 ANY_ADDRESS = Entity(ip=DEFAULT)
 ONE_WINDOW = Windows(1, 1000)
 """Nothing is left over from idle times."""
@@ -67,7 +67,7 @@ async def is_served(server: Server) -> bool:
 
 def test_a_producer_above_its_quota_is_answered_and_then_not_read() -> None:
     async def run() -> None:
-        async with limited(EVERYBODY, producer_byte_rate=1000) as (node, server):
+        async with limited(DEFAULT_USER, producer_byte_rate=1000) as (node, server):
             (partition,) = node.partitions.values()
             client = await KafkaClient.connect(server.port)
             size = len(client.send(produce_request("t", some_batch(bytes(5000))), 9)) - 4
@@ -87,7 +87,7 @@ def test_a_producer_above_its_quota_is_answered_and_then_not_read() -> None:
 
 def test_no_further_request_of_a_pipeline_starts() -> None:
     async def run() -> None:
-        async with limited(EVERYBODY, producer_byte_rate=1000) as (node, server):
+        async with limited(DEFAULT_USER, producer_byte_rate=1000) as (node, server):
             (partition,) = node.partitions.values()
             partition.hold_commits = True
             client = await KafkaClient.connect(server.port)
@@ -106,7 +106,7 @@ def test_no_further_request_of_a_pipeline_starts() -> None:
 def test_a_consumer_gets_what_its_quota_allows_at_once_and_then_waits() -> None:
     async def run() -> None:
         windows = Windows(3, 1000)
-        async with limited(EVERYBODY, windows, consumer_byte_rate=1000) as (_, server):
+        async with limited(DEFAULT_USER, windows, consumer_byte_rate=1000) as (_, server):
             client = await KafkaClient.connect(server.port)
             batches = [some_batch(bytes(900)) for _ in range(4)]
             for one in batches:
@@ -125,7 +125,7 @@ def test_a_consumer_gets_what_its_quota_allows_at_once_and_then_waits() -> None:
 
 def test_a_consumer_without_new_records_waits_for_them_however_small_its_quota() -> None:
     async def run() -> None:
-        async with limited(EVERYBODY, consumer_byte_rate=1) as (node, server):
+        async with limited(DEFAULT_USER, consumer_byte_rate=1) as (node, server):
             (partition,) = node.partitions.values()
             client = await KafkaClient.connect(server.port)
             client.send(fetch_request("t", max_wait_ms=60_000), 11)
@@ -141,7 +141,7 @@ def test_a_consumer_without_new_records_waits_for_them_however_small_its_quota()
 
 def test_request_time_delays_the_following_requests() -> None:
     async def run() -> None:
-        async with limited(EVERYBODY, request_percentage=1e-6) as (_, server):
+        async with limited(DEFAULT_USER, request_percentage=1e-6) as (_, server):
             client = await KafkaClient.connect(server.port)
             first = await client.ask(metadata.MetadataRequest(), 9)
             second = await client.ask(metadata.MetadataRequest(), 9)
@@ -158,7 +158,7 @@ def test_request_time_delays_the_following_requests() -> None:
 
 def test_a_response_without_the_field_delays_its_client_as_well() -> None:
     async def run() -> None:
-        async with limited(EVERYBODY, request_percentage=1e-6) as (_, server):
+        async with limited(DEFAULT_USER, request_percentage=1e-6) as (_, server):
             client = await KafkaClient.connect(server.port)
             for _ in range(2):
                 assert (await client.ask(api_versions.ApiVersionsRequest(), 0)).api_keys
@@ -170,7 +170,7 @@ def test_a_response_without_the_field_delays_its_client_as_well() -> None:
 
 def test_a_throttled_connection_leaves_its_memory_to_others() -> None:
     async def run() -> None:
-        async with limited(EVERYBODY, producer_byte_rate=1000) as (_, server):
+        async with limited(DEFAULT_USER, producer_byte_rate=1000) as (_, server):
             client = await KafkaClient.connect(server.port)
             request = produce_request("t", some_batch(bytes(1 << 20)))
             client.send(request, 9)
@@ -187,7 +187,7 @@ def test_a_throttled_connection_leaves_its_memory_to_others() -> None:
 
 def test_requests_of_a_client_that_leaves_without_waiting_count() -> None:
     async def run() -> None:
-        async with limited(EVERYBODY, Windows(), producer_byte_rate=1000) as (node, server):
+        async with limited(DEFAULT_USER, Windows(), producer_byte_rate=1000) as (node, server):
             (partition,) = node.partitions.values()
             client = await KafkaClient.connect(server.port)
             request = produce_request("t", some_batch(), acks=0)
@@ -231,7 +231,7 @@ def test_connections_that_would_wait_too_long_are_closed_late() -> None:
 
 def test_a_server_closes_throttled_connections_at_once() -> None:
     async def run() -> None:
-        async with limited(EVERYBODY, producer_byte_rate=1) as (_, server):
+        async with limited(DEFAULT_USER, producer_byte_rate=1) as (_, server):
             client = await KafkaClient.connect(server.port)
             await client.ask(produce_request("t", some_batch()), 9)
             connection = only(server)
@@ -248,7 +248,7 @@ def test_the_steps_of_a_coroutine_count_and_not_what_it_waits_for(
 ) -> None:
     async def run() -> None:
         node, loop = StubNode(), asyncio.get_running_loop()
-        node.quota_manager.configure({EVERYBODY: {"request_percentage": 1.0}}, ONE_WINDOW)
+        node.quota_manager.configure({DEFAULT_USER: {"request_percentage": 1.0}}, ONE_WINDOW)
         throttle = ConnectionThrottle(node.quota_manager, node.clock, lambda: None)
         throttle._client = ("ann", "app")
         now = 0.0

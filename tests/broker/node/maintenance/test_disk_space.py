@@ -301,7 +301,7 @@ def test_a_broker_starts_on_a_full_disk_serves_reads_and_takes_writes_when_it_is
         async with running_node(disk) as single:
             _, partition = await single.topic("t", retention_ms="-1")
             await produce(partition, (b"k", b"before"))
-        disk.let_go()
+        disk.release_handles()
         for _ in range(3):
             disk.fill()
             async with running_node(disk) as single:
@@ -319,7 +319,7 @@ def test_a_broker_starts_on_a_full_disk_serves_reads_and_takes_writes_when_it_is
                 disk.empty()
                 await single.until(lambda found=found: not found.state.is_paused)
                 await produce(found, (b"k", b"after"))
-            disk.let_go()
+            disk.release_handles()
 
     virtual_time.run(main())
 
@@ -332,11 +332,11 @@ def test_a_broker_starts_on_a_full_disk_that_has_no_ballast() -> None:
         async with running_node(disk) as single:
             _, partition = await single.topic("t", retention_ms="-1")
             await produce(partition, (b"k", b"before"))
-        disk.let_go()
+        disk.release_handles()
         disk.unlink(f"{DATA}/{BALLAST}")
         handle = disk.open(f"{DATA}/raft/state.log")
         disk.preallocate(handle, 0, 1 << 20)  # as a killed process leaves it
-        disk.let_go()
+        disk.release_handles()
         disk.fill()
         async with running_node(disk) as single:
             topic = single.node.context.image.topics["t"]

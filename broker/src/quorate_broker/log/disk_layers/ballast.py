@@ -171,7 +171,7 @@ class BallastDisk(DiskLayer):
                 size *= 2
         return operation()
 
-    def let_go(self) -> None:
+    def release_handles(self) -> None:
         """Closes the ballast file when the data directory is released."""
         with self._guard:
             if self._handle is not None:

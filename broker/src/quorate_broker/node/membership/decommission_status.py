@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate_broker.admin.view import Decommission, Leaving
+from quorate_broker.admin.view import Decommission, RemainingPartition
 from quorate_broker.cluster import reassignment
 from quorate_broker.cluster.image import PartitionInfo, Topic
 from quorate_broker.cluster.records import Member
@@ -37,14 +37,14 @@ def status(parts: BrokerComponents, node_id: int) -> Decommission | None:
     )
 
 
-def _remaining_partitions(parts: BrokerComponents, member: Member) -> Iterator[Leaving]:
+def _remaining_partitions(parts: BrokerComponents, member: Member) -> Iterator[RemainingPartition]:
     members = parts.controller.image.members
     for topic in parts.controller.image.topics.values():
         for info in topic.partitions:
             if member not in info.holders:
                 continue
             local = parts.replica_manager.get(topic.id, info.index)
-            yield Leaving(
+            yield RemainingPartition(
                 namespace=NAMESPACE,
                 topic=topic.name,
                 partition=info.index,

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from quorate_broker.admin.view import Moving
+from quorate_broker.admin.view import PartitionMove
 from quorate_broker.cluster.image import PartitionInfo, Topic
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.peers.peers import PeerLost
@@ -43,7 +43,7 @@ def serve(parts: BrokerComponents, body: bytes) -> bytes:
     return msgspec.msgpack.encode([one.state.size_bytes if one is not None else 0 for one in found])
 
 
-async def list_moves(parts: BrokerComponents, node_id: int | None) -> list[Moving]:
+async def list_moves(parts: BrokerComponents, node_id: int | None) -> list[PartitionMove]:
     """See `admin.moving.View.moving`."""
     chosen = list(_select_partitions(parts, node_id))
     wanted: dict[int, list[str]] = collections.defaultdict(list)
@@ -72,14 +72,14 @@ def _find_source(parts: BrokerComponents, group: str, info: PartitionInfo) -> in
 
 def measure_progress(
     parts: BrokerComponents, topic: Topic, info: PartitionInfo, sizes: Sizes
-) -> Moving:
+) -> PartitionMove:
     """Return the progress of one partition. The partition's size is the size of the leader's
     replica."""
     group = group_name(topic.id, info.index)
     size = sizes.get((_find_source(parts, group, info), group), 0)
     there = [sizes.get((one.node_id, group), 0) for one in info.incoming]
     moved = 0 if info.target is None else min([size, *there])
-    return Moving(
+    return PartitionMove(
         topic=topic.name,
         partition=info.index,
         before=tuple(one.node_id for one in info.voters),

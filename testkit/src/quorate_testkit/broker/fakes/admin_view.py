@@ -28,8 +28,8 @@ from quorate_broker.admin.view import (
     DiskSpace,
     GroupExplanation,
     MaintenanceStatus,
-    Moving,
     Overview,
+    PartitionMove,
     PartitionState,
     SecurityStatus,
 )
@@ -136,7 +136,7 @@ class FakeView:
         self.begun_empty: list[str] = []
         self.findings = Findings("c", (), {}, "", GroupAssessment(Recoverability.WHOLE), (), {})
         self.leaving: dict[int, Decommission | None] = {}
-        self.moves: list[Moving] = []
+        self.moves: list[PartitionMove] = []
         self.commands: list[object] = []
         """The commands that were sent to the metadata leader."""
         self.replies: dict[type, object] = {}
@@ -226,7 +226,7 @@ class FakeView:
     def decommission_status(self, node_id: int) -> Decommission | None:
         return self.leaving[node_id]
 
-    async def moving(self, node_id: int | None = None) -> Sequence[Moving]:
+    async def moving(self, node_id: int | None = None) -> Sequence[PartitionMove]:
         return self.moves
 
     def maintenance_status(self, node_id: int) -> MaintenanceStatus:

@@ -336,7 +336,7 @@ class SimDisk:
     def empty(self) -> None:
         self.foreign_bytes = 0
 
-    def let_go(self) -> None:
+    def release_handles(self) -> None:
         """Releases the handles and locks of a process that has ended. Its writes remain."""
         self._handles.clear()
         self._locks.clear()

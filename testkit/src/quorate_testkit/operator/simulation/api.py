@@ -197,7 +197,7 @@ class Api:
         key = (plural, namespace, name)
         self._cluster.store.expect(key, only.uid, only.version)
         if only.alone:
-            self._cluster.let_go(only.uid)
+            self._cluster.orphan_dependents(only.uid)
         self._cluster.remove("operator", key, now=only.now)
         await self._done()
 

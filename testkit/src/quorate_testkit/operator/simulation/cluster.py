@@ -174,7 +174,7 @@ class Cluster:
         if not pod["metadata"].get("finalizers"):
             self.store.delete(("pods", NAMESPACE, pod["metadata"]["name"]))
 
-    def let_go(self, owner: str) -> None:
+    def orphan_dependents(self, owner: str) -> None:
         """Removes the owner from the owner references of all objects."""
         for key, found in self.store.objects.items():
             owners = found["metadata"].get("ownerReferences") or []

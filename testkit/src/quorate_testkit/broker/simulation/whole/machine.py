@@ -309,7 +309,7 @@ class Machine:
         self.disk.fault = _gone
         loop.abandon()
         self.disk.fault = None
-        self.disk.let_go()
+        self.disk.release_handles()
 
     def stop(self) -> None:
         """Asks the process to stop, as SIGTERM does."""
