@@ -165,4 +165,4 @@ def test_a_record_that_crashes_its_readers_is_named_by_its_offset(readers: Reade
     readers.write("crash", "fine")
     for name in CLIENTS:
         said = readers.finding(name, "record-ends-its-reader")
-        assert "the record at offset 3, or one soon after it" in said
+        assert "The record at offset 3, or one soon after it" in said

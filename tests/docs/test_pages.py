@@ -254,7 +254,7 @@ def test_the_output_shown_for_an_outage_is_current():
     text = pages.path("troubleshoot").read_text(encoding="utf-8")
     pod = "quickstart-broker-1"
     assert blocked.Blocked(blocked.Reason.BROKER_DOWN, pod).sentence in text
-    assert re.findall(r"Ready: NoQuorum: (.+) …", text)[0] in inspect.getsource(conditions)
+    assert re.findall(r"Ready \(NoQuorum\): (.+) …", text)[0] in inspect.getsource(conditions)
 
 
 def test_log_lines_are_explained_as_brokers_write_them():

@@ -132,7 +132,7 @@ def test_a_policy_that_undoes_each_write_is_reported_and_the_write_is_not_repeat
             return stalled
 
         stalled = eventually(reported, deadline_s=60, what="reported")
-        assert "an admission webhook or policy undoes it each time" in stalled["message"]
+        assert "an admission webhook or policy keeps reverting" in stalled["message"]
         assert "ConfigMap policed-config" in stalled["message"]
         assert policed.condition("Reconciling")["status"] == "False"
     eventually(policed.settled, deadline_s=120, what="settled without the policy")

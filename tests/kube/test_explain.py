@@ -36,8 +36,8 @@ def test_a_broker_that_does_not_run_is_explained_while_the_others_serve(
         def explained() -> str:
             """Kubernetes reports that the pod is not ready before it reports why."""
             said = run(three, "kubectl quorate explain quickstart", tmp_path)
-            assert f"waits: BrokerDown: {three.pod_of(down)}" in said, said
-            (line,) = [one for one in said.splitlines() if "waits: BrokerDown" in one]
+            assert f"waiting (BrokerDown): {three.pod_of(down)}" in said, said
+            (line,) = [one for one in said.splitlines() if "waiting (BrokerDown)" in one]
             assert "container broker, image " in line or "kubectl describe pod" in line, line
             return said
 

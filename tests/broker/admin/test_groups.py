@@ -106,20 +106,21 @@ def test_a_slow_handler_is_named_with_its_limit() -> None:
     slow = gone(Reason.POLL_TIMEOUT, 2, timeout_ms=POLL_MS, idle_ms=POLL_MS, is_inferred=True)
     found = explanation(STUCK, history=history(slow))
     assert findings(found)["handler-too-slow"].endswith(
-        "There, a member took longer than max.poll.interval.ms (5 min) once, so its client left "
-        "the group."
+        "A member that was reading from this position took longer than max.poll.interval.ms "
+        "(5 min) and left the group. This has happened once."
     )
     assert "max.poll.records" in advice(found, "handler-too-slow")
     assert findings(found)["poll-timeout"] == (
-        "2 min ago billing-7 on 10.0.3.17 took longer than max.poll.interval.ms (5 min) between "
-        "two polls, and left (its client gives no reason; it had made no progress for 5 min)."
+        "2 min ago, billing-7 on 10.0.3.17 took longer than max.poll.interval.ms (5 min) between "
+        "two polls, and left. The broker infers this cause, because the member had made no "
+        "progress for 5 min and gave no reason for leaving."
     )
 
 
 def test_a_killed_pod_is_named_with_the_time_of_its_last_heartbeat() -> None:
     killed = gone(Reason.SESSION_TIMEOUT, 1, timeout_ms=SESSION_MS, topic="", idle_ms=-1)
     assert findings(explanation(READ, history=history(killed)))["session-timeout"] == (
-        "60 s ago billing-7 on 10.0.3.17 sent no heartbeat for 45 s (session.timeout.ms): its "
+        "60 s ago, billing-7 on 10.0.3.17 sent no heartbeat for 45 s (session.timeout.ms): its "
         "process was killed, hangs, or cannot reach the brokers."
     )
 
@@ -130,10 +131,10 @@ def test_a_record_that_ends_its_readers_is_named_with_how_to_skip_it() -> None:
     ]
     found = explanation(STUCK, history=history(*crashes))
     assert findings(found)["record-ends-its-reader"].endswith(
-        "and 2 members in a row stopped soon after they began to read there: the record at offset "
-        "17, or one soon after it, probably crashes the consumer."
+        "The record at offset 17, or one soon after it, probably crashes the consumer: 2 members "
+        "in a row stopped soon after they began to read at that offset."
     )
-    words = shlex.split(advice(found, "record-ends-its-reader").partition("then: quorate ")[2])
+    words = shlex.split(advice(found, "record-ends-its-reader").partition("then run quorate ")[2])
     command, chosen = parsing.parse(words)
     assert (command, chosen.group) == (grammar.COMMANDS["groups reset"], found.report.group_id)
     assert (chosen.topic, chosen.partition, chosen.to) == (["orders"], [3], ("offset", 18))
@@ -167,7 +168,7 @@ def test_a_group_without_members_says_who_left_last_and_why() -> None:
     found = findings(explanation(stuck, members=[], state="Empty", history=history(last)))
     assert found["no-members"] == "The group has no members, so no records are being consumed."
     assert found["left"] == (
-        "5 h ago billing-7 on 10.0.3.17 left voluntarily (the consumer is being closed)."
+        "5 h ago, billing-7 on 10.0.3.17 left voluntarily (the consumer is being closed)."
     )
 
 

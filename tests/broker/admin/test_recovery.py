@@ -50,7 +50,7 @@ def test_ten_thousand_partitions_fit_a_screen_with_the_worst_topics_first() -> N
     assert len(lines) <= 24
     assert max(map(len, lines)) <= 80
     text = "\n".join(lines)
-    assert "broker 2: named as lost" in text
+    assert "broker 2: declared lost with --lost" in text
     assert "   7000 continue, and may lack the newest acknowledged records" in text
     assert "   1000 have no replica left" in text
     assert "and 991 more topics" in text

@@ -91,7 +91,7 @@ def find(lost: tuple[int, ...] = (), replaced: tuple[int, ...] = ()) -> quorum_l
         ((3,), (), "--lost 2,3"),
         ((), (2,), "--lost 3"),
         ((1, 2, 3), (), "broker 1 is alive"),
-        ((2, 3, 8), (), "not a member of this cluster: 8"),
+        ((2, 3, 8), (), "this cluster has no broker 8"),
     ],
 )
 def test_a_broker_that_is_only_down_has_to_be_declared_lost(

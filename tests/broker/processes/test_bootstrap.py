@@ -98,7 +98,7 @@ def test_two_lost_disks_of_three_make_no_second_cluster(three: Cluster) -> None:
     three.start()
     for node_id in (1, 2):
         eventually(
-            lambda n=node_id: "does not let this broker join" in three.log(n),
+            lambda n=node_id: "the join request to broker" in three.log(n),
             f"{node_id} says why it waits",
         )
     assert three.controller(3) == -1

@@ -117,10 +117,10 @@ def test_status_and_explain_can_print_json(fake):
 
 def test_explain_shows_what_is_blocked_with_the_operators_message(fake):
     said = invoke("explain", "orders")
-    assert f"waits: UnderReplicated: {HELD.sentence}" in said
+    assert f"waiting (UnderReplicated): {HELD.sentence}" in said
     assert "to be restarted: orders-broker-0 (ImageChanged) <- next" in said
     assert "accepted risk: kafka/single/0" in said
-    assert "3 scaling to 5" in said
+    assert "scaling from 3 to 5 brokers" in said
 
 
 def a_pod(name: str, reason: str) -> dict[str, Any]:
@@ -214,7 +214,7 @@ def test_names_are_not_truncated_in_a_pipe_or_a_narrow_terminal(fake, monkeypatc
 def test_the_help_explains_broker_ids_and_the_old_flag_for_them_still_works(fake):
     for command in ("unbind", "logs", "transfer-leader"):
         said = " ".join(invoke(command, "--help").replace("\u2502", " ").split())
-        assert "the number of its pod plus one: 2 is orders-broker-1" in said
+        assert "the number of its pod plus one: broker 2 runs in orders-broker-1" in said
     for flag in ("--node", "--broker"):
         invoke("logs", "orders", flag, "3")
         assert "logs orders-broker-2" in fake.asked[-1]
@@ -248,7 +248,7 @@ def test_certificates_are_renewed_by_an_annotation(fake):
         invoke("renew-certificates", "orders")
     spec = {**CLUSTER.get("spec", {}), "tls": {"enabled": True}}
     fake.answers["get brokerclusters.quorate.dev orders"] = json.dumps(CLUSTER | {"spec": spec})
-    assert "issues new certificates" in invoke("renew-certificates", "orders")
+    assert "will issue new certificates" in invoke("renew-certificates", "orders")
     assert " quorate.dev/renew-certificates=20" in fake.asked[-1]
     assert "step by step" in invoke("renew-certificates", "orders", "--ca")
     assert " quorate.dev/renew-ca=20" in fake.asked[-1]
@@ -426,7 +426,7 @@ def test_transfer_leader_asks_the_leader_in_the_status_first(fake):
 
 
 def test_rebalance_calls_the_admin_api_of_the_leader(fake):
-    assert "the brokers move replicas" in invoke("rebalance", "orders")
+    assert "replicas will move" in invoke("rebalance", "orders")
     assert (
         "--namespace=shop port-forward --address=127.0.0.1 pod/orders-broker-1 :9644"
         " POST /v1/partitions/rebalance"

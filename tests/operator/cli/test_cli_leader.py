@@ -91,9 +91,9 @@ def test_the_command_fails_after_the_stated_time_with_the_last_reason(clock: Clo
     with pytest.raises(CommandFailed) as failed:
         call_leader(kubectl(cluster(2)), "orders", call)
     assert str(failed.value) == (
-        "orders: no broker could do this within 60 s."
-        " The last error, from orders-broker-1: broker 2 is still starting\n"
-        "For the state of the cluster: kubectl quorate explain orders"
+        "orders: no broker could handle the request within 60 s."
+        " The last error came from orders-broker-1: broker 2 is still starting\n"
+        "To see the state of the cluster, run kubectl quorate explain orders"
     )
     assert clock.now_s == leader.WAIT_S
 

@@ -159,7 +159,7 @@ class _Handlers:
         sent = {_name(key): value for key, value in (asked.upsert or {}).items()}
         if len(sent) < len(asked.upsert or ()):
             twice = {
-                key: f"is given by two names: {names[_name(key)]} is the same setting"
+                key: f"is given twice, because {names[_name(key)]} is the same setting"
                 for key in asked.upsert or ()
                 if names[_name(key)] != key
             }

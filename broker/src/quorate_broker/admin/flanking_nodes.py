@@ -124,5 +124,7 @@ def _flanking_id(request: Request) -> int:
     node_id: int = request.path_params["id"]
     if node_id < flanking_registry.FIRST_ID:
         first = flanking_registry.FIRST_ID
-        raise HTTPException(400, f"flanking nodes have ids from {first} on, not {node_id}")
+        raise HTTPException(
+            400, f"the id of a flanking node must be at least {first}, not {node_id}"
+        )
     return node_id

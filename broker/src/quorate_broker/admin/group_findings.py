@@ -79,7 +79,7 @@ def plain(text: str) -> str:
 
 
 def _name(client_id: str, client_host: str, instance_id: str | None) -> str:
-    known = plain(instance_id or client_id) or "without a client id"
+    known = plain(instance_id or client_id) or "(no client id)"
     return f"{known} on {plain(client_host.removeprefix('/')) or 'an unknown host'}"
 
 
@@ -212,8 +212,9 @@ def _explain_by_history(found: GroupExplanation, one: PartitionLag, head: str) -
         times = {1: "once", 2: "twice"}.get(len(slow), f"{len(slow)} times")
         return Finding(
             "handler-too-slow",
-            f"{head}. There, a member took longer than max.poll.interval.ms "
-            f"({span(slow[-1].timeout_ms)}) {times}, so its client left the group.",
+            f"{head}. A member that was reading from this position took longer than "
+            f"max.poll.interval.ms ({span(slow[-1].timeout_ms)}) and left the group. This has "
+            f"happened {times}.",
             "Find out what the handler waits for. If it just needs more time, raise "
             "max.poll.interval.ms or lower max.poll.records.",
         )
@@ -226,10 +227,10 @@ def _blame_record(found: GroupExplanation, one: PartitionLag, head: str, count: 
     group = shlex.quote(plain(found.report.group_id))
     return Finding(
         "record-ends-its-reader",
-        f"{head}, and {count} members in a row stopped soon after they began to read there: the "
-        f"record at offset {next_offset}, or one soon after it, probably crashes the consumer.",
+        f"{head}. The record at offset {next_offset}, or one soon after it, probably crashes the "
+        f"consumer: {count} members in a row stopped soon after they began to read at that offset.",
         "Look at the last lines of the application's log. To skip the record, stop all members, "
-        f"then: quorate groups reset --topic={plain(one.topic)} --partition={one.partition} "
+        f"then run quorate groups reset --topic={plain(one.topic)} --partition={one.partition} "
         f"--to={next_offset + 1} -- {group}",
     )
 
@@ -249,7 +250,8 @@ def _explain_owner(found: GroupExplanation, head: str, owner: MemberReport | Non
         return Finding(
             "nobody-reads",
             f"{head}. No member has this partition.",
-            "Do the members subscribe to this topic? During a rebalance this is normal.",
+            "This is normal during a rebalance. Otherwise, check that the members subscribe to "
+            "this topic.",
         )
     beats = ""
     if owner.heartbeat_ms >= 0:
@@ -257,7 +259,7 @@ def _explain_owner(found: GroupExplanation, head: str, owner: MemberReport | Non
     return Finding(
         "member-commits-nothing",
         f"{head}. {_member(owner)} owns the partition{beats}, but commits nothing new.",
-        "Its handler is slow, hangs or fails repeatedly, or it does not commit: check its log, "
+        "The consumer is slow, hangs, fails repeatedly, or never commits offsets. Check its log "
         "and what its threads are doing.",
     )
 
@@ -280,8 +282,8 @@ def _losses(found: GroupExplanation) -> Iterator[Finding]:
         elif one.is_known and one.offset > one.high_watermark >= 0:
             yield Finding(
                 "offset-behind-end",
-                f"The group has committed offset {one.offset} of {where}, which ends at "
-                f"{one.high_watermark}.",
+                f"The group has committed offset {one.offset} of {where}, but the partition "
+                f"ends at {one.high_watermark}.",
                 "Reset its offsets with the command quorate groups reset.",
             )
     yield from _explain_expiry(found)
@@ -296,8 +298,8 @@ def _explain_expiry(found: GroupExplanation) -> Iterator[Finding]:
         when = f"in {span(left_ms)}" if left_ms > 0 else "now"
         yield Finding(
             "unread-expire-soon" if left_ms < EXPIRES_SOON_MS else "unread-expire",
-            f"Retention begins to delete unread records {when}, in {plain(first.topic)}-"
-            f"{first.partition} (retention.ms).",
+            f"Retention begins to delete unread records of {plain(first.topic)}-"
+            f"{first.partition} {when} (retention.ms).",
             "Raise retention.ms of the topic until the group has caught up."
             if left_ms < EXPIRES_SOON_MS
             else "",
@@ -323,7 +325,7 @@ def _departures(found: GroupExplanation) -> Iterator[Finding]:
         name = _name(one.client_id, one.client_host, one.instance_id)
         yield Finding(
             one.reason.value.replace("_", "-"),
-            f"{span(found.now_ms - one.at_ms)} ago {name} {describe_departure(one)}.",
+            f"{span(found.now_ms - one.at_ms)} ago, {name} {describe_departure(one)}.",
         )
     yield from _explain_repeated_fencing(lately)
 
@@ -336,8 +338,8 @@ def describe_departure(one: Departure) -> str:
             text = f"took longer than max.poll.interval.ms ({limit}) between two polls, and left"
             if one.is_inferred:
                 text += (
-                    " (its client gives no reason; it had made no progress for "
-                    f"{span(one.idle_ms)})"
+                    ". The broker infers this cause, because the member had made no progress for "
+                    f"{span(one.idle_ms)} and gave no reason for leaving"
                 )
             return text
         case Reason.SESSION_TIMEOUT:
@@ -359,7 +361,7 @@ def describe_departure(one: Departure) -> str:
             return "left for a reason that this version does not know"
         case _:
             said = plain(one.client_reason).rstrip(".")
-            return f"left voluntarily ({said or 'its client gives no reason'})"
+            return f"left voluntarily ({said or 'no reason given'})"
 
 
 def _explain_repeated_fencing(lately: Iterable[Departure]) -> Iterator[Finding]:
@@ -369,7 +371,7 @@ def _explain_repeated_fencing(lately: Iterable[Departure]) -> Iterator[Finding]:
             yield Finding(
                 "instance-id-shared",
                 f"{count} processes in a row have joined as {plain(instance_id or '')}.",
-                "Two processes probably share this group.instance.id: give each its own.",
+                "Two processes probably share this group.instance.id: give each a unique ID.",
             )
 
 
@@ -384,14 +386,14 @@ def _explain_missing_information(found: GroupExplanation) -> Iterator[Finding]:
             "partitions-unavailable",
             f"{_count(len(unknown), 'partition')} cannot be read now, because no leader responds: "
             f"{names}{', …' if len(unknown) > 3 else ''}.",
-            "Check the cluster: kubectl quorate status.",
+            "Check the cluster with kubectl quorate status.",
         )
     history, taken_over_ms = found.report.history, found.report.coordinator_since_ms
     if history.is_partial:
         yield Finding(
             "history-incomplete",
             f"Members that left more than {span(found.now_ms - history.since_ms)} ago are not "
-            "known: older versions did not keep them.",
+            "known, because older broker versions did not record departures.",
         )
     elif 0 < history.since_ms < taken_over_ms and found.now_ms - taken_over_ms < RECENT_WINDOW_MS:
         yield Finding(

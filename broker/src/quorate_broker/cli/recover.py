@@ -32,7 +32,7 @@ PAUSE_S: Final = 1.0
 TOPICS_SHOWN: Final = 10
 DISKS: Final = {
     "alive": "survives",
-    "lost": "named as lost",
+    "lost": "declared lost with --lost",
     "replaced": "lost; running with an empty disk and waiting to join",
     "given-up": "retired by an earlier recovery",
     "down": "does not respond",
@@ -183,7 +183,7 @@ def summary(found: Json) -> Iterator[str]:
     yield f"  cluster metadata: {_sentence(metadata)}"
     counts = found["summary"]
     yield ""
-    yield f"{counts['whole']:>7} partitions have a majority and need nothing"
+    yield f"{counts['whole']:>7} partitions have a majority and need no recovery"
     yield f"{counts['complete']:>7} continue with every acknowledged record"
     yield f"{counts['incomplete']:>7} continue, and may lack the newest acknowledged records"
     yield f"{counts['lost']:>7} have no replica left"

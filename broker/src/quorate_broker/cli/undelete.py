@@ -79,7 +79,7 @@ def restore(
         restored = post(shared.restore_path(topic_id, new_name))
     except UnreachableError as error:
         again = (
-            f"the topic may have been restored; to be sure, run: {program} topics undelete "
+            f"the topic may have been restored; to be sure, run {program} topics undelete "
             f"{topic_id}"
         )
         raise UnreachableError(f"{error}\n{again}") from error

@@ -138,7 +138,9 @@ def alter(
 ) -> tuple[list[records.MetadataRecord], commands.CredentialResults]:
     """Set and delete credentials. The reply has one result per change, in order."""
     if len(command.changes) > MAX_CHANGES:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"more than {MAX_CHANGES} changes")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, f"the request has more than {MAX_CHANGES} changes"
+        )
     written: list[records.MetadataRecord] = []
     results = []
     for change in command.changes:
@@ -191,7 +193,7 @@ def _check(present: Credentials, change: records.CredentialRecord, more: int) ->
     elif not 1 <= len(change.salt) <= verifiers.MAX_SALT:
         problem = f"The salt must have 1 to {verifiers.MAX_SALT} bytes"
     elif {len(change.stored_key), len(change.server_key)} != {mechanism.key_bytes}:
-        problem = f"The keys of {mechanism.sasl_name} have {mechanism.key_bytes} bytes"
+        problem = f"The keys of {mechanism.sasl_name} must have {mechanism.key_bytes} bytes"
     if problem:
         raise KafkaError(ErrorCode.UNACCEPTABLE_CREDENTIAL, problem)
     if len(present) + more >= MAX_CREDENTIALS:

@@ -153,7 +153,7 @@ def _from_copy(me: SeedState, found: Genesis, others: Sequence[SeedState]) -> St
     if formed:
         return RequestJoin(found, formed)
     return Wait(
-        "this data directory is a copy, and may be older than what this broker has acknowledged; "
+        "this data directory is a copy, and may lack data that this broker has acknowledged; "
         f"waiting for a response from one of brokers {sorted(originals)}"
     )
 

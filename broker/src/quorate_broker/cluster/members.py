@@ -218,7 +218,7 @@ def maintain(image: Image, command: commands.MaintainBroker) -> Decision:
         other = min(image.maintenance)
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
-            f"broker {other} is in maintenance mode, and only one broker at a time can be: end "
+            f"broker {other} is in maintenance mode, which is limited to one broker at a time: end "
             f"its maintenance first (DELETE /v1/brokers/{other}/maintenance)",
         )
     draining = node_id in image.draining

@@ -233,13 +233,11 @@ def refusal_reason(
     """
     unknown = sorted(set(lost) - found.keys())
     if unknown:
-        return (
-            f"not a member of this cluster: {_ids(unknown)}; its members are brokers {_ids(found)}"
-        )
+        return f"this cluster has no broker {_ids(unknown)} (its members are brokers {_ids(found)})"
     before = set(image.retired.values())
     living = [i for i in sorted(lost) if found[i] is DiskState.ALIVE and i not in before]
     if living:
-        return f"broker {_ids(living)} is alive and named as lost: stop it first, or do not name it"
+        return f"broker {_ids(living)} is alive: stop it first, or remove it from --lost"
     down = [i for i, standing in found.items() if standing is DiskState.DOWN]
     if not down:
         return ""
@@ -247,12 +245,12 @@ def refusal_reason(
     named = ",".join(map(str, sorted({*lost, *down})))
     if len(down) == 1:
         return (
-            f"broker {down[0]} does not answer{said}, and may have data that is missing here: "
-            f"start it. Only if its disk is permanently lost, name it: --lost {named}"
+            f"broker {down[0]} does not answer{said}, and may have data that the other brokers "
+            f"lack. Start it. If its disk is permanently lost, use --lost {named} instead"
         )
     return (
-        f"brokers {_ids(down)} do not answer{said}, and may have data that is missing here: start "
-        f"them. Only if their disks are permanently lost, name them: --lost {named}"
+        f"brokers {_ids(down)} do not answer{said}, and may have data that the other brokers "
+        f"lack. Start them. If their disks are permanently lost, use --lost {named} instead"
     )
 
 

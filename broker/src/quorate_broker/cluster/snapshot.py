@@ -96,5 +96,7 @@ def decode(content: bytes) -> State:
     except msgspec.MsgspecError as error:
         raise ValueError(f"not a snapshot of the metadata: {error}") from error
     if state.format != FORMAT:
-        raise ValueError(f"a snapshot of format {state.format}; this version reads {FORMAT}")
+        raise ValueError(
+            f"the snapshot has format {state.format}, but this version reads format {FORMAT}"
+        )
     return state

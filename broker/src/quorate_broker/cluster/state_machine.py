@@ -226,6 +226,7 @@ def require(image: Image, level: int) -> None:
     if image.feature_level < level:
         raise KafkaError(
             ErrorCode.UNSUPPORTED_VERSION,
-            f"the cluster is at feature level {image.feature_level}, and this needs {level}: the "
-            "level can be raised when every broker runs a version that supports it",
+            f"the cluster is at feature level {image.feature_level}, but this request needs "
+            f"level {level}. The level can be raised when every broker runs a version that "
+            "supports it",
         )

@@ -264,7 +264,7 @@ def _begin(disk: Disk, path: str, node: NodeFile) -> NodeFile:
     for name in (_GROUPS, "raft"):
         if disk.exists(f"{path}/{name}") and disk.listdir(f"{path}/{name}"):
             raise DataDirError(
-                f"{path} holds data but no {_NODE}: its owner is unknown, so it is not used; "
+                f"{path} holds data but no {_NODE}, so the node that owns the data is unknown; "
                 f"restore {_NODE}, or start this node with an empty directory"
             )
     return _write(disk, path, node)
@@ -317,8 +317,8 @@ def _without_votes(disk: Disk, path: str, node: NodeFile, incarnation: str) -> N
     """
     if disk.listdir(f"{path}/{_GROUPS}"):
         raise DataDirError(
-            f"{path} holds groups but no {JOURNAL}: its votes are lost, so it cannot take part in "
-            "elections; start this node with an empty directory"
+            f"{path} holds replicas but no {JOURNAL}. This node's votes are lost, so it cannot "
+            "take part in elections; start this node with an empty directory"
         )
     if node.phase != _FORMED_PHASE and not _is_copy(disk, path, node):
         return node

@@ -450,7 +450,7 @@ class Node:
         self._loop.call_soon_threadsafe(self._fail, "a sync of the logs", error)
 
     def _fail(self, what: str, error: Exception) -> None:
-        log.error("Broker stops: %s failed: %s", what, error)
+        log.error("Broker stops because %s failed: %s", what, error)
         self.failure = error
         self._stop.set()
 

@@ -56,7 +56,7 @@ def log_change(client: Client, what: str) -> None:
 
 def log_authorizer(mode: str, super_users: str) -> None:
     """Log a change of the authorizer's settings."""
-    log.info("the authorizer's mode is %s now, the super users are %r", mode, super_users)
+    log.info("the authorizer's mode is %s now, and the super users are %r", mode, super_users)
 
 
 def quote(text: str) -> str:

@@ -100,11 +100,16 @@ def read_token(text: str, rules: TokenRules, now_ms: int) -> UnverifiedToken:
     if not isinstance(claims, dict):
         raise AuthenticationFailed("the token is not a signed JWT")
     if claims.get("iss") != rules.issuer:
-        raise _refused(f"its issuer (iss) is {_show(claims.get('iss'))}")
+        raise _refused(
+            f"its issuer (iss) is {_show(claims.get('iss'))}, which is not the expected issuer"
+        )
     audiences = claims.get(rules.audience_claim)
     named = audiences if isinstance(audiences, list) else [audiences]
     if not any(each in named for each in rules.audiences):
-        raise _refused(f"its audience ({rules.audience_claim}) is {_show(audiences)}")
+        raise _refused(
+            f"its audience ({rules.audience_claim}) is {_show(audiences)},"
+            " which is not an expected audience"
+        )
     expires_s = _read_time(claims, "exp") + rules.clock_skew_s
     if now_ms >= expires_s * 1000:
         raise _refused("it has expired")
@@ -119,7 +124,7 @@ def read_token(text: str, rules: TokenRules, now_ms: int) -> UnverifiedToken:
     header = found["header"]
     algorithm = header.get("alg")
     if not isinstance(algorithm, str):
-        raise _refused(f"its algorithm (alg) is {_show(algorithm)}")
+        raise _refused(f"its algorithm (alg) is {_show(algorithm)}, which is not a string")
     return UnverifiedToken(text, header.get("kid"), algorithm, identity)
 
 
@@ -128,7 +133,7 @@ def _read_time(claims: dict[str, Any], name: str) -> float:
     value = claims.get(name)
     if isinstance(value, int | float) and 0 <= value <= MAX_TIME_S:
         return float(value)
-    raise _refused(f"its time {name} is {_show(value)}")
+    raise _refused(f"its claim {name!r} is {_show(value)}, which is not a valid timestamp")
 
 
 def _refused(reason: str) -> AuthenticationFailed:

@@ -117,7 +117,9 @@ class ScramServer:
 
 def _decode(message: bytes) -> str:
     if len(message) > MAX_MESSAGE:
-        raise AuthenticationFailed(f"a message of {len(message)} bytes; the limit is {MAX_MESSAGE}")
+        raise AuthenticationFailed(
+            f"the SCRAM message has {len(message)} bytes; the limit is {MAX_MESSAGE}"
+        )
     try:
         return message.decode()
     except UnicodeDecodeError:

@@ -73,7 +73,8 @@ def find_name_problem(user: str) -> str:
     if _ESCAPED & set(user) or user != user.strip() or not user.isprintable():
         signs = " ".join(sorted(_ESCAPED))
         return (
-            f"the user name in a certificate cannot contain {signs}, or begin or end with a space"
+            "the user name in a certificate cannot begin or end with a space, and cannot contain"
+            f" unprintable or special characters ({signs})"
         )
     return ""
 

@@ -58,7 +58,7 @@ APP: Final = typer.Typer(
 )
 
 
-IDS: Final = "A broker's id is the number of its pod plus one: 2 is orders-broker-1."
+IDS: Final = "A broker's id is the number of its pod plus one: broker 2 runs in orders-broker-1."
 PIPE_COLUMNS: Final = 4096
 STARTED_CONDITIONS: Final = (("Reconciling", "True"), ("UpToDate", "False"))
 START_POLL_INTERVAL_S: Final = 0.25
@@ -236,8 +236,8 @@ def topics(  # noqa: PLR0913 - one parameter per command-line option
 ) -> None:
     """List topics, and how many of their partitions lack a leader or in-sync replicas.
 
-    `topics undelete NAME` restores a deleted topic, with its records, settings and the positions
-    of its consumer groups. If its name is in use, the topic is restored as NAME-restored.
+    `topics undelete NAME` restores a deleted topic, with its records, settings and committed
+    offsets. If its name is in use, the topic is restored as NAME-restored.
     """
     kubectl = Kubectl(namespace, context)
     if topic:
@@ -282,11 +282,11 @@ def roll(
     kubectl = Kubectl(namespace, context)
     kubectl.annotate(name, RESTART_ANNOTATION, stamp(SystemClock().now()))
     if _wait_for_restart(kubectl, name):
-        typer.echo(f"{name}: the operator restarts the brokers one by one")
+        typer.echo(f"{name}: the operator is restarting the brokers one by one")
     else:
         typer.echo(
             f"{name}: the restart is requested, but the operator has not begun it."
-            f" For the reason: kubectl quorate explain {name}"
+            f" To find out why, run kubectl quorate explain {name}"
         )
 
 
@@ -322,11 +322,11 @@ def unbind(
     namespace: Namespace = "",
     context: Context = "",
 ) -> None:
-    """Replace the volume that keeps a broker from running with an empty one.
+    """Give a broker an empty volume if the broker cannot run where its current volume is.
 
-    The other brokers then copy the data to it. The operator only does so while no Kubernetes node
-    can run the broker (VolumeStuck), and once all data of the volume is in sync on other brokers.
-    The permission ends when the broker is ready.
+    The other brokers then copy the data to the new volume. The operator replaces the volume only
+    while no Kubernetes node can run the broker (VolumeStuck), and only if other brokers have
+    in-sync replicas of all its data. Your approval expires when the broker is ready.
     """
     kubectl = Kubectl(namespace, context)
     claims = kubectl.listed("persistentvolumeclaims", name)
@@ -355,14 +355,14 @@ def hibernate(name: Name, namespace: Namespace = "", context: Context = "") -> N
         (name, namespace, context),
         "hibernate",
         True,
-        "the operator stops the pods and keeps the volumes",
+        "the operator will stop the pods and keep the volumes",
     )
 
 
 @APP.command(epilog="Example: kubectl quorate wake orders")
 def wake(name: Name, namespace: Namespace = "", context: Context = "") -> None:
     """End the hibernation: start the pods again."""
-    _set((name, namespace, context), "hibernate", False, "the operator starts the pods again")
+    _set((name, namespace, context), "hibernate", False, "the operator will start the pods again")
 
 
 @APP.command("pause", epilog="Example: kubectl quorate pause orders")
@@ -372,14 +372,14 @@ def pause_command(name: Name, namespace: Namespace = "", context: Context = "") 
         (name, namespace, context),
         "paused",
         True,
-        f"the operator changes nothing until kubectl quorate resume {name}",
+        f"the operator will change nothing until you run kubectl quorate resume {name}",
     )
 
 
 @APP.command(epilog="Example: kubectl quorate resume orders")
 def resume(name: Name, namespace: Namespace = "", context: Context = "") -> None:
     """End the pause: apply changes again."""
-    _set((name, namespace, context), "paused", False, "the operator applies changes again")
+    _set((name, namespace, context), "paused", False, "the operator will apply changes again")
 
 
 @APP.command("transfer-leader", epilog="Example: kubectl quorate transfer-leader orders --to 2")
@@ -418,16 +418,16 @@ def _find_node(cluster: dict[str, Any], node_id: int, role: str = "") -> dict[st
 
 @APP.command(epilog="Example: kubectl quorate rebalance orders")
 def rebalance(name: Name, namespace: Namespace = "", context: Context = "") -> None:
-    """Move replicas to brokers that have less than their share of them.
+    """Move replicas to brokers that have fewer than their share.
 
-    New brokers receive theirs without this command.
+    New brokers receive replicas without this command.
     """
     kubectl = Kubectl(namespace, context)
     path = "/v1/partitions/rebalance"
     call_leader(kubectl, name, lambda where, pod: kubectl.admin_post(where, pod, path))
     typer.echo(
-        f"{name}: the brokers move replicas to brokers with fewer than their share. For the "
-        f"progress: kubectl quorate status {name}"
+        f"{name}: replicas will move to brokers that have fewer than their share. To see the "
+        f"progress, run kubectl quorate status {name}"
     )
 
 
@@ -486,7 +486,7 @@ def bundle_command(
     namespace: Namespace = "",
     context: Context = "",
 ) -> None:
-    """Collect objects, events, logs and reports of the brokers in one file, without Secrets."""
+    """Collect objects, events, logs and the brokers' reports in one file, without Secrets."""
     target = file if file != Path() else Path(f"{name}-bundle.tar.gz")
     with tarfile.open(target, "w:gz") as archive:
         for path, content in bundle.collect(Kubectl(namespace, context), name):

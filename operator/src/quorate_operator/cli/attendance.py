@@ -94,8 +94,8 @@ def _describe_lease(lease: Json, since: datetime.datetime) -> str:
     namespace, name = lease["metadata"]["namespace"], lease["metadata"]["name"]
     return (
         f"No operator has run since {since:%Y-%m-%d %H:%M:%S} UTC: its lease {namespace}/{name}"
-        f" has not been renewed. {IMPACT} To find the cause: kubectl get deployments,pods,events"
-        f" --namespace {namespace}"
+        f" has not been renewed. {IMPACT} To find the cause, run kubectl get"
+        f" deployments,pods,events --namespace {namespace}"
     )
 
 
@@ -105,6 +105,6 @@ def _describe_cluster(cluster: Json, now: datetime.datetime, idle_s: float) -> s
     return (
         f"No operator has managed this cluster since {since:%Y-%m-%d %H:%M:%S} UTC. {IMPACT} "
         f"Either no operator is running, or its watchNamespaces do not include {namespace}, or it "
-        "cannot reach port 9644 of the brokers. To find the cause: kubectl get deployments "
+        "cannot reach port 9644 of the brokers. To find the cause, run kubectl get deployments "
         "--all-namespaces --selector app.kubernetes.io/name=quorate-operator"
     )

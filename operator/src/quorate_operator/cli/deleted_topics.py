@@ -60,6 +60,6 @@ def _find_id(found: list[Json], topic: str) -> str:
         return shared.find_deleted_id(found, topic)
     except LookupError as error:
         raise CommandFailed(
-            f"{error}. To list the topics that can be restored: kubectl quorate topics CLUSTER"
+            f"{error}. To list the topics that can be restored, run kubectl quorate topics CLUSTER"
             " --deleted"
         ) from None

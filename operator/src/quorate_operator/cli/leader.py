@@ -39,8 +39,9 @@ def call_leader(kubectl: Kubectl, name: str, call: Callable[[str, str], T]) -> T
         except BrokerUnavailable as error:
             if clock.monotonic() >= ends_s:
                 raise CommandFailed(
-                    f"{name}: no broker could do this within {WAIT_S:.0f} s. The last error, from "
-                    f"{pod}: {error}\nFor the state of the cluster: kubectl quorate explain {name}"
+                    f"{name}: no broker could handle the request within {WAIT_S:.0f} s. The last "
+                    f"error came from {pod}: {error}\n"
+                    f"To see the state of the cluster, run kubectl quorate explain {name}"
                 ) from error
             if not is_announced:
                 is_announced = True
@@ -62,12 +63,12 @@ def require_brokers(cluster: Json, name: str) -> list[str]:
     pods = _sort_brokers(cluster)
     if cluster.get("spec", {}).get("hibernate"):
         raise CommandFailed(
-            f"{name}: the cluster is hibernating. To start it: kubectl quorate wake {name}"
+            f"{name}: the cluster is hibernating. To start it, run kubectl quorate wake {name}"
         )
     if not pods:
         raise CommandFailed(
             f"{name}: the cluster has no brokers yet."
-            f" For the reason: kubectl quorate explain {name}"
+            f" To find out why, run kubectl quorate explain {name}"
         )
     return pods
 

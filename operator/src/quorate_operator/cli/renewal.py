@@ -28,12 +28,14 @@ def renew_certificates(
     cluster = kubectl.cluster(name)
     tls = cluster.get("spec", {}).get("tls") or {}
     if not tls.get("enabled"):
-        raise CommandFailed(f"{name}: spec.tls.enabled is not true: it has no certificates")
+        raise CommandFailed(
+            f"{name}: the cluster has no certificates, because spec.tls.enabled is not true"
+        )
     annotation = RENEW_CA_ANNOTATION if ca else RENEW_ANNOTATION
     # The operator accepts a request to replace a lost CA only if the request is not older than the
     # loss. Use the later of the two times, in case this machine's clock is slow.
     conditions = (cluster.get("status") or {}).get("conditions") or []
     lost = [one["lastTransitionTime"] for one in conditions if one.get("reason") == "CALost"]
     kubectl.annotate(name, annotation, max([stamp(SystemClock().now()), *lost]))
-    what = "replaces the CAs step by step" if ca else "issues new certificates"
+    what = "will replace the CAs step by step" if ca else "will issue new certificates"
     typer.echo(f"{name}: the operator {what}. Condition CertificatesReady shows its progress")

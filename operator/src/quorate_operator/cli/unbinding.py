@@ -40,7 +40,7 @@ def claim(cluster: Json, claims: Iterable[Json], node: int) -> tuple[str, str]:
         raise CommandFailed(
             f"{name}: volume {found} is kept, since broker {node} is not reported as VolumeStuck"
             + (f" ({others})" if others else "")
-            + ". It is reported once its pod has been unschedulable for a minute."
-            + f" For the present state: kubectl quorate explain {name}"
+            + ". A broker is reported as stuck once its pod has been unschedulable for a minute."
+            + f" To see the current state, run kubectl quorate explain {name}"
         )
     return found, uids[found]

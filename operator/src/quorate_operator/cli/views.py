@@ -184,7 +184,7 @@ def explanation_text(name: str, found: Json) -> RenderableType:
         lines.append(Text(f"  {found['operator']}", "red"))
     lines.append(Text(found["doing"]))
     lines += [
-        Text(f"  {one['condition']}: {one['reason']}: {one['message']}", "yellow")
+        Text(f"  {one['condition']} ({one['reason']}): {one['message']}", "yellow")
         for one in found["because"]
         if one["message"] not in (found["doing"], found["needs a person"])
     ]
@@ -198,12 +198,15 @@ def explanation_text(name: str, found: Json) -> RenderableType:
             turn = " <- next" if one["pod"] == rollout.get("current") else ""
             lines.append(Text(f"  to be restarted: {one['pod']} ({one['reason']}){turn}"))
         lines += [
-            Text(f"  accepted risk: {risk} has one replica and is unavailable meanwhile", "yellow")
+            Text(
+                f"  accepted risk: {risk} has one replica and is unavailable during the restart",
+                "yellow",
+            )
             for risk in rollout.get("acceptedRisks", [])
         ]
     size = found["size"]
     if size["now"] not in (None, size["wanted"]):
-        lines.append(Text(f"  brokers: {size['now']} scaling to {size['wanted']}"))
+        lines.append(Text(f"  scaling from {size['now']} to {size['wanted']} brokers"))
     waits = " ".join(one["message"] for one in found["waits"])
     lines += [
         Text(f"  pod {name} does not run: {why}", "yellow")
@@ -211,7 +214,7 @@ def explanation_text(name: str, found: Json) -> RenderableType:
         if name not in waits or why not in waits
     ]
     for one in found["waits"]:
-        lines.append(Text(f"  waits: {one['reason']}: {one['message']}", "yellow"))
+        lines.append(Text(f"  waiting ({one['reason']}): {one['message']}", "yellow"))
     if found["needs a person"]:
         lines.append(Text(f"  action required: {found['needs a person']}", "red"))
     if found["allowed"]:

@@ -96,7 +96,7 @@ class ReduceVolumeRequest:
     size: str
 
     def __str__(self) -> str:
-        return f"reduce the request of volume {self.name} to {self.size}, since it was never larger"
+        return f"reduce the request of volume {self.name} to {self.size} to cancel its expansion"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -78,13 +78,13 @@ NEEDS_MANUAL_ACTION: Final = frozenset(
 
 
 MESSAGES: Final = {
-    Reason.BROKER_DOWN: "{} is not ready: no other broker is restarted until it is",
+    Reason.BROKER_DOWN: "{} is not ready, so the operator restarts no other broker",
     Reason.NO_LEADER: "the cluster has no leader",
     Reason.LEADERLESS: "partition {} has no leader",
     Reason.UNDER_REPLICATED: "partition {} has an out-of-sync replica",
     Reason.UNANSWERED: "cluster leader {} did not answer the safety check that precedes a restart"
     " or removal",
-    Reason.APPROVAL: "revision {} is not approved yet: kubectl quorate approve",
+    Reason.APPROVAL: "revision {} is not approved yet: run kubectl quorate approve",
     Reason.WINDOW: "no maintenance window is open ({})",
     Reason.NOT_FORMED: "the brokers have not formed a cluster yet",
     Reason.DRAINING: "the replicas of {} are being moved to other brokers",
@@ -95,8 +95,8 @@ MESSAGES: Final = {
     Reason.NOT_SHARED: "settings can only be changed once the cluster metadata has feature level"
     " 3; until then the brokers use the settings in their configuration files",
     Reason.VERSION_TOO_OLD: "image {} is too old to read the cluster metadata",
-    Reason.IMAGE_FAILED: "no broker could run image {}, so the brokers stay on the previous one:"
-    " set another version, or retry with kubectl quorate roll",
+    Reason.IMAGE_FAILED: "no broker could run image {}, so the brokers stay on the previous"
+    " image. Set another version, or retry with kubectl quorate roll",
     Reason.LEVEL_PASSED: "metadataVersion {} has no effect: the cluster metadata has a higher"
     " feature level, which cannot be lowered. Remove metadataVersion, or set it to that level or"
     " higher",
@@ -108,23 +108,23 @@ MESSAGES: Final = {
     " resolve what the scheduler reports",
     Reason.HELD: "{} cannot be deleted, so its volume is kept. The deletion waits until its"
     " finalizers are removed",
-    Reason.DISK_FULL: "the disk of {} is full: it rejects produce requests until space is freed."
-    " Increase storage.size, which takes seconds, or reduce the retention of topics",
-    Reason.DISKS_LOST: "all disks of cluster {} are lost: the brokers have empty disks, which can"
+    Reason.DISK_FULL: "the disk of {} is full, so produce requests are rejected until space is"
+    " freed. Increase storage.size, which takes seconds, or reduce the retention of topics",
+    Reason.DISKS_LOST: "all disks of cluster {} are lost, and brokers with empty disks can"
     " only join a running cluster. Restore the old volumes, or delete the BrokerCluster and"
     " create it again to start without data",
-    Reason.MAJORITY_LOST: "most disks of cluster {} are lost: their brokers have empty disks,"
-    " which can only join once there is a leader. Restore the old volumes, or continue with the"
-    " remaining disks: kubectl quorate recover lists what may be missing, and asks for"
-    " confirmation",
-    Reason.ONLY_COPY: "partition {} has no other replica: it would be lost with the volume",
-    Reason.NO_MAJORITY: "partition {} has two replicas: without the data of one, the other cannot"
-    " be elected leader",
+    Reason.MAJORITY_LOST: "most disks of cluster {} are lost, and brokers with empty disks cannot"
+    " join without a leader. Restore the old volumes, or run kubectl quorate recover to continue"
+    " with the remaining disks. That command lists what may be missing, and asks for confirmation",
+    Reason.ONLY_COPY: "partition {} has no other replica, so replacing the volume would lose"
+    " the partition's data",
+    Reason.NO_MAJORITY: "partition {} has two replicas, so it cannot elect a leader if one of"
+    " them loses its data",
     Reason.BUDGET: "the rollout of {} has to finish first (rolloutBudget of the operator's chart)",
     Reason.TIMEOUT: "the restart of {} has been held up for longer than"
     " updateStrategy.timeoutPerNode",
-    Reason.UNSEEN: "the operator could not list objects of kind {}: these objects, and those"
-    " that depend on them, are left unchanged",
+    Reason.UNSEEN: "the operator could not list objects of kind {}, so these objects and the"
+    " objects that depend on them are left unchanged",
     Reason.NAME_TAKEN: "{} does not belong to this cluster, and is left unchanged. The cluster"
     " needs that name: rename or delete the object, or rename the listener or the cluster",
     Reason.NOT_INSTALLED: "this Kubernetes cluster does not support the kind {}, which a listener"

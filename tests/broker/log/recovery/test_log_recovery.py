@@ -536,7 +536,7 @@ def test_a_read_that_was_wrong_once_does_not_cut_what_was_synced(bench: Bench) -
     bench.sync()
     bench.disk.crash()
     reads = misreading(bench, "0.log", len(second) // 2)
-    with pytest.raises(OSError, match="reads differ"):
+    with pytest.raises(OSError, match="different data in two reads"):
         bench.open()
     assert len(reads) == 1
     bench.open()
@@ -560,7 +560,7 @@ def test_a_copy_that_was_misread_does_not_take_the_place_of_the_original(bench: 
         return data
 
     bench.disk.pread = wrong
-    with pytest.raises(OSError, match="a copy is not what was read"):
+    with pytest.raises(OSError, match="copy of the segment failed verification"):
         bench.open()
     assert place["reads"] == 1
     bench.disk.pread = pread
@@ -581,7 +581,7 @@ def test_several_faulty_reads_in_a_row_do_not_cut_what_was_synced(bench: Bench) 
         return bytes(pread(handle, size, at)).replace(second, damaged)
 
     bench.disk.pread = wrong
-    with pytest.raises(OSError, match="reads differ"):
+    with pytest.raises(OSError, match="different data in two reads"):
         bench.open()
     bench.disk.pread = pread
     bench.open()

@@ -59,7 +59,7 @@ def test_a_lost_leader_and_its_successor_are_logged(bench: Bench) -> None:
     bench.believes(3, 7, leader=2)
     bench.believes(3, 7, leader=2, serving=True)
     assert bench.lines() == [
-        "orders-3: leader lost: broker 1 (term 6) does not answer; electing another",
+        "orders-3: leader lost: broker 1 (term 6) does not answer; electing a new leader",
         "orders-3: broker 2 is leader in term 7 (was broker 1)",
     ]
 
@@ -79,7 +79,7 @@ def test_a_leader_without_a_majority_is_logged(bench: Bench) -> None:
     bench.lines()
     bench.believes(3, 7, leader=NO_LEADER)
     (line,) = bench.lines()
-    assert line.startswith("orders-3: broker 2 lost its quorum in term 7: no majority of")
+    assert line.startswith("orders-3: broker 2 lost its quorum in term 7, because it cannot reach")
 
 
 def test_a_partition_that_nobody_is_elected_for_is_reported_once(bench: Bench) -> None:
@@ -91,8 +91,8 @@ def test_a_partition_that_nobody_is_elected_for_is_reported_once(bench: Bench) -
     assert bench.lines() == []
     bench.later(1)
     assert bench.lines() == [
-        "orders-3: no leader for 5 s: brokers 1, 3 of 1, 2, 3 do not answer; reads and writes "
-        "wait for one"
+        "orders-3: no leader for 5 s (replicas: 1, 2, 3; unreachable: 1, 3); reads and writes "
+        "wait for a leader"
     ]
     bench.later(LEADERLESS_MS)
     assert bench.lines() == []

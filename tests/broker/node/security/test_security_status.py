@@ -63,7 +63,7 @@ def test_a_changed_authorizer_is_asked_for_connections_that_are_open_already(
             await client.close()
 
     asyncio.run(run())
-    assert "mode is enforce now, the super users are 'User:a;User:ANONYMOUS'" in caplog.text
+    assert "mode is enforce now, and the super users are 'User:a;User:ANONYMOUS'" in caplog.text
 
 
 def test_a_changed_file_is_reported_once_it_is_in_use(tmp_path: pathlib.Path) -> None:

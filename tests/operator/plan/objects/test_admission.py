@@ -161,7 +161,7 @@ def test_replicas_that_admission_reverts_are_applied_again_and_count_as_refused(
     context, manifests = settled(live)
     (action,) = plan(context, manifests)
     with pytest.raises(
-        reverted_writes.RevertedWriteError, match=r"undoes it each time: \.spec\.replicas"
+        reverted_writes.RevertedWriteError, match=r"keeps reverting \.spec\.replicas"
     ):
         reverted_writes.check(action.manifest, live[BROKERS])
 

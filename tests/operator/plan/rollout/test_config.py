@@ -263,7 +263,7 @@ def test_no_broker_is_rolled_to_an_image_that_cannot_read_the_metadata(story):
     assert found.steps == ()
     (blocked,) = found.blocked
     assert (blocked.reason.value, blocked.subject) == ("VersionTooOld", "quorate-broker:older")
-    assert "the cluster is at 3, which cannot be lowered" in blocked.sentence
+    assert "the cluster is at level 3, which cannot be lowered" in blocked.sentence
     story.level = 2
     assert len(rollout.plan_rollout(story.context, story.lead).steps) == 1
 

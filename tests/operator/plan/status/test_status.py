@@ -106,7 +106,7 @@ def test_a_follower_that_does_not_answer_is_not_ready_but_the_cluster_is(scene):
             "NoQuorum",
             "Too few brokers answer: without a majority no leader can be elected."
             " Not answering: orders-broker-1, orders-broker-2."
-            " If their disks are permanently lost: kubectl quorate recover.",
+            " If their disks are permanently lost, run kubectl quorate recover.",
         ),
         (
             0,

@@ -317,7 +317,7 @@ def test_a_reason_for_waiting_is_the_same_in_conditions_events_metric_and_comman
     (held, *_) = [one for one in cluster["status"]["blockedBy"] if one["reason"] == reason.value]
     assert held["message"].startswith(MESSAGES[reason].format(held["subject"]))
     said = explained(cluster, monkeypatch)
-    assert f"waits: {reason.value}: {held['message']}" in said
+    assert f"waiting ({reason.value}): {held['message']}" in said
 
 
 async def work(harness: ReconcileHarness) -> Mapping[str, float]:

@@ -128,7 +128,11 @@ def drain(session: Session, chosen: Namespace) -> None:
             if found["finished"]:
                 text += " It no longer leads any replicated partition."
                 break
-            stuck = f"; no other broker can lead {found['failed']}" if found["failed"] else ""
+            stuck = (
+                f"; no other broker can take over {found['failed']} of them"
+                if found["failed"]
+                else ""
+            )
             report(f"{counted(found['eligible'], 'leadership')} left to transfer{stuck}")
             time.sleep(POLL_S)
     output.show(chosen, {"id": chosen.id, "finished": not chosen.no_wait}, [text])
@@ -148,7 +152,7 @@ def decommission(session: Session, chosen: Namespace) -> None:
         while not chosen.no_wait and not (found := session.admin.call("GET", path))["finished"]:
             text = f"{counted(found['replicas_left'], 'replica')} left to move"
             if stuck := found["allocation_failures"]:
-                text += f"; no broker can take {stuck[0]}, so start or add one"
+                text += f"; no broker can take {stuck[0]}, so start or add a broker"
             report(text)
             time.sleep(POLL_S)
     text = f"Broker {chosen.id} {'is being' if chosen.no_wait else 'has been'} removed."

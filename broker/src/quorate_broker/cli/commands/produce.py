@@ -82,7 +82,7 @@ def _open(path: str) -> io.FileIO:
         return io.FileIO(0 if path == "-" else path, closefd=path != "-")
     except OSError as error:
         raise CommandError(
-            f"cannot read {path}: {error.strerror}; name a file, or pipe the records in"
+            f"cannot read {path}: {error.strerror}; name a file, or use standard input"
         ) from None
 
 

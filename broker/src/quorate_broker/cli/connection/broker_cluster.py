@@ -196,7 +196,7 @@ def choose_listener(listeners: list[Json], name: str, authentication: str) -> Js
     for one in sorted(listeners, key=lambda one: one.get("type", "internal") != "internal"):
         if name in ("", one["name"]) and kinds[one["name"]] == authentication:
             return one
-    offered = ", ".join(f"{key} takes {_CREDENTIALS[kind]}" for key, kind in kinds.items())
+    offered = "; ".join(f"listener {key} takes {_CREDENTIALS[kind]}" for key, kind in kinds.items())
     raise CommandError(f"no listener of the BrokerCluster fits the options: {offered}")
 
 

@@ -234,7 +234,10 @@ class Kafka:
                 return response
         if self._responsive:
             raise failures[0]
-        advice = "check that it runs, or choose a cluster with --brokers, --cluster or --profile"
+        advice = (
+            "check that the broker is running, or choose a cluster with --brokers, --cluster"
+            " or --profile"
+        )
         if self._connections or "TLS" in str(failures[0]):
             advice = "check that the port, --tls, --cacert, --cert and --user match the listener"
         elif self.target.forward:

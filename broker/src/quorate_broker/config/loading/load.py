@@ -319,5 +319,7 @@ def _settings_in(text: str) -> list[str]:
 
 def _no_table(row: Setting) -> str:
     if row.name == "listeners":
-        return "must be an array of tables: write [[listeners]], in JSON a list of objects"
+        return (
+            "must be an array of tables: write [[listeners]] in TOML, or a list of objects in JSON"
+        )
     return f"is a single value ({row.kind}), not a table"

@@ -302,7 +302,7 @@ class _NestingGuard:
     def __enter__(self) -> None:
         self._parser.depth += 1
         if self._parser.depth > MAX_DEPTH:
-            self._parser.stop(f"is nested more than {MAX_DEPTH} deep")
+            self._parser.stop(f"is nested more than {MAX_DEPTH} levels deep")
 
     def __exit__(self, *_: object) -> None:
         self._parser.depth -= 1

@@ -85,4 +85,7 @@ def _describe_owner(path: pathlib.Path) -> str:
     except OSError:
         return ""
     mode = stat.filemode(found.st_mode)
-    return f" (it is {mode} of user {found.st_uid}; this process runs as user {os.geteuid()})"
+    return (
+        f" (the file has mode {mode} and belongs to user {found.st_uid};"
+        f" this process runs as user {os.geteuid()})"
+    )

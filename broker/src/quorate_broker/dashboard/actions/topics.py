@@ -118,7 +118,9 @@ async def change_setting(user: User, asked: SettingChange) -> Plan:
     after = "the default" if asked.value is None else asked.value
     effects = [f"In topic {asked.name}, {asked.setting} will change from {before} to {after}."]
     if asked.setting in DELETING_SETTINGS:
-        effects.append("Records that the new value does not retain will be deleted permanently.")
+        effects.append(
+            "Records that the new setting no longer retains will be deleted permanently."
+        )
     return Plan(effects, send)
 
 
@@ -147,7 +149,7 @@ async def delete(user: User, asked: Deletion) -> Plan:
     topic = user.topic(asked.name, Operation.DELETE)
     if asked.id not in (None, topic.id):
         raise HTTPException(
-            409, f"topic {topic.name} was re-created after the preview: review again"
+            409, f"topic {topic.name} was re-created after the preview: review the deletion again"
         )
 
     async def carry_out() -> str:

@@ -36,15 +36,15 @@ def _of_partitions(overview: Overview) -> Iterator[Json]:
         yield finding(
             "bad",
             "The cluster has no metadata leader, so topics and users cannot be changed.",
-            "An election takes a few seconds. If this lasts, make sure that a majority of the "
-            "brokers is running and that they can reach each other.",
+            "An election takes a few seconds. If the problem persists, make sure that a "
+            "majority of the brokers is running and that they can reach each other.",
         )
     if number := len(overview.unavailable_partitions):
         yield finding(
             "bad",
             f"Clients cannot use {counted(number, 'partition')}, because no leader is elected.",
-            "If this lasts, start the brokers that are down. If their disks are lost, run "
-            "quorate-broker recover.",
+            "If the problem persists, start the brokers that are down. If their disks are "
+            "lost, run quorate-broker recover.",
         )
     if number := len(overview.unwritable_partitions):
         yield finding(
@@ -77,5 +77,5 @@ def _of_broker(member: BrokerInfo) -> Iterator[Json]:
     if member.filling:
         yield finding("note", f"{name} is receiving replicas from other brokers.")
     if member.standing is not None and member.standing.restart:
-        advice = "Restart the broker to apply it."
+        advice = "Restart the broker to apply the setting."
         yield finding("note", f"{name} has not applied a changed setting.", advice)

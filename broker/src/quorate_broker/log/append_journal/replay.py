@@ -66,7 +66,9 @@ def _read_blocks(disk: Disk, path: str, token: int) -> list[Block]:
         end = found[-1].end if found else 0
         size = 2 * blocks.MAX_BLOCK_BYTES
         if disk.pread(handle, size, end) != content[end : end + size]:
-            raise OSError(errno.EIO, f"reads differ after {end}", path)
+            raise OSError(
+                errno.EIO, f"the disk returned different data in two reads after byte {end}", path
+            )
     return found
 
 

@@ -282,7 +282,7 @@ class _Recovery:
         if not is_torn:
             raise CorruptLogError(
                 f"{segment_name(source.base_offset)}: bad bytes at {source.end}, but a valid "
-                f"batch after them at {rest.valid_at}"
+                f"batch after them at byte {rest.valid_at}"
             )
         if rest.valid_at is not None:
             self.events.add(RecoveryEvent.HOLE_CUT)
@@ -294,7 +294,11 @@ class _Recovery:
         place = BatchLocation(layout.next_offset, layout.next_index, source.end)
         if not is_invalid_on_disk(self.disk, source.handle, place, layout.terms.last):
             name = f"{self.path}/{segment_name(source.base_offset)}"
-            raise OSError(errno.EIO, f"two reads differ at byte {source.end}", name)
+            raise OSError(
+                errno.EIO,
+                f"the disk returned different data in two reads at byte {source.end}",
+                name,
+            )
 
     def _was_copied(self, source: _Source, later: _Source) -> bool:
         """Whether this tail was already copied to the next file. That happens when a power cut
@@ -437,7 +441,11 @@ class _Recovery:
         ):
             raise CorruptLogError(f"{segment.name}: bad bytes at {sound}, in data that was synced")
         name = f"{self.path}/{segment.name}{COPY}"
-        raise OSError(errno.EIO, f"a copy is not what was read, at {sound}", name)
+        raise OSError(
+            errno.EIO,
+            f"the recovered copy of the segment failed verification at byte {sound}",
+            name,
+        )
 
     def _valid_until(self, handle: int, segment: Segment) -> int:
         """Returns the position up to which the file holds valid entries of the segment."""

@@ -140,7 +140,7 @@ class MarkerWriter:
             return
         what = (
             f"transaction of {transactional_id!r} cannot be ended: {message_of(error)}; retrying. "
-            "Until then, consumers in read_committed do not get its records or later ones"
+            "Until it ends, read_committed consumers receive neither its records nor later records"
         )
         group = group_name(topic.id, index)
         self._parts.replica_manager.event_log.report(Kind.TRANSACTION_OPEN, group, what)

@@ -100,13 +100,17 @@ class PartitionEvents:
         if known.leader_id != self._node_id:
             known.is_reported = True
             what = f"leader lost: broker {known.leader_id} (term {known.term}) does not answer"
-            self._event_log.report(Kind.LEADER_LOST, partition.group, f"{what}; electing another")
+            self._event_log.report(
+                Kind.LEADER_LOST, partition.group, f"{what}; electing a new leader"
+            )
         elif self._node_id in voters:
             known.is_reported = True
             what = f"broker {self._node_id} lost its quorum in term {known.term}"
-            why = f"no majority of brokers {_join_ids(voters)} answers"
-            end = "it has stepped down, and writes wait for a new leader"
-            self._event_log.report(Kind.QUORUM_LOST, partition.group, f"{what}: {why}; {end}")
+            why = f"it cannot reach a majority of the replicas (brokers {_join_ids(voters)})"
+            end = "It has stepped down, and writes wait for a new leader"
+            self._event_log.report(
+                Kind.QUORUM_LOST, partition.group, f"{what}, because {why}. {end}"
+            )
 
     def replicas_changed(self, group: str, before: Iterable[int], after: Iterable[int]) -> None:
         """Log that a partition has moved to other brokers, or to other disks of its brokers."""
@@ -155,8 +159,8 @@ class PartitionEvents:
         voters = sorted(peer.node_id for peer in partition.state.members.voters)
         away = [one for one in voters if one != self._node_id and not self._alive(one)]
         known.is_reported = True
-        why = f": brokers {_join_ids(away)} of {_join_ids(voters)} do not answer" if away else ""
-        what = f"no leader for {LEADERLESS_MS // 1000} s{why}; reads and writes wait for one"
+        why = f" (replicas: {_join_ids(voters)}; unreachable: {_join_ids(away)})" if away else ""
+        what = f"no leader for {LEADERLESS_MS // 1000} s{why}; reads and writes wait for a leader"
         self._event_log.report(Kind.QUORUM_LOST, partition.group, what)
 
 

@@ -179,5 +179,7 @@ class DeletedTopicFiles:
             log.info("Files of deleted topics cannot be removed yet: %s", error.message or error)
             return False
         for name in names:
-            log.info("topic %s: permanently deleted, and can no longer be restored: %s", name, why)
+            log.info(
+                "topic %s: permanently deleted because %s; it can no longer be restored", name, why
+            )
         return True

@@ -67,7 +67,7 @@ async def request_admission(
         try:
             answer = await peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
         except (PeerLost, TimeoutError, KafkaError) as error:
-            reason = f"broker {node_id} does not let this broker join: {error}"
+            reason = f"the join request to broker {node_id} failed: {error}"
             continue
         admitted = msgspec.msgpack.decode(answer, type=commands.Admitted)
         if admitted.cluster_id == step.genesis.cluster_id:

@@ -63,7 +63,7 @@ class Transfers:
         Raises KafkaError NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT.
         """
         if leader_id == -1:
-            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the group has no leader")
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the Raft group has no leader")
         if leader_id == self._peers.me.node_id:
             await self._transfer_local(Transfer(group, target))
             return

@@ -104,8 +104,8 @@ class Tokens:
         if identity is not None:
             return identity
         if self._fetched_ms is None or self._fetched_ms < arrived_ms:
-            raise AuthenticationUnavailable("the key of the token is not known yet")
-        raise AuthenticationFailed("token refused: its issuer has no such key")
+            raise AuthenticationUnavailable("the token's signing key is not known yet")
+        raise AuthenticationFailed("token refused: its signing key is not one of the issuer's keys")
 
     async def _refresh(self) -> None:
         """Fetch the keys, unless the last attempt was less than `RETRY_MS` ago."""

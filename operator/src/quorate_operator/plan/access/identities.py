@@ -67,7 +67,8 @@ def find_password_problem(password: str, source: str) -> Problem | None:
     if not password.isascii() or not password.isprintable():
         message = (
             f"The password in {source} has characters other than letters, digits and punctuation, "
-            "or a line break at its end: remove them, because clients encode them differently."
+            "or a line break at its end. Remove these characters, because clients encode them "
+            "differently."
         )
         return Problem("InvalidPassword", message)
     return None

@@ -42,7 +42,9 @@ def find_problems(
 ) -> Iterator[str]:
     """Yields an error message for each part of the `BrokerUser` that is not allowed."""
     if user in reserved:
-        yield f"User {user} is reserved: a BrokerUser cannot manage super or internal users."
+        yield (
+            f"User {user} is reserved: a BrokerUser cannot manage super users or internal users."
+        )
     for rule in spec.acls:
         if rule.type == "allow" and not _covers(allowed, rule.resource):
             name = f" {rule.resource.name}" if rule.resource.name else ""

@@ -90,7 +90,7 @@ def check_own(context: ReconcileContext, found: Mapping[str, Secret]) -> OwnAuth
     try:
         checked = own.read_authority(pair, files.get("ca.crt", ""), context.observed.now)
     except UnusableError as error:
-        return OwnAuthority(name, problem=f"spec.tls.ca: Secret {name}: {error}.")
+        return OwnAuthority(name, problem=f"Secret {name} (spec.tls.ca) is unusable: {error}.")
     return OwnAuthority(name, checked)
 
 

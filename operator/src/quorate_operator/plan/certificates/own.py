@@ -74,7 +74,7 @@ def check(
         if secret is None:
             waits[name] = _explain_missing(context, listener, names[name])
             continue
-        head, files = f"Listener {name}: Secret {secret.name}:", secret.files
+        head, files = f"Secret {secret.name} of listener {name}:", secret.files
         pair = KeyPair(files.get("tls.crt", ""), files.get("tls.key", ""))
         try:
             certificate = own.read_server(pair, files.get("ca.crt", ""), context.observed.now)

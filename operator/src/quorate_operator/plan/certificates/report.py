@@ -82,8 +82,8 @@ def _find_problem(
         return "CALost", (
             f"{' '.join(states.losses)} Brokers keep serving with the certificates that they have,"
             " but none can be issued or renewed. Either restore the Secret from a backup, or"
-            " replace the CA. Clients must trust a new CA within tls.caOverlap. To replace the CA:"
-            f" kubectl quorate renew-certificates {key.name} --ca --namespace {key.namespace}"
+            " replace the CA. Clients must trust a new CA within tls.caOverlap. To replace the CA,"
+            f" run kubectl quorate renew-certificates {key.name} --ca --namespace {key.namespace}"
         )
     if brought.unusable:
         reason = "CertificateUnusable" if brought.problems else "CertificatePending"
@@ -101,7 +101,7 @@ def _describe_settled(context: ReconcileContext, states: CaStates) -> tuple[str,
         return "Issued", "All certificates are valid."
     return "CAExpiring", (
         f"The CA in Secret {states.own.secret} expires at {stamp(end)}. Put the next CA into that "
-        "Secret at least twice tls.caOverlap before then."
+        "Secret in time: the replacement takes twice as long as tls.caOverlap."
     )
 
 

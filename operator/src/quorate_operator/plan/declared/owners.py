@@ -69,7 +69,7 @@ def _refusal(context: DeclaredContext[D], one: D) -> str:
     listed = f"only {nouns} that begin with {' or '.join(prefixes)}" if prefixes else f"no {nouns}"
     return (
         f"Namespace {one.namespace} may declare {listed} in BrokerCluster {context.key}, not"
-        f" {one.declares}: see spec.declarations there."
+        f" {one.declares}: see spec.declarations of that BrokerCluster."
     )
 
 

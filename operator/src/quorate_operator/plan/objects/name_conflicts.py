@@ -97,8 +97,8 @@ def describe(context: ReconcileContext) -> str:
     )
     return (
         "Objects that do not belong to this cluster have names that it needs, and are left "
-        "unchanged. Rename or delete them, or rename the listener or the cluster: the operator "
-        f"then continues automatically.{claims} The objects: {', '.join(sorted(several))}."
+        "unchanged. Rename or delete them, or rename the listener or the cluster. The operator "
+        f"then continues automatically.{claims} The objects are {', '.join(sorted(several))}."
     )
 
 

@@ -72,7 +72,8 @@ def find_image_blockers(
     if known >= level:
         return ()
     why = (
-        f"it supports feature level {known}, and the cluster is at {level}, which cannot be lowered"
+        f"the image supports feature level {known}, but the cluster is at level {level}, which"
+        " cannot be lowered"
     )
     return (Blocked(Reason.VERSION_TOO_OLD, image.rpartition("/")[2], why),)
 

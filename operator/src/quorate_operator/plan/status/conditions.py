@@ -106,7 +106,7 @@ def _check_quorum(context: ReconcileContext, cluster: ClusterState) -> Verdict:
 def _explain_missing_leader(context: ReconcileContext, cluster: ClusterState) -> tuple[str, str]:
     """Returns the most helpful reason and message for why there is no leader."""
     if context.spec.hibernate:
-        return "Hibernated", "spec.hibernate is true: no pod runs, the volumes are kept."
+        return "Hibernated", "spec.hibernate is true: no pod runs, and the volumes are kept."
     answering = set(context.observed.views)
     wanted = [context.names.broker_pod(node_id) for node_id in range(1, cluster.brokers + 1)]
     unreachable = [pod for pod in wanted if pod not in answering]
@@ -124,7 +124,7 @@ def _explain_missing_leader(context: ReconcileContext, cluster: ClusterState) ->
         return "NoBrokerAnswers", f"No broker answers, so the cluster has no leader.{waiting}"
     if 2 * len(unreachable) >= len(wanted):
         sentence = "Too few brokers answer: without a majority no leader can be elected."
-        way = " If their disks are permanently lost: kubectl quorate recover."
+        way = " If their disks are permanently lost, run kubectl quorate recover."
         return "NoQuorum", sentence + waiting + way
     if cluster.is_stale:
         sentence = "The brokers that answer report an older leader than the last known one."

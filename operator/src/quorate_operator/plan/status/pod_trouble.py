@@ -17,13 +17,15 @@ from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.status import nodes
 from quorate_operator.plan.volumes import volumes
 
-_IMAGE: Final = "{about}: correct spec.version or spec.image, or the registry's credentials"
+_IMAGE: Final = (
+    "{about} cannot be pulled; correct spec.version or spec.image, or the registry's credentials"
+)
 ADVICE: Final = {
     "ImagePullBackOff": _IMAGE,
     "InvalidImageName": _IMAGE,
     "ErrImageNeverPull": _IMAGE,
-    "CrashLoopBackOff": "{about} crashes repeatedly: see kubectl quorate logs",
-    "OOMKilled": "{about} needs more memory: raise resources.limits.memory",
+    "CrashLoopBackOff": "{about} crashes repeatedly; see kubectl quorate logs",
+    "OOMKilled": "{about} needs more memory; raise resources.limits.memory",
     "Unschedulable": "{unplaced}",
 }
 

@@ -231,8 +231,9 @@ def _explain_retention(context: ReconcileContext, claim: VolumeClaim) -> str:
         return ""
     if holder.trouble:
         return (
-            "storage.unbindAfter has no effect while it is not known whether the Kubernetes node is"
-            f" lost (readNodes of the operator's chart): {holder.trouble}"
+            "storage.unbindAfter has no effect, because the operator cannot check whether the"
+            " Kubernetes node is lost (see readNodes of the operator's chart):"
+            f" {holder.trouble}"
         )
     if not holder.nodes:
         return "storage.unbindAfter has no effect: no single Kubernetes node holds the volume"

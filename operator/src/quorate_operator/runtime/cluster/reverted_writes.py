@@ -25,7 +25,7 @@ class RevertedWriteError(KubeError):
     """An admission webhook or policy reverted a write. The error is permanent, like a rejection."""
 
     def __init__(self, path: str) -> None:
-        super().__init__(422, f"an admission webhook or policy undoes it each time: {path}")
+        super().__init__(422, f"an admission webhook or policy keeps reverting {path}")
 
 
 def check(manifest: Json, answer: Json) -> None:

@@ -162,7 +162,10 @@ class Claims:
         match choose(seen, found):
             case Step.TAKE:
                 LOGGER.warning(
-                    "%s: the operator %s did not respond: %s", key, found.operator, TAKEOVER_MESSAGE
+                    "%s: the operator %s did not respond, so %s",
+                    key,
+                    found.operator,
+                    TAKEOVER_MESSAGE,
                 )
                 await self._write(key, cluster, self._me)
                 return self._record_other_operator(key, None)
@@ -186,7 +189,7 @@ class Claims:
             self._others[key] = other
             if before is None or before.operator != other.operator:
                 LOGGER.warning(
-                    "%s: managed by the operator %s; this operator, %s, changes nothing there",
+                    "%s: managed by the operator %s; this operator, %s, leaves it unchanged",
                     *(key, other.operator, self._me),
                 )
         MANAGED_ELSEWHERE.set(len(self._others))

@@ -253,7 +253,7 @@ class UserSecrets:
                 return explain(error, one.namespace)
             found = binding_secret.read(raw).data.get(ref.key, "") if raw else ""
             if not found:
-                message = f"Secret {ref.name} has no password under {ref.key} yet."
+                message = f"Secret {ref.name} has no password under the key {ref.key} yet."
                 return Problem("PasswordNotFound", message, needs_user=False)
         return (
             identities.find_password_problem(found, f"Secret {where}")

@@ -126,7 +126,11 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
         errors = await self._ask(context.key, leader, [*map(changes.remove, lost)])
         revoked = frozenset(lost) - errors.keys()
         for name in sorted(revoked):
-            LOGGER.warning("%s: deleted user %s: it has no allowed BrokerUser", context.key, name)
+            LOGGER.warning(
+                "%s: deleted user %s, because no permitted BrokerUser declares it",
+                context.key,
+                name,
+            )
         context = dataclasses.replace(context, revoked=revoked, is_unfinished=bool(errors))
         return await self._with_users(context, leader)
 

@@ -38,7 +38,7 @@ from quorate_testkit.broker.simulation.world import Answer, World
 
 _SLOW_US = 400_000
 _ASIDE = "/data/retired/topic-0"
-READ_TWICE = ("reads differ", "a copy is not what was read")
+READ_TWICE = ("different data in two reads", "copy of the segment failed verification")
 """Errors of a recovery that read the same data twice with different results."""
 
 

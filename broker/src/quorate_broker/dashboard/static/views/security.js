@@ -8,7 +8,7 @@ import { badge, finding, heading, tabs } from "../widgets.js";
 
 const NOT_ENFORCED = {
   none: "No authorizer is configured, so every client may do everything.",
-  "log-only": "The brokers only log what these ACLs deny, because authorizer.log.only is set.",
+  "log-only": "These ACLs are not enforced, because authorizer.log.only is set. Denials are only logged.",
 };
 
 const kafkaName = (constant) => constant.toLowerCase().split("_").map(capital).join("");

@@ -164,7 +164,7 @@ class LogCompaction(MaintenanceTask):
 
 def _log_cleaning(partition: Partition, cleaned: cleaner.CleanerResult) -> None:
     log.info(
-        "%s: compacted up to offset %d: %d KiB became %d, %d records and %d tombstones removed",
+        "%s: compacted up to offset %d: %d KiB became %d KiB; %d records and %d tombstones removed",
         partition.name,
         cleaned.clean_to,
         cleaned.bytes_before >> 10,
