@@ -82,7 +82,7 @@ tests:
             exp_annotations:
               summary: No operator is active
               description: >-
-                Brokers elect, write and read without it; edits, rolls and what follows a loss wait for it.
+                Brokers still serve clients and elect leaders, but spec changes, restarts and repairs wait. To find the operator, run
                 kubectl get pods -A -l app.kubernetes.io/name=quorate-operator
       - eval_time: 30m
         alertname: QuorateUnattended
@@ -91,8 +91,9 @@ tests:
             exp_annotations:
               summary: No operator manages shop/orders
               description: >-
-                Its brokers go on; edits, restarts and repairs wait, and its status is an old one. Does an operator run, is
-                shop among its watchNamespaces, and does it reach port 9644 of the brokers?
+                Brokers still serve clients, but spec changes, restarts and repairs wait, and the cluster's status is outdated.
+                Check that an operator is running, that
+                shop is in its watchNamespaces, and that it can reach port 9644 of the brokers:
                 kubectl get pods -A -l app.kubernetes.io/name=quorate-operator
 
   - name: a cluster whose trouble only one of its brokers sees
@@ -114,10 +115,10 @@ tests:
         exp_alerts:
           - exp_labels: &orders {severity: critical, namespace: shop, quorate_dev_cluster: orders}
             exp_annotations:
-              summary: Nobody leads shop/orders
+              summary: There is no cluster leader in shop/orders
               description: >-
-                Clients can write and read where partitions have leaders, but nothing can be made, moved or repaired.
-                A majority of the brokers has to run and to reach each other:
+                Clients can still use partitions that have a leader, but topics cannot be created, and replicas cannot be moved or
+                replaced. Make sure that a majority of the brokers is running and connected. To see the brokers, run
                 kubectl quorate status orders -n shop
       - eval_time: 13m
         alertname: QuoratePartitionsUnavailable
@@ -126,7 +127,7 @@ tests:
             exp_annotations:
               summary: 4 partitions of shop/orders have no leader
               description: >-
-                They take no records and give none until a majority of their replicas runs again. Which ones:
+                Clients cannot use these partitions until a majority of their replicas is back. To see the affected topics, run
                 kubectl quorate topics orders -n shop
       - {eval_time: 12m, alertname: QuorateBrokerDown}
       - eval_time: 16m
@@ -134,9 +135,9 @@ tests:
         exp_alerts:
           - exp_labels: &warned {severity: warning, namespace: shop, quorate_dev_cluster: orders}
             exp_annotations:
-              summary: shop/orders misses 1 of its brokers
+              summary: shop/orders cannot reach 1 of its brokers
               description: >-
-                One more may cost the majority, and rolls wait meanwhile. Why it is down:
+                If another broker fails, partitions may lose their quorum. Rolling restarts are on hold. To find the cause, run
                 kubectl quorate explain orders -n shop
       - eval_time: 16m
         alertname: QuorateUnderReplicated
@@ -145,14 +146,14 @@ tests:
             exp_annotations:
               summary: 3 replicas of shop/orders are not in sync
               description: >-
-                With every broker up it is a disk or a network that cannot keep up with what is written. Which ones:
+                If all brokers are up, a disk or the network is too slow for the write load. To see the affected topics, run
                 kubectl quorate topics orders -n shop
       - eval_time: 20m
         alertname: QuorateManyElections
         exp_alerts:
           - exp_labels: *warned
             exp_annotations:
-              summary: shop/orders elected 15 times in 15 minutes
+              summary: shop/orders elected a cluster leader 15 times in 15 minutes
               description: >-
                 Heartbeats between brokers arrive too late: look for restarts, starved CPUs, slow disks and a lossy network.
                 kubectl quorate logs orders -n shop
@@ -171,8 +172,9 @@ tests:
             exp_annotations:
               summary: A transaction of shop/orders has been open for 1h 30m 0s
               description: >-
-                Consumers in read_committed get no records behind it. Its client has a long transaction.timeout.ms, or one of its
-                partitions has no leader: kafka-transactions.sh list finds it, and describe shows its partitions.
+                The transaction blocks read_committed consumers. Either its producer has a long transaction.timeout.ms, or one of
+                its partitions has no leader. Find the transaction with kafka-transactions.sh list, and its partitions with
+                kafka-transactions.sh describe.
 
   - name: certificates that expire, one in use and a CA
     interval: 1m
@@ -187,14 +189,14 @@ tests:
             exp_annotations:
               summary: A certificate of shop/orders expires in 2 days
               description: >-
-                Then connections fail. It is one that a broker has in use, or a CA that it trusts: GET /v1/security/status of the
-                brokers' Admin API lists them. Renew it, or find out why its renewal fails.
+                Connections fail when a broker's certificate or a trusted CA expires. GET /v1/security/status of the Admin API
+                lists the certificates. Renew the certificate, or find out why its renewal fails.
           - exp_labels: {severity: warning, namespace: bank, quorate_dev_cluster: loans}
             exp_annotations:
               summary: A certificate of bank/loans expires in 2 days
               description: >-
-                Then connections fail. It is one that a broker has in use, or a CA that it trusts: GET /v1/security/status of the
-                brokers' Admin API lists them. Renew it, or find out why its renewal fails.
+                Connections fail when a broker's certificate or a trusted CA expires. GET /v1/security/status of the Admin API
+                lists the certificates. Renew the certificate, or find out why its renewal fails.
 
   - name: disks, one full and one that fills
     interval: 1m
@@ -216,7 +218,8 @@ tests:
             exp_annotations:
               summary: The disk of shop/full has 5% left
               description: >-
-                Producers are refused before it is full, and reads go on. Raise spec.storage.size, or let topics keep less.
+                When the disk is almost full, the broker rejects produce requests but still serves consumers.
+                Increase spec.storage.size, or reduce the retention of topics.
       - {eval_time: 3h, alertname: QuorateDiskFilling}
       - eval_time: 8h
         alertname: QuorateDiskFilling
@@ -225,7 +228,8 @@ tests:
             exp_annotations:
               summary: The disk of shop/filling will be full within a day
               description: >-
-                As of the last six hours. Raise spec.storage.size (online, where the class allows it), or let topics keep less.
+                This forecast is based on the last six hours. Increase spec.storage.size (without a restart, if the storage class
+                allows it), or reduce the retention of topics.
 
   - name: an operator that is away, one that fails, and what is held back
     interval: 1m
@@ -244,42 +248,42 @@ tests:
             exp_annotations:
               summary: No operator of quorate-system is active
               description: >-
-                Brokers elect, write and read without it; edits, rolls and what follows a loss wait for it.
+                Brokers still serve clients and elect leaders, but spec changes, restarts and repairs wait. To find the operator, run
                 kubectl get pods -A -l app.kubernetes.io/name=quorate-operator
       - eval_time: 12m
         alertname: QuorateNamespaceUnseen
         exp_alerts:
           - exp_labels: *operator
             exp_annotations:
-              summary: The operator of quorate-system cannot look into 1 of its namespaces
+              summary: The operator of quorate-system cannot access 1 of its namespaces
               description: >-
-                Clusters there are not looked after. The log names them, and why: a namespace that was deleted, or a right that
-                is missing. Make it again, or take it out of watchNamespaces.
+                The clusters in these namespaces are not managed. Either a namespace was deleted, or the operator lacks a permission.
+                Restore the namespace or permission, or remove the namespace from watchNamespaces. For details, run
                 kubectl logs -n quorate-system deploy/quorate-operator
       - eval_time: 6m
         alertname: QuorateNotReady
         exp_alerts:
           - exp_labels: {severity: critical, namespace: quorate-system}
             exp_annotations:
-              summary: 1 clusters serve nobody
+              summary: 1 clusters are not ready
               description: >-
-                Also one whose brokers are all gone, and report nothing themselves. Find them by
-                kubectl get brokerclusters -A, and why by kubectl quorate explain NAME.
+                The count includes clusters that report no metrics because all their brokers are down. Find the clusters with
+                kubectl get brokerclusters -A, and the cause with kubectl quorate explain NAME.
       - {eval_time: 20m, alertname: QuorateHeldBack}
       - eval_time: 31m
         alertname: QuorateHeldBack
         exp_alerts:
           - exp_labels: {severity: warning, namespace: quorate-system, reason: DrainStuck}
             exp_annotations:
-              summary: DrainStuck has held back 2 clusters for half an hour
+              summary: DrainStuck has blocked changes to 2 clusters for half an hour
               description: >-
-                Find them by kubectl get brokerclusters -A, and what has to happen by kubectl quorate explain NAME.
+                Find the clusters with kubectl get brokerclusters -A. To see what to do, run kubectl quorate explain NAME.
       - eval_time: 40m
         alertname: QuorateReconcileFails
         exp_alerts:
           - exp_labels: *operator
             exp_annotations:
-              summary: The operator in quorate-system fails again and again
+              summary: The operator in quorate-system repeatedly fails to reconcile
               description: >-
-                Statuses may be old. It tries again by itself; why it fails stands in its log:
+                The status of resources may be outdated. The operator retries automatically. To see the errors, run
                 kubectl logs -n quorate-system deploy/quorate-operator

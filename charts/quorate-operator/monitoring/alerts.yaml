@@ -11,10 +11,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'Nobody leads {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }}'
+          summary: 'There is no cluster leader in {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }}'
           description: >-
-            Clients can write and read where partitions have leaders, but nothing can be made, moved or repaired.
-            A majority of the brokers has to run and to reach each other:
+            Clients can still use partitions that have a leader, but topics cannot be created, and replicas cannot be moved or
+            replaced. Make sure that a majority of the brokers is running and connected. To see the brokers, run
             kubectl quorate status {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
       - alert: QuoratePartitionsUnavailable
         expr: max by (namespace, quorate_dev_cluster) (redpanda_cluster_unavailable_partitions) > 0
@@ -24,16 +24,16 @@ groups:
           summary: >-
             {{ $value }} partitions of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} have no leader
           description: >-
-            They take no records and give none until a majority of their replicas runs again. Which ones:
+            Clients cannot use these partitions until a majority of their replicas is back. To see the affected topics, run
             kubectl quorate topics {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
       - alert: QuorateBrokerDown
         expr: max by (namespace, quorate_dev_cluster) (quorate_cluster_brokers_down) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} misses {{ $value }} of its brokers'
+          summary: '{{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} cannot reach {{ $value }} of its brokers'
           description: >-
-            One more may cost the majority, and rolls wait meanwhile. Why it is down:
+            If another broker fails, partitions may lose their quorum. Rolling restarts are on hold. To find the cause, run
             kubectl quorate explain {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
       - alert: QuorateUnderReplicated
         expr: sum by (namespace, quorate_dev_cluster) (redpanda_kafka_under_replicated_replicas) > 0
@@ -43,7 +43,7 @@ groups:
           summary: >-
             {{ $value }} replicas of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} are not in sync
           description: >-
-            With every broker up it is a disk or a network that cannot keep up with what is written. Which ones:
+            If all brokers are up, a disk or the network is too slow for the write load. To see the affected topics, run
             kubectl quorate topics {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
       - alert: QuorateManyElections
         # Not increase(): a broker that starts counts from 0 until it has read the log, which would be a reset.
@@ -54,7 +54,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} elected {{ $value | humanize }} times in 15 minutes
+            {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} elected a cluster leader {{ $value | humanize }} times in 15 minutes
           description: >-
             Heartbeats between brokers arrive too late: look for restarts, starved CPUs, slow disks and a lossy network.
             kubectl quorate logs {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
@@ -67,8 +67,9 @@ groups:
           summary: >-
             A transaction of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} has been open for {{ $value | humanizeDuration }}
           description: >-
-            Consumers in read_committed get no records behind it. Its client has a long transaction.timeout.ms, or one of its
-            partitions has no leader: kafka-transactions.sh list finds it, and describe shows its partitions.
+            The transaction blocks read_committed consumers. Either its producer has a long transaction.timeout.ms, or one of
+            its partitions has no leader. Find the transaction with kafka-transactions.sh list, and its partitions with
+            kafka-transactions.sh describe.
       - alert: QuorateDiskFull
         expr: >-
           redpanda_storage_disk_free_bytes / redpanda_storage_disk_total_bytes < 0.1
@@ -78,7 +79,8 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.namespace }}/{{ $labels.pod }} has {{ $value | humanizePercentage }} left'
           description: >-
-            Producers are refused before it is full, and reads go on. Raise spec.storage.size, or let topics keep less.
+            When the disk is almost full, the broker rejects produce requests but still serves consumers.
+            Increase spec.storage.size, or reduce the retention of topics.
       - alert: QuorateDiskFilling
         # The last hour as well: replicas that moved here at once, as after scaling, are no trend.
         expr: >-
@@ -90,7 +92,8 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.namespace }}/{{ $labels.pod }} will be full within a day'
           description: >-
-            As of the last six hours. Raise spec.storage.size (online, where the class allows it), or let topics keep less.
+            This forecast is based on the last six hours. Increase spec.storage.size (without a restart, if the storage class
+            allows it), or reduce the retention of topics.
       - alert: QuorateCertificateExpires
         expr: >-
           (min by (namespace, quorate_dev_cluster) (redpanda_tls_certificate_expires_at_timestamp_seconds) - time()) / 86400 < 7
@@ -101,8 +104,8 @@ groups:
           summary: >-
             A certificate of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} expires in {{ $value | humanize }} days
           description: >-
-            Then connections fail. It is one that a broker has in use, or a CA that it trusts: GET /v1/security/status of the
-            brokers' Admin API lists them. Renew it, or find out why its renewal fails.
+            Connections fail when a broker's certificate or a trusted CA expires. GET /v1/security/status of the Admin API
+            lists the certificates. Renew the certificate, or find out why its renewal fails.
   - name: quorate-operator
     rules:
       - alert: QuorateOperatorAway
@@ -113,7 +116,7 @@ groups:
         annotations:
           summary: 'No operator{{ with $labels.namespace }} of {{ . }}{{ end }} is active'
           description: >-
-            Brokers elect, write and read without it; edits, rolls and what follows a loss wait for it.
+            Brokers still serve clients and elect leaders, but spec changes, restarts and repairs wait. To find the operator, run
             kubectl get pods -A -l app.kubernetes.io/name=quorate-operator
       - alert: QuorateUnattended
         # The operator always has a request waiting at each broker. The label is given by a cluster's PodMonitor:
@@ -126,43 +129,44 @@ groups:
         annotations:
           summary: 'No operator manages {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }}'
           description: >-
-            Its brokers go on; edits, restarts and repairs wait, and its status is an old one. Does an operator run, is
-            {{ $labels.namespace }} among its watchNamespaces, and does it reach port 9644 of the brokers?
+            Brokers still serve clients, but spec changes, restarts and repairs wait, and the cluster's status is outdated.
+            Check that an operator is running, that
+            {{ $labels.namespace }} is in its watchNamespaces, and that it can reach port 9644 of the brokers:
             kubectl get pods -A -l app.kubernetes.io/name=quorate-operator
       - alert: QuorateNamespaceUnseen
         expr: max by (namespace) (quorate_operator_unseen_namespaces) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'The operator of {{ $labels.namespace }} cannot look into {{ $value }} of its namespaces'
+          summary: 'The operator of {{ $labels.namespace }} cannot access {{ $value }} of its namespaces'
           description: >-
-            Clusters there are not looked after. The log names them, and why: a namespace that was deleted, or a right that
-            is missing. Make it again, or take it out of watchNamespaces.
+            The clusters in these namespaces are not managed. Either a namespace was deleted, or the operator lacks a permission.
+            Restore the namespace or permission, or remove the namespace from watchNamespaces. For details, run
             kubectl logs -n {{ $labels.namespace }} deploy/quorate-operator
       - alert: QuorateNotReady
         expr: max by (namespace) (quorate_operator_unready) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} clusters serve nobody'
+          summary: '{{ $value }} clusters are not ready'
           description: >-
-            Also one whose brokers are all gone, and report nothing themselves. Find them by
-            kubectl get brokerclusters -A, and why by kubectl quorate explain NAME.
+            The count includes clusters that report no metrics because all their brokers are down. Find the clusters with
+            kubectl get brokerclusters -A, and the cause with kubectl quorate explain NAME.
       - alert: QuorateHeldBack
         expr: >-
           max by (namespace, reason) (quorate_operator_blocked{reason!~"AwaitingApproval|OutsideWindow|RolloutBudget|Draining"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.reason }} has held back {{ $value }} clusters for half an hour'
+          summary: '{{ $labels.reason }} has blocked changes to {{ $value }} clusters for half an hour'
           description: >-
-            Find them by kubectl get brokerclusters -A, and what has to happen by kubectl quorate explain NAME.
+            Find the clusters with kubectl get brokerclusters -A. To see what to do, run kubectl quorate explain NAME.
       - alert: QuorateReconcileFails
         expr: sum by (namespace) (increase(quorate_operator_reconciles_total{result="failed"}[15m])) > 3
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: 'The operator in {{ $labels.namespace }} fails again and again'
+          summary: 'The operator in {{ $labels.namespace }} repeatedly fails to reconcile'
           description: >-
-            Statuses may be old. It tries again by itself; why it fails stands in its log:
+            The status of resources may be outdated. The operator retries automatically. To see the errors, run
             kubectl logs -n {{ $labels.namespace }} deploy/quorate-operator

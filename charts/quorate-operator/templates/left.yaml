@@ -12,7 +12,7 @@ metadata:
 type: Warning
 reason: NotWatched
 message: >-
-  The operator in {{ $.Release.Namespace }} does not watch namespace {{ .namespace }} any more: the brokers go on; edits, restarts
+  The operator in {{ $.Release.Namespace }} does not watch namespace {{ .namespace }} any more. The brokers keep running, but spec changes, restarts
   and repairs wait, and the status is an old one. Add the namespace to watchNamespaces of its release
   {{ $.Release.Name }}, or have another operator watch it.
 involvedObject:
