@@ -1,6 +1,6 @@
-# As many flanking nodes as the work asks for: the operator makes a HorizontalPodAutoscaler and leaves
-# their number alone. Kubernetes has to have a metrics server (`kubectl top pods` works), and flanking nodes a
-# request of CPU: the target is a percentage of it. Other containers in their pods need none.
+# Scales the flanking nodes with their load, through a HorizontalPodAutoscaler that the operator creates.
+# Kubernetes needs a metrics server (check with `kubectl top pods`). The flanking container needs a CPU
+# request, because the target is a percentage of that request. Other containers need no request.
 apiVersion: quorate.dev/v1alpha1
 kind: BrokerCluster
 metadata:

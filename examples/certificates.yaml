@@ -17,7 +17,7 @@ spec:
       tls: true
       authentication:
         type: tls
-    # Of a Secret of type kubernetes.io/tls, copied again whenever it changes.
+    # The certificate comes from a Secret of type kubernetes.io/tls, and is reloaded when it changes.
     - name: partners
       port: 9094
       type: loadbalancer
@@ -28,7 +28,7 @@ spec:
         hostTemplate: broker-{nodeId}.partners.example.com
       certificate:
         secretName: partners-tls
-    # By cert-manager, for the host names that brokers advertise.
+    # cert-manager issues the certificate, for the host names that brokers advertise.
     - name: public
       port: 9095
       type: loadbalancer

@@ -1,5 +1,5 @@
 # Nearly every field, with its meaning. Most clusters need only those of quickstart.yaml;
-# listeners.yaml has those that reach beyond the Kubernetes cluster, autoscaling.yaml the rest.
+# listeners.yaml shows external listeners, and autoscaling.yaml shows autoscaling.
 apiVersion: quorate.dev/v1alpha1
 kind: BrokerCluster
 metadata:
@@ -19,11 +19,11 @@ spec:
     pullPolicy: IfNotPresent
     # pullSecrets: [registry]
 
-  # Brokers store, replicate, vote and lead. 3 survive the loss of one, 5 of two. Both ways: new ones
-  # join, and from those that go everything is moved to the others first.
+  # Number of brokers. Three tolerate one failure, and five tolerate two. You can raise or lower the
+  # number: before a broker is removed, its replicas move to the other brokers.
   replicas: 3
 
-  # Flanking nodes serve the HTTP Proxy beside the brokers; they come and go in any number.
+  # Flanking nodes serve the HTTP Proxy and store no data. You can add or remove them at any time.
   flanking:
     replicas: 1
     resources:

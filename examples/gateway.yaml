@@ -13,7 +13,7 @@ spec:
       port: 9092
       authentication: {type: none}
 
-    # Clients begin at bootstrap.kafka.example.com:443, and go on to broker-1, broker-2, broker-3.
+    # Clients bootstrap from bootstrap.kafka.example.com:443, and then connect to broker-1, broker-2 and broker-3.
     - name: external
       port: 9094
       type: tlsroute # on OpenShift, use `route` and omit parentRefs

@@ -1,6 +1,6 @@
-# Listeners for clients elsewhere. Each of these has a Service per broker, <cluster>-<listener>-<n>,
-# and one to begin with, <cluster>-<listener>-bootstrap; `.status.listeners` says where they are.
-# Brokers start without waiting for addresses, and report them to clients as they come.
+# Each listener that is not internal has one Service per broker, <cluster>-<listener>-<n>, and a
+# bootstrap Service, <cluster>-<listener>-bootstrap. `.status.listeners` lists their addresses.
+# Brokers start without waiting for these addresses, and advertise each address once it is known.
 apiVersion: quorate.dev/v1alpha1
 kind: BrokerCluster
 metadata:
@@ -9,7 +9,7 @@ spec:
   replicas: 3
   storage: {size: 1Gi}
   listeners:
-    # At least one is internal: by the pods' own names.
+    # At least one listener must be internal. Its clients connect to the DNS names of the pods.
     - name: internal
       port: 9092
       authentication: {type: none}

@@ -3,7 +3,7 @@
 #   kubectl apply -f examples/quickstart.yaml
 #   kubectl wait brokercluster/quickstart --for=condition=Ready --timeout=3m
 #
-# Kafka clients begin at quickstart-bootstrap:9092, HTTP clients at http://quickstart-proxy:8082.
+# Kafka clients connect to quickstart-bootstrap:9092, and HTTP clients to http://quickstart-proxy:8082.
 apiVersion: quorate.dev/v1alpha1
 kind: BrokerCluster
 metadata:

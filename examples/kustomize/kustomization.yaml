@@ -3,7 +3,7 @@
 #   kubectl apply --server-side -k examples/kustomize
 #   kubectl delete -k examples/kustomize --selector app.kubernetes.io/name=quorate-operator
 #
-# Never delete it without the selector: the definitions would go, and every cluster with them.
+# Always delete with the selector. Without it, kubectl also deletes the CRDs, and with them every cluster.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

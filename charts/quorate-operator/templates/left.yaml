@@ -13,7 +13,7 @@ type: Warning
 reason: NotWatched
 message: >-
   The operator in {{ $.Release.Namespace }} does not watch namespace {{ .namespace }} any more. The brokers keep running, but spec changes, restarts
-  and repairs wait, and the status is an old one. Add the namespace to watchNamespaces of its release
+  and repairs wait, and the status is outdated. Add the namespace to watchNamespaces of its release
   {{ $.Release.Name }}, or have another operator watch it.
 involvedObject:
   apiVersion: quorate.dev/v1alpha1

@@ -1,4 +1,4 @@
-# Operator and one cluster, kept by Argo CD from a Git repository that holds these charts.
+# Argo CD deploys the operator and one cluster from a Git repository that holds these charts.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -16,7 +16,7 @@ spec:
     server: https://kubernetes.default.svc
     namespace: quorate-system
   syncPolicy:
-    automated: {prune: false, selfHeal: true} # definitions are never taken away: clusters go with them
+    automated: {prune: false, selfHeal: true} # pruning the CRDs would delete all clusters
     syncOptions: [CreateNamespace=true, ServerSideApply=true]
 ---
 apiVersion: argoproj.io/v1alpha1

@@ -1,5 +1,5 @@
-# BrokerClusters from a folder of manifests. Flux reads their conditions by itself (kstatus); the
-# expressions add one thing, that a cluster which is to hibernate is as it should be.
+# Deploys BrokerClusters from a folder of manifests. Flux reads their conditions automatically (kstatus).
+# The expressions below also make Flux treat a hibernated cluster as healthy.
 apiVersion: kustomize.toolkit.fluxcd.io/v1
 kind: Kustomization
 metadata:
@@ -7,7 +7,7 @@ metadata:
   namespace: flux-system
 spec:
   interval: 10m
-  retryInterval: 1m # until the operator's definitions are there
+  retryInterval: 1m # retries until the CRDs are installed
   sourceRef: {kind: GitRepository, name: quorate}
   path: ./examples/gitops/flux/clusters
   prune: true

@@ -1,7 +1,7 @@
-# The operator, kept by Flux: its definitions first, and never taken away.
+# Flux installs the CRDs and then the operator. It never deletes the CRDs.
 #
-# Releases are named as in docs/guides/install.md. Flux would name them quorate-system-quorate-operator, and so on, and a release
-# of that name beside the one that is there is a second operator.
+# The release names are those of docs/guides/install.md. With Flux's default names, such as
+# quorate-system-quorate-operator, an existing installation would get a second operator.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
 metadata:
