@@ -246,11 +246,11 @@ def refusal_reason(
     if len(down) == 1:
         return (
             f"broker {down[0]} does not answer{said}, and may have data that the other brokers "
-            f"lack. Start it. If its disk is permanently lost, use --lost {named} instead"
+            f"lack. Start it. Use --lost {named} only if its disk is permanently lost"
         )
     return (
         f"brokers {_ids(down)} do not answer{said}, and may have data that the other brokers "
-        f"lack. Start them. If their disks are permanently lost, use --lost {named} instead"
+        f"lack. Start them. Use --lost {named} only if their disks are permanently lost"
     )
 
 
