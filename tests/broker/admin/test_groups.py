@@ -91,7 +91,7 @@ def test_a_partition_that_stands_still_is_named_with_its_member_and_when_it_expi
         "member-commits-nothing": "orders-3 has been stuck at offset 17 for 12 min, with 1,204 "
         "records unread. billing-7 on 10.0.3.17 owns the partition and sent a heartbeat 2 s ago, "
         "but commits nothing new.",
-        "unread-expire-soon": "Retention begins to delete unread records in 2 h, in orders-3 "
+        "unread-expire-soon": "Retention begins to delete unread records of orders-3 in 2 h "
         "(retention.ms).",
     }
 

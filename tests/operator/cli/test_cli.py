@@ -153,7 +153,7 @@ def test_explain_gives_the_reason_for_a_degraded_cluster(fake):
     fake.answers["get brokerclusters.quorate.dev orders"] = json.dumps(CLUSTER | {"status": status})
     said = invoke("explain", "orders")
     assert "orders is degraded." in said
-    assert "FullyReplicated: Unhealthy: Why." in said
+    assert "FullyReplicated (Unhealthy): Why." in said
 
 
 def a_lease(renewed: str) -> str:

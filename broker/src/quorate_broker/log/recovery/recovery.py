@@ -282,7 +282,7 @@ class _Recovery:
         if not is_torn:
             raise CorruptLogError(
                 f"{segment_name(source.base_offset)}: bad bytes at {source.end}, but a valid "
-                f"batch after them at byte {rest.valid_at}"
+                f"batch after them at {rest.valid_at}"
             )
         if rest.valid_at is not None:
             self.events.add(RecoveryEvent.HOLE_CUT)
