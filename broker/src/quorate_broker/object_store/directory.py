@@ -1,0 +1,147 @@
+"""An object store in a directory, with one file per object.
+
+All brokers of a cluster must see the same directory, so it is either on the same machine or on a
+shared file system. An object is written to a temporary file, synced and renamed. Read next:
+`cloud`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import os
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import ParamSpec, TypeVar
+
+from quorate_broker.object_store import store
+from quorate_broker.object_store.store import StoredObject
+
+_UPLOADS = ".uploads"
+"""The folder of the temporary files. No key starts with a dot, so listings leave it out."""
+_ABANDONED_AFTER_S = 24 * 3600
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+
+class DirectoryStore:
+    """An `ObjectStore`. The first `put` creates the directory."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+
+    async def put(self, key: str, data: bytes) -> None:
+        store.check_size(key, len(data))
+        await _in_thread(self._write, self._path(key), data)
+
+    async def get(self, key: str) -> bytes:
+        return await _in_thread(self._read, key, 0, None)
+
+    async def get_range(self, key: str, start: int, length: int) -> bytes:
+        return await _in_thread(self._read, key, start, length)
+
+    async def list(self, prefix: str, after: str = "") -> tuple[StoredObject, ...]:
+        page = itertools.islice(self._walk(prefix, after), store.PAGE_SIZE)
+        return await _in_thread(lambda: tuple(page))
+
+    async def folders(self, prefix: str) -> tuple[str, ...]:
+        names = await _in_thread(self._names, prefix)
+        return tuple(sorted(name[:-1] for name in names if name.endswith("/")))
+
+    async def delete(self, key: str) -> None:
+        await _in_thread(self._remove, self._path(key))
+
+    def _path(self, key: str) -> Path:
+        return self._root / store.check_key(key)
+
+    def _folders_above(self, path: Path) -> tuple[Path, ...]:
+        """The folders between `path` and the root, starting with the innermost."""
+        return tuple(itertools.takewhile(lambda folder: folder != self._root, path.parents))
+
+    def _write(self, path: Path, data: bytes) -> None:
+        uploads = self._root / _UPLOADS
+        uploads.mkdir(parents=True, exist_ok=True)
+        descriptor, temporary = tempfile.mkstemp(dir=uploads)  # only the owner can read it
+        try:
+            with open(descriptor, "wb") as file:
+                file.write(data)
+                file.flush()
+                os.fsync(descriptor)
+                _remove_older(uploads, os.fstat(descriptor).st_mtime - _ABANDONED_AFTER_S)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            os.replace(temporary, path)
+        except OSError:
+            Path(temporary).unlink(missing_ok=True)
+            raise
+        for folder in (*self._folders_above(path), self._root):
+            _sync(folder)
+
+    def _read(self, key: str, start: int, length: int | None) -> bytes:
+        try:
+            with self._path(key).open("rb") as file:
+                size = os.fstat(file.fileno()).st_size
+                store.check_size(key, size)
+                file.seek(min(start, size))
+                return file.read(size if length is None else min(length, size))
+        except (FileNotFoundError, IsADirectoryError, NotADirectoryError):
+            raise store.ObjectNotFoundError(key) from None
+
+    def _remove(self, path: Path) -> None:
+        with contextlib.suppress(FileNotFoundError):
+            path.unlink()
+            _sync(path.parent)
+        with contextlib.suppress(OSError):  # at the first folder that is not empty
+            for folder in self._folders_above(path):
+                folder.rmdir()
+
+    def _names(self, prefix: str) -> tuple[str, ...]:
+        """The entries of a folder. Subfolders end with a slash, so that they sort like keys."""
+        try:
+            with os.scandir(self._path(prefix[:-1]) if prefix else self._root) as entries:
+                names = (
+                    entry.name + ("/" if entry.is_dir(follow_symlinks=False) else "")
+                    for entry in entries
+                    if store.is_key(prefix + entry.name)
+                )
+                return tuple(sorted(names))
+        except (FileNotFoundError, NotADirectoryError):
+            return ()
+
+    def _walk(self, prefix: str, after: str) -> Iterator[StoredObject]:
+        for name in self._names(prefix):
+            key = prefix + name
+            if key.endswith("/"):
+                if key > after or after.startswith(key):
+                    yield from self._walk(key, after)
+            elif key > after:
+                with contextlib.suppress(FileNotFoundError):  # deleted during the listing
+                    found = (self._root / key).stat()
+                    yield StoredObject(key, found.st_size, found.st_mtime_ns // 1_000_000)
+
+
+async def _in_thread(function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
+    try:
+        return await asyncio.to_thread(function, *args, **kwargs)
+    except (PermissionError, NotADirectoryError, FileExistsError) as error:
+        raise store.StoreError(f"cannot use {error.filename}: {error.strerror}") from error
+    except OSError as error:
+        raise store.StoreUnavailableError(str(error)) from error
+
+
+def _remove_older(folder: Path, limit_s: float) -> None:
+    """Remove the temporary files of writers that have crashed."""
+    for path in folder.iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            if path.stat().st_mtime < limit_s:
+                path.unlink()
+
+
+def _sync(folder: Path) -> None:
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

@@ -1,0 +1,104 @@
+"""The interface of an object store, and its errors.
+
+The interface has only operations that all stores implement in the same way. In particular, it has
+no conditional write. Stores are strongly consistent: after `put` has returned, `get` and `list` see
+the object. Read next: `opening`.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import AsyncIterator
+from typing import Protocol
+
+MAX_OBJECT_BYTES = 256 << 20
+"""An object is written with one request, and may be read into memory as a whole."""
+MAX_KEY_LENGTH = 512
+PAGE_SIZE = 1000
+
+_KEY_PART = re.compile(r"[A-Za-z0-9_=-][A-Za-z0-9_.=-]{0,199}")
+
+
+class StoreError(Exception):
+    """An operation has failed. A failed `put` or `delete` may still take effect."""
+
+
+class StoreUnavailableError(StoreError):
+    """The store did not respond, or reported an error that may be temporary."""
+
+
+class ObjectNotFoundError(StoreError):
+    """The store has no object with this key."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__(f"the object {key} does not exist")
+        self.key = key
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class StoredObject:
+    """An entry of a listing. `modified_ms` is the time of the write on the store's clock."""
+
+    key: str
+    size: int
+    modified_ms: int
+
+
+class ObjectStore(Protocol):
+    """A set of objects. Keys are relative to the store's URL. All methods raise `StoreError`."""
+
+    async def put(self, key: str, data: bytes) -> None:
+        """Write an object atomically and durably, replacing any object with this key."""
+        ...
+
+    async def get(self, key: str) -> bytes:
+        """Read a whole object. Raises `ObjectNotFoundError`."""
+        ...
+
+    async def get_range(self, key: str, start: int, length: int) -> bytes:
+        """Read `length` bytes, or fewer if the object ends. Raises `ObjectNotFoundError`."""
+        ...
+
+    async def list(self, prefix: str, after: str = "") -> tuple[StoredObject, ...]:
+        """Return the first `PAGE_SIZE` objects below `prefix` whose keys sort after `after`, in the
+        order of their keys. `prefix` is empty or ends with a slash."""
+        ...
+
+    async def folders(self, prefix: str) -> tuple[str, ...]:
+        """Return the sorted names, without slashes, of the folders directly below `prefix`."""
+        ...
+
+    async def delete(self, key: str) -> None:
+        """Delete an object. It is no error if the object does not exist."""
+        ...
+
+
+async def walk(store: ObjectStore, prefix: str) -> AsyncIterator[StoredObject]:
+    """Yield all objects below `prefix`, in the order of their keys."""
+    after = ""
+    while True:
+        page = await store.list(prefix, after)
+        for found in page:
+            yield found
+        if len(page) < PAGE_SIZE:
+            return
+        after = page[-1].key
+
+
+def is_key(key: str) -> bool:
+    """Whether `key` names the same object in every store, and cannot leave a directory."""
+    return len(key) <= MAX_KEY_LENGTH and all(map(_KEY_PART.fullmatch, key.split("/")))
+
+
+def check_key(key: str) -> str:
+    """Return `key`, or raise `StoreError`. Keys also come from manifests, which may be damaged."""
+    if not is_key(key):
+        raise StoreError(f"{key[:MAX_KEY_LENGTH]!r} is not a valid key of an object")
+    return key
+
+
+def check_size(key: str, size: int) -> None:
+    """Raise `StoreError` if `size` exceeds the limit for one object."""
+    if size > MAX_OBJECT_BYTES:
+        raise StoreError(f"the object {key} has {size} bytes, but the limit is {MAX_OBJECT_BYTES}")
