@@ -56,9 +56,10 @@ READ_WHILE_LOADING = {
     "rpc.ssl.keystore.key.location",
     "rpc.ssl.keystore.location",
     "rpc.ssl.truststore.location",
+    *(name for name in config.SETTINGS if name.startswith(("object.store.", "restore.store."))),
 }
 """These become other values: `complete`, and the properties of `client_settings`,
-`security_settings` and `settings`."""
+`security_settings`, `object_store_settings` and `settings`."""
 
 
 def test_each_setting_is_read_by_something() -> None:

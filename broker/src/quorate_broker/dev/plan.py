@@ -194,6 +194,7 @@ def _broker(options: Options, base: pathlib.Path, index: int) -> Node:
             "node.role": "broker",
             "node.id": node_id,
             "data.dir": str(directory / "data"),
+            "object.store.url": str(base.absolute() / "store"),
             "seeds": seeds,
             "rpc.host": HOST,
             "rpc.port": ports["rpc-port"],

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import itertools
 import os
 import tempfile
@@ -22,6 +23,7 @@ from quorate_broker.object_store.store import StoredObject
 _UPLOADS = ".uploads"
 """The folder of the temporary files. No key starts with a dot, so listings leave it out."""
 _ABANDONED_AFTER_S = 24 * 3600
+_PERMANENT = (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR, errno.EEXIST)
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -125,9 +127,9 @@ class DirectoryStore:
 async def _in_thread(function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
     try:
         return await asyncio.to_thread(function, *args, **kwargs)
-    except (PermissionError, NotADirectoryError, FileExistsError) as error:
-        raise store.StoreError(f"cannot use {error.filename}: {error.strerror}") from error
     except OSError as error:
+        if error.errno in _PERMANENT:
+            raise store.StoreError(f"cannot use {error.filename}: {error.strerror}") from error
         raise store.StoreUnavailableError(str(error)) from error
 
 

@@ -84,6 +84,7 @@ HELM = functools.partial(binaries.tool, "helm")
 CLIENTS = functools.partial(debian.install, {**debian.CLIENTS, **debian.CHAOS})
 ISSUER = functools.partial(binaries.program, "vault")
 GATEWAY = functools.partial(binaries.program, "traefik")
+S3 = functools.partial(binaries.program, "weed")
 ON_KUBERNETES = (HELM, native.require, images.build_all)
 NEEDS: dict[str, tuple[Need, ...]] = {
     "charts": (
@@ -92,7 +93,7 @@ NEEDS: dict[str, tuple[Need, ...]] = {
     ),
     "chaos": (CLIENTS, native.require),
     "availability": (CLIENTS, native.require),
-    "processes": (CLIENTS, ISSUER, GATEWAY, browser.install, native.require),
+    "processes": (CLIENTS, ISSUER, GATEWAY, S3, browser.install, native.require),
     "packages": (CLIENTS, native.require),
     "conformance": (
         *(functools.partial(debian.install, debian.JAVA), kafka_jars.fetch, golang.compiler),
@@ -127,7 +128,7 @@ def _area(name: str, tier: Tier, track: Track, *minutes: int) -> list[Part]:
     python = Python.BROKERS if name in WITH_BROKERS else Python.NOTHING
     needs = NEEDS.get(name, (native.require,))
     if tier is Tier.TEST:
-        needs = tuple(need for need in needs if need not in (ISSUER, GATEWAY, browser.install))
+        needs = tuple(need for need in needs if need not in (ISSUER, GATEWAY, S3, browser.install))
     if (name, tier) == ("packages", Tier.FULL):  # two processes must not build the same image
         needs = (*needs, images.build_all)
     whole = Part(

@@ -55,6 +55,7 @@ def complete(
     if settings.node_role == "broker":
         problems += map(_parse_inconsistency, _check_broker(settings))
         problems += _check_ports(settings)
+        problems += _check_stores(settings)
     else:
         problems += map(_parse_inconsistency, _check_flanking(settings))
     rpc, found = _rpc_address(settings, node_id)
@@ -119,6 +120,13 @@ def _check_tls(settings: Settings) -> Iterator[str]:
     for name in ("rpc.ssl.keystore.location", "rpc.ssl.truststore.location"):
         if settings.rpc_ssl_mode != "disabled" and not settings[name]:
             yield f"rpc.ssl.mode: {settings.rpc_ssl_mode} needs {name}"
+
+
+def _check_stores(settings: Settings) -> Iterator[Inconsistency]:
+    stores = {"object.store": settings.object_store, "restore.store": settings.restore_store}
+    for prefix, location in stores.items():
+        for name, text in location.problems().items() if location else ():
+            yield Inconsistency(f"{prefix}.{name}", text)
 
 
 def _parse_inconsistency(problem: str) -> Inconsistency:

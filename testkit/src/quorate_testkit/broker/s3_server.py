@@ -1,0 +1,87 @@
+"""A real S3 server for tests: SeaweedFS, which listens only on 127.0.0.1 and requires keys."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import pathlib
+import subprocess
+from collections.abc import Iterator
+
+from quorate_broker.config.store_location import StoreLocation
+from quorate_testkit.broker.certificates import Authority
+from quorate_testkit.broker.processes import eventually, free_port
+
+BUCKET = "backups"
+KEYS = {"AWS_ACCESS_KEY_ID": "key-of-the-test", "AWS_SECRET_ACCESS_KEY": "secret-of-the-test"}
+FLAGS = (
+    *("server", "-s3", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3.port.iceberg=0"),
+    *("-master.telemetry=false", "-master.volumeSizeLimitMB=256", "-volume.max=20"),
+    *("-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"),
+)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class S3Server:
+    """A running server with one bucket. See `running`."""
+
+    endpoint: str
+    tls_endpoint: str
+    ca_file: pathlib.Path
+    credentials_dir: pathlib.Path
+
+    def location(self, prefix: str) -> StoreLocation:
+        return StoreLocation(
+            url=f"s3://{BUCKET}/{prefix}",
+            endpoint=self.endpoint,
+            credentials_source="files",
+            credentials_dir=str(self.credentials_dir),
+        )
+
+
+def put_command(url: str) -> list[str]:
+    """The command that creates a bucket or a small object."""
+    is_bucket = url.endswith(f"/{BUCKET}")
+    return [
+        *("curl", "--fail", "-sS", "--noproxy", "*", "--max-time", "30", "-X", "PUT"),
+        *("--aws-sigv4", "aws:amz:us-east-1:s3", "--user", ":".join(KEYS.values())),
+        *("-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", *(() if is_bucket else ("-d", "x")), url),
+    ]
+
+
+@contextlib.contextmanager
+def running(program: pathlib.Path, folder: pathlib.Path) -> Iterator[S3Server]:
+    """Runs a server during the block. `program` is the path of `weed`."""
+    parts = ("master", "volume", "filer", "s3")
+    names = (*(f"{part}.port{kind}" for part in parts for kind in ("", ".grpc")), "s3.port.https")
+    ports = {name: free_port() for name in names}
+    authority = Authority(folder / "tls")
+    identity = authority.issue("s3")
+    server = S3Server(
+        f"http://127.0.0.1:{ports['s3.port']}",
+        f"https://127.0.0.1:{ports['s3.port.https']}",
+        authority.certificate,
+        folder / "credentials",
+    )
+    server.credentials_dir.mkdir()
+    for name, value in KEYS.items():
+        (server.credentials_dir / name).write_text(f"{value}\n")
+    command = [str(program), f"-logdir={folder}", *FLAGS]
+    command += [f"-{name}={port}" for name, port in ports.items()]
+    command += [f"-s3.cert.file={identity.certificate}", f"-s3.key.file={identity.key}"]
+    environment = {**KEYS, "AWS_EC2_METADATA_DISABLED": "true", "HOME": str(folder)}
+    with (folder / "weed.log").open("wb") as log:
+        process = subprocess.Popen(command, stdout=log, stderr=log, cwd=folder, env=environment)
+
+    def is_writable() -> bool:
+        assert process.poll() is None, (folder / "weed.log").read_text()
+        for path in (BUCKET, f"{BUCKET}/ready"):
+            done = subprocess.run(put_command(f"{server.endpoint}/{path}"), capture_output=True)
+        return done.returncode == 0
+
+    try:
+        eventually(is_writable, "SeaweedFS stores objects", 180)
+        yield server
+    finally:
+        process.kill()
+        process.wait()
