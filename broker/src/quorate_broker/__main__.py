@@ -2,6 +2,7 @@
 
     run       starts a node
     dev       starts a cluster on this machine
+    processor runs a Python function on the records of topics
     config    lists and checks settings
     inspect   verifies a data directory
     recover   restores a cluster that lost a majority of its disks
@@ -41,6 +42,7 @@ from quorate_broker.cli.printing import Version, prepare_output, printing
 from quorate_broker.clock import SystemClock
 from quorate_broker.config.compatibility import kafka_settings
 from quorate_broker.config.loading import unused_security
+from quorate_broker.processors import options as processor_options
 
 EXIT_MISTAKES = 1
 _STDERR = 2
@@ -188,11 +190,29 @@ def dev(chosen: argparse.Namespace) -> NoReturn:
         data=chosen.data,
         restart=chosen.restart,
         overrides=tuple(chosen.overrides),
+        processors=tuple(map(processor_options.from_namespace, chosen.processors)),
     )
     try:
         sys.exit(development.main(options))
     except config.ConfigError as error:
         _refuse(error)
+
+
+def processor(chosen: argparse.Namespace) -> NoReturn:
+    """Run a Python function on each record of the input topics, until SIGTERM or SIGINT.
+
+    Instances with the same name share the partitions as a consumer group. Errors are logged and
+    reported in the status file, and do not end the command. `dev --processor` and the operator run
+    this command for you.
+    """
+    options = processor_options.from_namespace(chosen)
+    if mistakes := tuple(options.find_mistakes()):
+        _refuse(config.ConfigError(mistakes))
+    from quorate_broker.processors import supervisor
+
+    logging_setup.Logs().begin(config.Settings())
+    asyncio.run(supervisor.run(options, SystemClock()))
+    sys.exit()
 
 
 def _name_of_machine(host: str) -> str:
@@ -379,6 +399,7 @@ def _parser() -> argparse.ArgumentParser:
 
     _add_run(command("run", run).add_argument)
     _add_dev(command("dev", dev).add_argument)
+    _add_processor(command("processor", processor).add_argument)
     listing = command("config", show_settings)
     listing.add_argument(
         "--format",
@@ -509,6 +530,13 @@ def _add_dev(add: Add) -> None:
     add("--data", metavar="DIR", type=pathlib.Path, help=keep)
     add("--restart", action="store_true", help="Restart nodes automatically when they exit.")
     _add_overrides(add)
+    processor_options.add_to_dev(add)
+
+
+def _add_processor(add: Add) -> None:
+    add("function", metavar="MODULE:FUNCTION", help="Function to call, such as rules:alert.")
+    processor_options.add_processing(add)
+    processor_options.add_deployment(add)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -519,7 +547,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         if not (sys.argv[1:] if arguments is None else arguments):
             parser.print_help(sys.stderr)  # argparse's error would not list the commands
         chosen = parser.parse_args(arguments)
-        if chosen.handler not in (run, dev, recover, list_deleted_topics, undelete):
+        if chosen.handler not in (run, dev, processor, recover, list_deleted_topics, undelete):
             chosen.handler(chosen)
             return
     try:

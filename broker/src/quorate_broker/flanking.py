@@ -19,6 +19,7 @@ import contextlib
 import dataclasses
 import importlib.metadata
 import logging
+import pathlib
 import random
 import socket
 from typing import TYPE_CHECKING
@@ -36,6 +37,7 @@ from quorate_broker.clock import Clock, new_uuid
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.rate_limited_log import RateLimitedLog
 from quorate_broker.net.tls_ports import make_https
+from quorate_broker.processors import status as processor_status
 from quorate_broker.proxy import app as proxy_app
 from quorate_broker.proxy.client_tls import ClientTls
 from quorate_broker.proxy.connections import Brokers
@@ -116,6 +118,12 @@ class FlankingNode:
     @property
     def uptime_seconds(self) -> float:
         return (self._clock.monotonic_ms() - self._started_ms) / 1000
+
+    def processors(self) -> list[processor_status.ProcessorStatus]:
+        if not self.settings.processor_status_dir:
+            return []
+        directory = pathlib.Path(self.settings.processor_status_dir)
+        return processor_status.read_all(directory, self._clock.wall_ms())
 
     async def run(self, stop: asyncio.Event) -> None:
         """Open the listeners, then register and connect until `stop` is set."""
@@ -263,6 +271,8 @@ class FlankingNode:
                     if self.registered
                     else "Registration failed at every address of admin.urls; retrying"
                 )
+            if self.registered and self.settings.processor_status_dir:
+                await self._report_processors(session)
             wait = REGISTER_INTERVAL_MS / 1000 if self.registered else RETRY_SECONDS
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(wait):
@@ -277,6 +287,16 @@ class FlankingNode:
             "proxy": self._proxy_address(),
         }
         return await self._request("PUT", session, json=body)
+
+    async def _report_processors(self, session: aiohttp.ClientSession) -> None:
+        """Report to the broker that has just accepted the registration."""
+        url = f"{self._urls[0].rstrip('/')}/v1/flanking/{self.settings.node_id}/processors"
+        body = {"pod": self.settings.pod_name, "processors": msgspec.to_builtins(self.processors())}
+        try:
+            async with session.put(url, json=body, ssl=self._tls.admin or True) as response:
+                response.raise_for_status()
+        except (aiohttp.ClientError, OSError, TimeoutError) as error:
+            log.debug("%s: %s", url, error)
 
     async def _deregister(self, session: aiohttp.ClientSession) -> None:
         with contextlib.suppress(TimeoutError):

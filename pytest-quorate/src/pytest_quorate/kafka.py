@@ -1,6 +1,6 @@
 """The `Kafka` class, through which a test controls its brokers.
 
-All methods block and use no client library, so they work with any client. In a test with an event
+All methods block, and work with whichever client library the test uses. In a test with an event
 loop, use `await asyncio.to_thread(kafka.restart, 1)` to keep the clients running. At the end of a
 test, its faults are undone and its topics are deleted. Read next: `brokers`, the processes.
 """
@@ -8,15 +8,23 @@ test, its faults are undone and its topics are deleted. Read next: `brokers`, th
 from __future__ import annotations
 
 import contextlib
+import inspect
 import itertools
+import pathlib
+import tempfile
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from pytest_quorate import rebalancing
 from pytest_quorate.brokers import Brokers
 from quorate_broker.dev.admin_api import eventually
+from quorate_broker.processors import Record
+from quorate_broker.processors.options import Options
+
+if TYPE_CHECKING:
+    from pytest_quorate.processor import Processor
 
 TOPIC_S = 20.0
 KNOWN_S = 2.0
@@ -33,6 +41,7 @@ class Kafka:
     def __init__(self, brokers: Brokers) -> None:
         self._brokers = brokers
         self._numbers = itertools.count(1)
+        self._processors = contextlib.ExitStack()
         self._log_starts = {node_id: brokers.log_size(node_id) for node_id in brokers.nodes}
 
     @property
@@ -113,6 +122,30 @@ class Kafka:
         Raises LookupError if the group has no members.
         """
         rebalancing.rebalance(self._port(self.coordinator(group)), group)
+
+    def processor(self, function: str | Callable[[Record], object], **options: Any) -> Processor:
+        """Run a function, or `MODULE:FUNCTION`, as a processor until the end of the test.
+
+        The options are those of `quorate-broker processor`, with underscores. `input` and `output`
+        take one topic or a list. Missing topics are created. Raises ValueError or ImportError.
+        """
+        from pytest_quorate.processor import Processor  # only these tests need to load aiokafka
+
+        if not isinstance(function, str):
+            function, source = _locate(function)
+            options.setdefault("source", source)
+        for name in ("input", "output"):
+            topics = options[name] if name in options else self.topic()
+            options[name] = [topics] if isinstance(topics, str) else topics
+        folder = self._processors.enter_context(tempfile.TemporaryDirectory(prefix="quorate-"))
+        defaults: dict[str, Any] = {"create_topics": 1, "bootstrap_servers": self.bootstrap_servers}
+        chosen = Options(function=function, status_dir=pathlib.Path(folder), **defaults | options)
+        if mistakes := list(chosen.find_mistakes()):
+            raise ValueError("; ".join(mistakes))
+        made = Processor(chosen, self._get)
+        self._processors.callback(made.stop)
+        made.start()
+        return made
 
     # -- processes
 
@@ -199,7 +232,8 @@ class Kafka:
         return self._brokers.log(self._require_broker(node), self._log_starts[node])
 
     def reset(self) -> None:
-        """Undo all faults, start the brokers that are down, and delete all topics."""
+        """Stop processors, undo faults, start the brokers that are down, and delete all topics."""
+        self._processors.close()
         was_broken = (
             self._brokers.find_down()
             or self._brokers.full
@@ -252,3 +286,14 @@ class Kafka:
         errors = answer.get("errors", [answer])
         if errors:
             raise ValueError("; ".join(str(one["message"]) for one in errors))
+
+
+def _locate(function: Callable[[Record], object]) -> tuple[str, pathlib.Path]:
+    """Return `MODULE:FUNCTION`, and the directory from which another process can import it."""
+    name = getattr(function, "__qualname__", "")
+    if not name.isidentifier():
+        raise ValueError(f"{function!r} cannot be imported: define it at the top level of a module")
+    file = pathlib.Path(inspect.getfile(inspect.unwrap(function)))
+    root = next(folder for folder in file.parents if not (folder / "__init__.py").exists())
+    module = ".".join(file.relative_to(root).with_suffix("").parts).removesuffix(".__init__")
+    return f"{module}:{name}", root

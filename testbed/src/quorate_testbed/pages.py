@@ -44,6 +44,7 @@ ON_THEIR_OWN = {
     "dashboard": "tests/broker/dashboard/test_in_browser.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",
     "read-over-http": "tests/broker/proxy/reading/test_on_nodes.py",
+    "processors": "tests/broker/dev/test_processors.py",
     "test-applications": "tests/plugin/test_guide.py",
     "without-kubernetes": "tests/docs/test_without_kubernetes.py",
 }

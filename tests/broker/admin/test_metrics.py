@@ -19,6 +19,7 @@ from quorate_broker.admin.view import (
     TransactionReport,
 )
 from quorate_broker.groups.departures import Reason
+from quorate_broker.processors.status import ProcessorStatus
 from quorate_broker.quotas.quota_manager import QuotaReport, UsageReport
 from quorate_broker.tcp.reloading import LoadedFile
 
@@ -76,6 +77,9 @@ class FlankingView:
     ready = True
     registered = True
     uptime_seconds = 1.0
+
+    def processors(self) -> list[ProcessorStatus]:
+        return [ProcessorStatus(name="alerts")]
 
 
 def names_and_types(text: str) -> set[tuple[str, str]]:

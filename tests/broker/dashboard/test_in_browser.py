@@ -313,6 +313,25 @@ def test_markup_stays_text(page: Page, shop: Shop) -> None:
     expect(page.locator("dialog pre")).to_have_text([MARKUP, MARKUP, f"{MARKUP}: {MARKUP}"])
 
 
+def test_a_failed_processor_shows_its_lag_and_its_error(page: Page, cluster: Cluster) -> None:
+    error = {"reason": "ImportFailed", "message": MARKUP + "x" * 300, "at_ms": 1}
+    failed = {"name": "alerts", "input": ["salaries"], "state": "failed", "last_error": error}
+    url = f"{cluster.url(2)}/v1/flanking/101"
+    visit(page, "processors")
+
+    def is_shown() -> bool:
+        client.put(url, json={"pod": "pod-0", "incarnation": "i"})
+        client.put(f"{url}/processors", json={"pod": "pod-0", "processors": [failed]})
+        text = page.locator("main").inner_text()
+        return "Failed" in text and MARKUP in text and cells(page, 8).all_inner_texts() == ["1"]
+
+    with httpx.Client(timeout=60) as client:
+        eventually(is_shown, "the processor with its lag and error")
+        check_accessibility(page)
+        client.delete(url, params={"incarnation": "i"})
+    assert api(cluster, "views/processors", auth=READER).status_code == 403
+
+
 def test_a_restricted_user_sees_only_what_the_acls_allow(page: Page) -> None:
     page.goto("/ui/#/sign-in")
     sign_in(page, "reader", "wrong")

@@ -113,6 +113,7 @@ def test_a_flanking_node_may_only_register_and_list_the_proxies(
         if asyncio.run(request(app, method, path)).status_code != 403
     }
     registration = {(method, "/v1/flanking/{id:int}") for method in ("PUT", "DELETE")}
+    registration.add(("PUT", "/v1/flanking/{id:int}/processors"))
     for_everybody = {row for row, right in PROXY.items() if right is None}
     assert allowed == OPEN | registration | {("GET", "/v1/proxies")} | for_everybody
     assert asyncio.run(request(proxied, "GET", "/topics")).json() == []
@@ -167,6 +168,8 @@ OWN_NAME = {
     "moved-by-hand",
     "probe",
     "proxy-address",
+    "processors-list",
+    "processors-report",
     "read-offsets",
     "recovery-go-on",
     "recovery-survey",

@@ -31,7 +31,7 @@ FLANKING_NODES = frozenset({Principal("quorate-flanking"), Principal("CN=quorate
 """The principals that a flanking node's certificate can map to: the common name, or the whole
 subject DN. By default, `ssl.principal.mapping.rules` uses the subject DN.
 """
-REGISTRATION = re.compile(r"/v1/flanking/[0-9]+")
+REGISTRATION = re.compile(r"/v1/flanking/[0-9]+(/processors)?")
 
 
 class Guard:
@@ -54,7 +54,7 @@ class Guard:
 
 
 def _is_exempt(scope: Scope) -> bool:
-    """Whether a flanking node adds or removes a registration, or lists the HTTP Proxies."""
+    """Whether a flanking node registers, deregisters, reports processors or lists proxies."""
     method, path = scope["method"], scope["path"]
     registers = method in ("PUT", "DELETE") and REGISTRATION.fullmatch(path) is not None
     is_granted = registers or (method, path) == ("GET", "/v1/proxies")

@@ -19,7 +19,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from quorate_broker.admin import access, metrics, shapes
+from quorate_broker.admin import access, metrics, processors, shapes
 from quorate_broker.admin.app import ERROR_HANDLERS, error_response
 from quorate_broker.admin.view import FlankingView
 from quorate_broker.errors import KafkaError
@@ -104,3 +104,4 @@ class _Collector:
             "1 if a broker accepted this flanking node's most recent registration",
             int(view.registered),
         )
+        yield from processors.metrics(view.processors())

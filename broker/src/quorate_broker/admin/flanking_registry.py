@@ -10,10 +10,15 @@ from __future__ import annotations
 
 import dataclasses
 
+import msgspec
+
+from quorate_broker.processors.status import ProcessorStatus
+
 TIME_TO_LIVE_MS = 10_000
 REGISTER_INTERVAL_MS = 3_000
 FIRST_ID = 101
 MAX_NODES = 10_000
+MAX_PROCESSOR_INSTANCES = 1_000
 
 
 class RegistryFullError(Exception):
@@ -36,12 +41,27 @@ class FlankingNode:
     """The `host:port` of the node's HTTP Proxy, or empty if it is unknown."""
 
 
+class NodeReport(msgspec.Struct, frozen=True):
+    """The status of the processors on one flanking node."""
+
+    node_id: int
+    pod: str
+    processors: list[ProcessorStatus]
+
+
+class ProcessorReports(msgspec.Struct, frozen=True):
+    nodes: list[NodeReport]
+    is_complete: bool
+    """False while some nodes may not have reported to a new metadata leader yet."""
+
+
 class FlankingRegistry:
     """Flanking nodes whose registration has not expired."""
 
     def __init__(self) -> None:
         self._nodes: dict[int, FlankingNode] = {}
         self._deadlines_ms: dict[int, int] = {}
+        self._reports: dict[int, NodeReport] = {}
 
     def register(self, node: FlankingNode, now_ms: int) -> bool:
         """Add or renew a registration, and return whether the list of nodes has changed.
@@ -50,10 +70,25 @@ class FlankingRegistry:
         """
         if node.node_id not in self._nodes and len(self._nodes) >= MAX_NODES:
             raise RegistryFullError(f"{MAX_NODES} flanking nodes are registered already")
+        if self._nodes.get(node.node_id, node).incarnation != node.incarnation:
+            self._reports.pop(node.node_id, None)
         changed = self._nodes.get(node.node_id) != node
         self._nodes[node.node_id] = node
         self._deadlines_ms[node.node_id] = now_ms + TIME_TO_LIVE_MS
         return changed
+
+    def report(self, report: NodeReport) -> None:
+        """Keep a report until the next one, or until the registration of its node ends."""
+        self._reports.pop(report.node_id, None)
+        if report.node_id not in self._nodes or not report.processors:
+            return
+        count = sum(len(one.processors) for one in (report, *self._reports.values()))
+        if count > MAX_PROCESSOR_INSTANCES:
+            raise RegistryFullError(f"more than {MAX_PROCESSOR_INSTANCES} processors are running")
+        self._reports[report.node_id] = report
+
+    def reports(self) -> list[NodeReport]:
+        return [self._reports[node_id] for node_id in sorted(self._reports)]
 
     def remove(self, node_id: int, incarnation: str) -> bool:
         """Remove a node that shuts down, unless another process has taken over its id."""
@@ -75,6 +110,7 @@ class FlankingRegistry:
         any_known = bool(self._nodes)
         self._nodes.clear()
         self._deadlines_ms.clear()
+        self._reports.clear()
         return any_known
 
     @property
@@ -89,3 +125,4 @@ class FlankingRegistry:
     def _remove(self, node_id: int) -> None:
         del self._nodes[node_id]
         del self._deadlines_ms[node_id]
+        self._reports.pop(node_id, None)

@@ -29,6 +29,7 @@ from quorate_broker.config.definitions import defaults
 from quorate_broker.groups.departures import Reason
 from quorate_broker.groups.group_report import GroupReport
 from quorate_broker.partition.replica_state import NO_LEADER
+from quorate_broker.processors.status import ProcessorStatus
 from quorate_broker.quotas.quota_manager import QuotaReport
 from quorate_broker.security.acls import Acl
 from quorate_broker.security.principal import Client
@@ -477,3 +478,7 @@ class FlankingView(Protocol):
 
     @property
     def uptime_seconds(self) -> float: ...
+
+    def processors(self) -> Sequence[ProcessorStatus]:
+        """Read the status of this node's processors."""
+        ...

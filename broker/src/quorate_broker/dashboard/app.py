@@ -34,7 +34,15 @@ from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.entry import PREFIX
 from quorate_broker.dashboard.survey import Survey
 from quorate_broker.dashboard.user import User
-from quorate_broker.dashboard.views import cluster, groups, records, security, topics, transactions
+from quorate_broker.dashboard.views import (
+    cluster,
+    groups,
+    processors,
+    records,
+    security,
+    topics,
+    transactions,
+)
 from quorate_broker.dashboard.views.listing import Json, Listing
 from quorate_broker.dashboard.wording import describe_error
 from quorate_broker.errors import KafkaError
@@ -77,6 +85,7 @@ VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "acls": security.list_acls,
     "quotas": security.list_quotas,
     "transactions": transactions.list_open,
+    "processors": processors.list_all,
 }
 ACTIONS: Mapping[str, tuple[type, Callable[[User, Any], Awaitable[Plan]]]] = {
     "create-topic": (topic_actions.NewTopic, topic_actions.create),

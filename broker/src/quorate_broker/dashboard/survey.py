@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Generic, NamedTuple, TypeVar
 
+from quorate_broker.admin import processors
 from quorate_broker.dashboard import answers, questions
 from quorate_broker.dashboard.backend import Backend
 from quorate_broker.dashboard.questions import Counters, Group, Logs, Question
@@ -84,6 +85,7 @@ class Survey:
         self.counters = Shared(self._collect_counters)
         self.events = Shared(self._collect_events)
         self.contents = Shared(self._collect_contents)
+        self.processors = Shared(lambda: processors.describe(backend.view))
         self.samples: deque[Sample] = deque(maxlen=MAX_SAMPLES)
         self.admin_ports: dict[int, int] = {}
         """The last known port of each broker's dashboard."""

@@ -37,7 +37,7 @@ def main(options: Options) -> int:
 
 def _run_locked(options: Options, base: pathlib.Path) -> int:
     """Lock the directory and check it before anything in it is changed."""
-    wrong = plan.check_hosts(options)
+    wrong = plan.check_hosts(options) + plan.check_processors(options, base)
     if wrong:
         raise config.ConfigError(tuple(wrong))
     nodes = plan.nodes(dataclasses.replace(options, unlocks_dashboard=True), base)

@@ -14,11 +14,15 @@ import pathlib
 from collections.abc import Mapping, Sequence
 
 from quorate_broker import config
+from quorate_broker.processors import options as processor_options
 
 HOST = "127.0.0.1"
 LOOPBACKS = {"0.0.0.0": HOST, "::": "::1"}
 """Maps each wildcard bind address to the loopback address that local clients connect to."""
 FIRST_FLANKING_ID = 101
+STATUS_FOLDER = "processors"
+PROCESSOR_PARTITIONS = 6
+"""The number of partitions of the input and output topics that `dev` creates."""
 
 # Users cannot override these settings, because `dev` assigns them. Each setting is mapped to the
 # command-line option that the error message recommends.
@@ -59,6 +63,7 @@ class Options:
     data: pathlib.Path | None = None
     restart: bool = False
     overrides: tuple[str, ...] = ()
+    processors: tuple[processor_options.Options, ...] = ()
     unlocks_dashboard: bool = False
     """Whether a new cluster serves records over HTTP, and its dashboard may make changes."""
 
@@ -131,6 +136,32 @@ def check_hosts(options: Options) -> list[str]:
     if host in LOOPBACKS:
         return [f"--advertise: clients cannot connect to {host}; give a name or an address"]
     return []
+
+
+def processors(options: Options, directory: pathlib.Path) -> list[processor_options.Options]:
+    """The complete options of the processors of the flanking node in `directory`."""
+    return [
+        dataclasses.replace(
+            one,
+            source=(one.source or pathlib.Path()).absolute(),
+            bootstrap_servers=bootstrap(options),
+            create_topics=PROCESSOR_PARTITIONS,
+            status_dir=directory / STATUS_FOLDER / one.name,
+        )
+        for one in options.processors
+    ]
+
+
+def check_processors(options: Options, base: pathlib.Path) -> list[str]:
+    """An error message for each invalid option of the processors."""
+    problems = [mistake for one in processors(options, base) for mistake in one.find_mistakes()]
+    names = [one.name for one in options.processors]
+    if names and not options.flanking:
+        problems.append("--processor: processors run on flanking nodes; add --flanking 1")
+    if len(names) > processor_options.MAX_PROCESSORS:
+        problems.append(f"--processor: at most {processor_options.MAX_PROCESSORS} are possible")
+    repeated = [name for name in dict.fromkeys(names) if names.count(name) > 1]
+    return problems + [f"--name: two processors are named {one!r}; rename one" for one in repeated]
 
 
 def write(planned: Sequence[Node]) -> None:
@@ -235,6 +266,8 @@ def _flanking(options: Options, base: pathlib.Path, index: int) -> Node:
             **_http(options, ports),
         }
     )
+    if options.processors:
+        text += _toml({"processor.status.dir": str(directory / STATUS_FOLDER)})
     return Node(node_id=node_id, directory=directory, text=text, ports=ports, host=options.host)
 
 

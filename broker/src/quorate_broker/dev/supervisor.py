@@ -7,23 +7,29 @@ stops the nodes cleanly. If `dev` is killed, Linux kills the nodes too (the pare
 node that exits after the cluster was ready stays down, like a failed machine, unless --restart is
 given. If a node exits before the cluster is ready, `dev` stops, because the node's configuration or
 disk has an error.
+
+Processors start when the nodes are ready, and stop before the nodes, so that they can commit their
+last results. They log to the terminal, where their author is looking.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes
 import os
 import pathlib
+import shutil
 import signal
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import TextIO
 
 from quorate_broker import config
+from quorate_broker.child_processes import die_with
 from quorate_broker.clock import Clock
 from quorate_broker.dev import plan, probe
+from quorate_broker.processors import options as processor_options
+from quorate_broker.processors import status
 
 GRACE_SECONDS = 10.0
 POLL_SECONDS = 0.05
@@ -32,7 +38,6 @@ RESTART_DELAYS_SECONDS = (0.2, 1.0, 5.0)
 STEADY_MS = 30_000
 TAIL_BYTES = 4_000
 EXIT_CONFIG = 2
-PR_SET_PDEATHSIG = 1
 
 
 class _Stop(Exception):
@@ -68,8 +73,10 @@ class Supervisor:
             async with asyncio.TaskGroup() as group:
                 for node in self._nodes:
                     group.create_task(self._supervise(node))
-                group.create_task(self._announce())
+                serving = group.create_task(self._serve())
                 await self._stop.wait()
+                serving.cancel()
+                await asyncio.wait([serving])
                 raise _Stop
         except* _Stop:
             pass
@@ -128,15 +135,38 @@ class Supervisor:
         self._exit_code = 1
         self._stop.set()
 
-    async def _announce(self) -> None:
-        """Wait until all nodes are ready, and print the `ready …` line that scripts wait for."""
+    async def _serve(self) -> None:
+        """Wait for the nodes, start the processors, and announce the cluster."""
         started_ms = self._clock.monotonic_ms()
+        processors = []
+        for node in self._nodes:
+            if not node.is_broker:
+                shutil.rmtree(node.directory / plan.STATUS_FOLDER, ignore_errors=True)
+                processors += plan.processors(self._options, node.directory)
+        await self._wait_for_nodes(started_ms)
+        async with asyncio.TaskGroup() as group:
+            for one in processors:
+                group.create_task(_keep_running(one))
+            while processors:  # their topics must exist before clients arrive
+                await asyncio.sleep(POLL_SECONDS)
+                processors = [one for one in processors if self._is_starting(one)]
+            self._announce(started_ms)
+
+    def _is_starting(self, processor: processor_options.Options) -> bool:
+        assert processor.status_dir is not None
+        found = status.read(processor.status_dir, self._clock.wall_ms())
+        return found.state is status.State.STARTING
+
+    async def _wait_for_nodes(self, started_ms: int) -> None:
         report_ms = started_ms + REPORT_INTERVAL_MS
         while waiting := await probe.not_ready(self._nodes):
             if self._clock.monotonic_ms() > report_ms:
                 report(f"still waiting: {'; '.join(waiting)}")
                 report_ms += REPORT_INTERVAL_MS
             await asyncio.sleep(POLL_SECONDS)
+
+    def _announce(self, started_ms: int) -> None:
+        """Print the `ready …` line that scripts wait for."""
         self._announced = True
         options = self._options
         host = plan.advertised(options, 0).host
@@ -149,6 +179,23 @@ class Supervisor:
         )
         write(sys.stdout, line)
         report(f"dashboard: http://{config.Address(host, options.admin_port)}/ui/")
+
+
+async def _keep_running(processor: processor_options.Options) -> None:
+    while True:
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-P", "-m", "quorate_broker", *processor.arguments()),
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=sys.stderr,  # scripts read the `ready …` line from stdout
+            start_new_session=True,
+            preexec_fn=die_with(os.getpid()),
+        )
+        try:
+            code = await process.wait()
+        finally:
+            await _end(process)
+        report(f"processor {processor.name} ended ({code}); starting it again")
+        await asyncio.sleep(RESTART_DELAYS_SECONDS[1])
 
 
 async def _end(process: asyncio.subprocess.Process) -> None:
@@ -172,24 +219,6 @@ def _command(node: plan.Node, overrides: Sequence[str]) -> list[str]:
     for override in overrides:
         command += ["--set", override]
     return command
-
-
-def die_with(parent: int) -> Callable[[], None]:
-    """Return a function that makes a child process receive SIGKILL when `parent` exits (Linux
-    only).
-
-    The child calls the function between fork and exec.
-    """
-    if not sys.platform.startswith("linux"):
-        return lambda: None
-    libc = ctypes.CDLL(None, use_errno=True)
-
-    def arm() -> None:
-        libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
-        if os.getppid() != parent:  # the parent exited before the call of prctl
-            os._exit(1)
-
-    return arm
 
 
 def _write_atomically(path: pathlib.Path, text: str) -> None:

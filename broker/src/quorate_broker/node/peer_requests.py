@@ -67,8 +67,7 @@ SERVED = frozenset(
         metadata_propagation.METHOD,
         joining.METHOD,
         *SYNCHRONOUS_HANDLERS,
-        flanking_nodes.REGISTER,
-        flanking_nodes.REMOVE,
+        *flanking_nodes.METHODS,
         leadership_transfer.METHOD,
         leadership_transfer.MANUAL_TRANSFER,
         PRODUCE,
@@ -156,7 +155,7 @@ class PeerRequests:
                     return await joining.serve(self._parts, body)
                 case _ if method in SYNCHRONOUS_HANDLERS:
                     return SYNCHRONOUS_HANDLERS[method](self._parts, body)
-                case flanking_nodes.REGISTER | flanking_nodes.REMOVE:
+                case _ if method in flanking_nodes.METHODS:
                     return await self._flanking_nodes.serve(method, body)
                 case leadership_transfer.METHOD | leadership_transfer.MANUAL_TRANSFER:
                     return await self._transfers.serve(method, body)

@@ -19,7 +19,7 @@ from typing import TypeVar
 
 from quorate_broker import config
 from quorate_broker.admin.controller_status import ControllerStatus
-from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
@@ -44,7 +44,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients.server import Server
 from quorate_broker.node import scan_interval
 from quorate_broker.node.components import BrokerComponents
-from quorate_broker.node.consumer_lag import group_explanation
+from quorate_broker.node.consumer_lag import group_explanation, topic_lag
 from quorate_broker.node.context import NodeContext
 from quorate_broker.node.coordinators import open_transactions
 from quorate_broker.node.maintenance.dropped_records import DROP_OLDEST
@@ -328,6 +328,17 @@ class NodeView:
         found = await proxy_addresses.of_brokers(self._require_parts())
         nodes = self._require_flanking_nodes().nodes()
         return found | proxy_addresses.of_flanking(nodes, self.settings)
+
+    async def report_processors(self, report: NodeReport) -> None:
+        await self._require_flanking_nodes().report_processors(report)
+
+    async def processor_reports(self) -> ProcessorReports:
+        return await self._require_flanking_nodes().processor_reports()
+
+    async def count_unread(self, group: str, topics: Collection[str]) -> int | None:
+        parts = self._require_parts()
+        assert self._context is not None
+        return await topic_lag.measure(parts, self._context, group, topics)
 
     def _require_flanking_nodes(self) -> FlankingNodes:
         if self._flanking_nodes is None:

@@ -72,3 +72,11 @@ def test_a_former_leader_shows_its_last_list_until_it_receives_a_new_one() -> No
     assert seen.flanking_nodes.nodes_to_gossip() is None
     seen.flanking_nodes.update_from_leader((), 2)
     assert seen.flanking_nodes.nodes() == ()
+
+
+def test_a_new_leader_marks_its_reports_of_processors_as_incomplete_at_first() -> None:
+    seen = Seen()
+    seen.clock.now_ms, seen.controller.leads = 60_000, True
+    assert not asyncio.run(seen.flanking_nodes.processor_reports()).is_complete
+    seen.clock.now_ms += TIME_TO_LIVE_MS
+    assert asyncio.run(seen.flanking_nodes.processor_reports()).is_complete

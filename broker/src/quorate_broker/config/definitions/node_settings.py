@@ -223,3 +223,10 @@ class NodeSettings:
         "URLs (http://host:port or https://host:port) at which a flanking node reaches the Admin"
         " API of the brokers",
     )
+    processor_status_dir: str = string(
+        "processor.status.dir",
+        "",
+        "Directory with one subdirectory for each processor of a flanking node, which has the"
+        " processor's name and is its `--status-dir`. The node reports the status files in it to"
+        " the brokers and in its metrics",
+    )

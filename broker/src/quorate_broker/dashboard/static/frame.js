@@ -33,6 +33,7 @@ export function header(session, section, status) {
       item("Topics", "topics"),
       item("Groups", "groups"),
       item("Transactions", "transactions"),
+      session.may_describe && item("Processors", "processors"),
       session.may_describe
         ? item("Security", "users")
         : session.may_describe_configs && item("Security", "quotas"),

@@ -7,6 +7,7 @@ import { header, lostBroker, signInForm } from "./frame.js";
 import * as route from "./route.js";
 import { cluster } from "./views/cluster.js";
 import { group, groups } from "./views/groups.js";
+import { processors } from "./views/processors.js";
 import { records } from "./views/records.js";
 import { acls, quotas, users } from "./views/security.js";
 import { settings, topic } from "./views/topic.js";
@@ -29,6 +30,7 @@ const VIEWS = {
   acls,
   quotas,
   transactions,
+  processors,
 };
 const RETRY_MS = 2000;
 const PERMANENT = [400, 403];

@@ -13,7 +13,14 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate_broker.admin.flanking_registry import FlankingNode, FlankingRegistry, RegistryFullError
+from quorate_broker.admin.flanking_registry import (
+    TIME_TO_LIVE_MS,
+    FlankingNode,
+    FlankingRegistry,
+    NodeReport,
+    ProcessorReports,
+    RegistryFullError,
+)
 from quorate_broker.clock import Clock
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost, Peers
@@ -21,6 +28,9 @@ from quorate_broker.node.metadata.controller import Controller
 
 REGISTER = "flanking-register"
 REMOVE = "flanking-remove"
+REPORT_PROCESSORS = "processors-report"
+LIST_PROCESSORS = "processors-list"
+METHODS = (REGISTER, REMOVE, REPORT_PROCESSORS, LIST_PROCESSORS)
 
 
 class Deregistration(msgspec.Struct, frozen=True):
@@ -46,6 +56,7 @@ class FlankingNodes:
         self._received: tuple[FlankingNode, ...] = ()
         self._received_term = -1
         self._was_leader = False
+        self._leader_since_ms = 0
 
     @property
     def term(self) -> int:
@@ -85,7 +96,7 @@ class FlankingNodes:
         if leads:
             self._received_term = self.term
         if leads and not self._was_leader:
-            now_ms = self._clock.monotonic_ms()
+            now_ms = self._leader_since_ms = self._clock.monotonic_ms()
             for node in self._received:
                 self._registry.register(node, now_ms)
         elif self._was_leader and not leads:
@@ -107,11 +118,27 @@ class FlankingNodes:
                 REMOVE, msgspec.msgpack.encode(Deregistration(node_id, incarnation))
             )
 
+    async def report_processors(self, report: NodeReport) -> None:
+        await self._ask_leader(REPORT_PROCESSORS, msgspec.msgpack.encode(report))
+
+    async def processor_reports(self) -> ProcessorReports:
+        answer = await self._ask_leader(LIST_PROCESSORS, b"")
+        return msgspec.msgpack.decode(answer, type=ProcessorReports)
+
+    async def _ask_leader(self, method: str, body: bytes) -> bytes:
+        send = self.serve if self._check_leadership() else self._forward
+        return await send(method, body)
+
     async def serve(self, method: str, body: bytes) -> bytes:
         """Serve a request that another broker forwarded."""
         if not self._check_leadership():
             raise KafkaError(ErrorCode.NOT_CONTROLLER, None)
-        if method == REGISTER:
+        if method == LIST_PROCESSORS:
+            is_complete = self._clock.monotonic_ms() - self._leader_since_ms >= TIME_TO_LIVE_MS
+            return msgspec.msgpack.encode(ProcessorReports(self._registry.reports(), is_complete))
+        if method == REPORT_PROCESSORS:
+            self._report(msgspec.msgpack.decode(body, type=NodeReport))
+        elif method == REGISTER:
             self._register(msgspec.msgpack.decode(body, type=FlankingNode))
         else:
             self._remove(msgspec.msgpack.decode(body, type=Deregistration))
@@ -124,15 +151,21 @@ class FlankingNodes:
         except RegistryFullError as error:
             raise KafkaError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, str(error)) from error
 
+    def _report(self, report: NodeReport) -> None:
+        try:
+            self._registry.report(report)
+        except RegistryFullError as error:
+            raise KafkaError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, str(error)) from error
+
     def _remove(self, deregistration: Deregistration) -> None:
         if self._registry.remove(deregistration.node_id, deregistration.incarnation):
             self._changed()
 
-    async def _forward(self, method: str, body: bytes) -> None:
+    async def _forward(self, method: str, body: bytes) -> bytes:
         leader = self._controller.leader_id
         if leader in (-1, self._peers.me.node_id):
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster has no leader")
         try:
-            await self._peers.request(leader, method, body)
+            return await self._peers.request(leader, method, body)
         except (PeerLost, TimeoutError) as error:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, str(error)) from error

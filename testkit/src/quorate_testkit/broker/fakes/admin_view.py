@@ -18,7 +18,7 @@ import httpx
 from quorate_broker import config
 from quorate_broker.admin import app
 from quorate_broker.admin.controller_status import ControllerStatus
-from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     AppliedSettings,
@@ -131,6 +131,7 @@ class FakeView:
         self.states: tuple[PartitionState, ...] = (CONTROLLER, LOGS)
         self.transferred: list[tuple[int, int | None]] = []
         self.registered: list[FlankingNode] = []
+        self.reports: list[NodeReport] = []
         self.removed: list[tuple[int, str]] = []
         self.lost: list[int] = []
         self.begun_empty: list[str] = []
@@ -242,6 +243,15 @@ class FakeView:
 
     async def remove_flanking(self, node_id: int, incarnation: str) -> None:
         self.removed.append((node_id, incarnation))
+
+    async def report_processors(self, report: NodeReport) -> None:
+        self.reports.append(report)
+
+    async def processor_reports(self) -> ProcessorReports:
+        return ProcessorReports(self.reports, is_complete=True)
+
+    async def count_unread(self, group: str, topics: Collection[str]) -> int | None:
+        return 7 if topics else None
 
 
 def ask(view: FakeView, method: str, path: str, **content: object) -> httpx.Response:

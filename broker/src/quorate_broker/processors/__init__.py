@@ -1,0 +1,14 @@
+"""Processors: Python functions from one record to none, one or several records.
+
+A user's function imports only the three names of this module. The other modules implement the
+command `quorate-broker processor`, which runs as two processes beside each flanking node:
+
+    brokers <-> `worker` <-> `function_process` <-- socket --> `function_host` <-> user's function
+
+The user's code runs in the child process, so the parent survives a crash or an endless loop, and
+knows which record caused it. Read next: `supervisor`.
+"""
+
+from quorate_broker.processors.records import InvalidRecordError, Output, Record
+
+__all__ = ["InvalidRecordError", "Output", "Record"]

@@ -1,0 +1,64 @@
+"""What a processor's function receives, returns and raises. Read next: `results`."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+Headers = tuple[tuple[str, bytes | None], ...]
+
+
+class InvalidRecordError(ValueError):
+    """A function raises this error to send a record to the dead-letter topic without retries."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Record:
+    """A record of an input topic. The defaults make it easy to build one in a unit test."""
+
+    value: bytes | None
+    key: bytes | None = None
+    headers: Headers = ()
+    topic: str = ""
+    partition: int = 0
+    offset: int = 0
+    timestamp_ms: int = -1
+
+    def text(self) -> str:
+        """Decode the value as UTF-8. Raises InvalidRecordError."""
+        if self.value is None:
+            raise InvalidRecordError("the record has no value")
+        try:
+            return self.value.decode()
+        except UnicodeDecodeError as error:
+            raise InvalidRecordError(f"the value is not UTF-8: {error}") from None
+
+    def json(self) -> Any:
+        """Parse the value as JSON. Raises InvalidRecordError."""
+        text = self.text()
+        try:
+            return json.loads(text)
+        except (ValueError, RecursionError) as error:
+            raise InvalidRecordError(f"the value is not JSON: {error}") from None
+
+    def header(self, name: str) -> bytes | None:
+        """Return the value of the last header with this name, or None."""
+        return dict(self.headers).get(name)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Output:
+    """A record to write.
+
+    In the value, the key and header values, None and bytes are written as they are, a string is
+    written as UTF-8, and any other object as JSON.
+    """
+
+    value: object
+    _: dataclasses.KW_ONLY
+    key: object = None
+    headers: Mapping[str, object] | Sequence[tuple[str, object]] = ()
+    topic: str | None = None
+    """One of the processor's output topics. The default is the first one."""

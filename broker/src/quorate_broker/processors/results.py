@@ -1,0 +1,154 @@
+"""Turns the result of a call into records to write, and decides what follows a failed call.
+
+This module does no I/O. Read next: `function_host`, which makes the calls.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator, Mapping, Sequence
+
+import msgspec
+
+from quorate_broker.processors.options import MAX_BACKOFF_MS, Options
+from quorate_broker.processors.records import Headers, Output, Record
+from quorate_broker.processors.status import Reason
+
+MAX_RECORD_BYTES = 1_000_000
+"""A record of this size fits into a batch of the default `max.message.bytes`."""
+MAX_RESULT_BYTES = 8 << 20
+MAX_RESULT_RECORDS = 10_000
+HEADER_OVERHEAD_BYTES = 10
+ERROR_PREFIX = "quorate.error."
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class EncodedOutput:
+    topic: str
+    key: bytes | None
+    value: bytes | None
+    headers: Headers
+
+    @property
+    def size(self) -> int:
+        headers = sum(
+            len(name.encode()) + len(value or b"") + HEADER_OVERHEAD_BYTES
+            for name, value in self.headers
+        )
+        return len(self.key or b"") + len(self.value or b"") + headers
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Failure:
+    reason: Reason
+    message: str
+    traceback: str = ""
+    is_retriable: bool = True
+
+
+Result = list[EncodedOutput] | Failure
+
+
+class ProcessorError(Exception):
+    """The processor cannot continue. `supervisor` reports the failure and starts again."""
+
+    def __init__(self, reason: Reason, message: str, traceback: str = "") -> None:
+        super().__init__(message)
+        self.failure = Failure(reason, message, traceback)
+
+
+def encode(returned: object, record: Record, topics: Sequence[str]) -> Result:
+    """Encode what a function returned. The exceptions of a generator propagate."""
+    outputs: list[EncodedOutput] = []
+    size = 0
+    for item in returned if isinstance(returned, list | Iterator) else [returned]:
+        if item is None:
+            continue
+        try:
+            outputs.append(encode_output(_to_output(item, record), topics))
+            size += outputs[-1].size
+            if size > MAX_RESULT_BYTES or len(outputs) > MAX_RESULT_RECORDS:
+                raise ValueError(
+                    f"one call may return at most {MAX_RESULT_RECORDS:,} records and"
+                    f" {MAX_RESULT_BYTES >> 20} MiB"
+                )
+        except (TypeError, ValueError, RecursionError, msgspec.EncodeError) as error:
+            message = f"the function's result is invalid: {error}"
+            return Failure(Reason.INVALID_OUTPUT, message, is_retriable=False)
+    return outputs
+
+
+def _to_output(item: object, record: Record) -> Output:
+    match item:
+        case Output():
+            return item
+        case Record():
+            return Output(item.value, key=item.key, headers=item.headers)
+        case bytes() | str() | dict():
+            return Output(item, key=record.key)
+    raise TypeError(
+        f"its type is {type(item).__name__}; return None, bytes, str, dict, Record or Output, or a"
+        " list of these"
+    )
+
+
+def encode_output(output: Output, topics: Sequence[str]) -> EncodedOutput:
+    """Encode a record for one of `topics`. Raises TypeError or ValueError."""
+    if not topics:
+        raise ValueError("the processor has no output topic; add one, or return None")
+    topic = topics[0] if output.topic is None else output.topic
+    if topic not in topics:
+        raise ValueError(f"{topic!r} is not among the output topics ({', '.join(topics)})")
+    if output.key is None and output.value is None:
+        raise ValueError("a record needs a key or a value")
+    pairs = output.headers.items() if isinstance(output.headers, Mapping) else output.headers
+    headers = tuple((str(name), _to_bytes(value)) for name, value in pairs)
+    encoded = EncodedOutput(topic, _to_bytes(output.key), _to_bytes(output.value), headers)
+    if encoded.size > MAX_RECORD_BYTES:
+        raise ValueError(f"a record has {encoded.size:,} bytes; the limit is {MAX_RECORD_BYTES:,}")
+    return encoded
+
+
+def _to_bytes(value: object) -> bytes | None:
+    match value:
+        case None:
+            return None
+        case bytes() | bytearray() | memoryview():
+            return bytes(value)
+        case str():
+            return value.encode()
+    return msgspec.json.encode(value)
+
+
+def retry_delay_ms(options: Options, failure: Failure, attempts: int) -> int | None:
+    """Return the delay before the next attempt, or None if the record becomes a dead letter."""
+    if not failure.is_retriable or attempts > options.retries:
+        return None
+    return min(options.retry_backoff_ms << (attempts - 1), MAX_BACKOFF_MS)
+
+
+def dead_letter(options: Options, record: Record, failure: Failure, attempts: int) -> EncodedOutput:
+    """Copy a record for the dead-letter topic, with the error in its headers.
+
+    If the copy is too large to be written, it keeps only the error's headers. These locate the
+    original, and the partition is not blocked.
+    """
+    details = {
+        "processor": options.name,
+        "reason": failure.reason,
+        "message": failure.message,
+        "traceback": failure.traceback,
+        "attempts": attempts,
+        "topic": record.topic,
+        "partition": record.partition,
+        "offset": record.offset,
+        "timestamp": record.timestamp_ms,
+    }
+    added = tuple((ERROR_PREFIX + name, str(value).encode()) for name, value in details.items())
+    kept = tuple(one for one in record.headers if not one[0].startswith(ERROR_PREFIX))
+    # aiokafka refuses a record that has neither a key nor a value.
+    value = b"" if record.key is None and record.value is None else record.value
+    letter = EncodedOutput(options.dead_letter_topic, record.key, value, kept + added)
+    if letter.size <= MAX_RECORD_BYTES:
+        return letter
+    return EncodedOutput(letter.topic, None, b"", (*added, (ERROR_PREFIX + "truncated", b"true")))

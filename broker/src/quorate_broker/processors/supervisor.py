@@ -1,0 +1,146 @@
+"""Keeps a processor running until SIGTERM or SIGINT.
+
+The supervisor replaces its `worker` after an error, and when the code or the credentials change. It
+never exits because of an error: on Kubernetes, a container that exits makes its pod unready, which
+would take the pod's HTTP Proxy out of service. Read next: `worker`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import logging
+import math
+import signal
+from collections.abc import Callable
+
+from aiokafka import errors
+
+from quorate_broker.clock import Clock
+from quorate_broker.processors import watched_files
+from quorate_broker.processors.options import Options
+from quorate_broker.processors.reporter import Reporter
+from quorate_broker.processors.results import Failure, ProcessorError
+from quorate_broker.processors.status import Reason, State
+from quorate_broker.processors.worker import KAFKA_TIMEOUT_S, Worker
+
+CHECK_INTERVAL_S = 0.5
+FINISH_TIMEOUT_S = 5.0
+FIRST_DELAY_S = 0.5
+LONGEST_DELAY_S = 10.0
+STEADY_S = 30.0
+"""After a worker has run for this long, the delay between restarts begins at its minimum again."""
+
+
+class _LastClientError(logging.Handler):
+    """Keeps aiokafka's last warning, which is the only place where the cause of a failed connection
+    appears. The warnings are not printed, because every failover causes hundreds of them."""
+
+    message = ""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        with contextlib.suppress(TypeError):  # the arguments do not fit the format
+            self.message = record.getMessage()
+
+
+async def run(options: Options, clock: Clock) -> None:
+    """Run a processor as the only work of this process."""
+    stop, loop = asyncio.Event(), asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stop.set)
+    reporter = Reporter(options, clock)
+    # aiokafka leaves the errors of lost connections in futures, which asyncio would log.
+    loop.set_exception_handler(lambda _, context: reporter.log.debug("%s", context["message"]))
+    async with asyncio.TaskGroup() as tasks:
+        writing = tasks.create_task(reporter.keep_writing())
+        await _Supervisor(options, reporter, stop).run()
+        writing.cancel()
+
+
+class _Supervisor:
+    def __init__(self, options: Options, reporter: Reporter, stop: asyncio.Event) -> None:
+        self._options = options
+        self._reporter = reporter
+        self._stop = stop
+        self._now = asyncio.get_running_loop().time
+        self._files = self._read_files()
+        self._client_error = _LastClientError(logging.WARNING)
+        client_log = logging.getLogger("aiokafka")
+        client_log.addHandler(self._client_error)
+        client_log.propagate = False
+
+    async def run(self) -> None:
+        delay_s = FIRST_DELAY_S
+        while not self._stop.is_set():
+            before, self._files = self._files, self._read_files()
+            if self._files is None:
+                self._reporter.log.info("Suspended by %s", self._options.suspend_file)
+                self._reporter.set_idle(State.SUSPENDED)
+                await self._wait()
+                continue
+            if self._files != before:
+                self._reporter.log.info("Reloading %s after a file change", self._options.function)
+                self._reporter.set_idle(State.STARTING)
+            started = self._now()
+            await self._run_worker()
+            gc.collect()  # closes the connections of clients that did not stop in time
+            if self._files != before or self._now() - started > STEADY_S:
+                delay_s = FIRST_DELAY_S
+            await self._wait(delay_s)
+            delay_s = min(2 * delay_s, LONGEST_DELAY_S)
+
+    def _read_files(self) -> watched_files.Fingerprint | None:
+        """Return None while the processor is suspended."""
+        is_suspended = watched_files.is_suspended(self._options)
+        return None if is_suspended else watched_files.fingerprint(self._options)
+
+    async def _wait(
+        self, seconds: float = math.inf, is_done: Callable[[], bool] = lambda: False
+    ) -> None:
+        """Wait for the time or the condition. A signal or a changed file ends the wait early."""
+        deadline = self._now() + seconds
+        while not (self._stop.is_set() or is_done()) and self._now() < deadline:
+            if self._read_files() != self._files:
+                return
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(CHECK_INTERVAL_S):
+                    await self._stop.wait()
+
+    async def _run_worker(self) -> None:
+        worker = Worker(self._options, self._reporter)
+        async with asyncio.TaskGroup() as tasks:
+            working = tasks.create_task(self._work(worker))
+            await self._wait(is_done=working.done)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(FINISH_TIMEOUT_S):
+                    await worker.interrupt()
+            while working.cancel():  # aiokafka can swallow a cancellation
+                await asyncio.wait([working], timeout=CHECK_INTERVAL_S)
+        await worker.close()
+
+    async def _work(self, worker: Worker) -> None:
+        self._client_error.message = ""
+        try:
+            await worker.run()
+        except Exception as error:  # noqa: BLE001 - no error may end the container
+            self._reporter.add_error(_describe(error, self._client_error.message))
+            self._reporter.set_idle(State.FAILED)
+
+
+def _describe(error: Exception, client_error: str) -> Failure:
+    match error:
+        case ProcessorError():
+            return error.failure
+        case TimeoutError():
+            message = f"the brokers did not complete a request within {KAFKA_TIMEOUT_S:.0f} s"
+        case errors.BrokerResponseError():
+            is_denied = "Authorization" in type(error).__name__
+            advice = "; add the ACL for the processor's user" if is_denied else ""
+            return Failure(Reason.KAFKA_FAILED, f"{error}{advice}")
+        case errors.KafkaConnectionError():
+            message = "cannot connect to the brokers"
+        case _:
+            message = repr(error)
+    cause = f"; the client's last error was: {client_error}" if client_error else ""
+    return Failure(Reason.KAFKA_FAILED, message + cause)
