@@ -112,7 +112,7 @@ class LoanSpec(NamedTuple):
     limits: Limits
     producers: Producers
     journal_name: str | None
-    """The name of the active segment in the append journal."""
+    """The name by which the append journal refers to this log's active segment."""
 
 
 def describe_producers(derived: DerivedState) -> Producers:
@@ -156,7 +156,7 @@ def choose_lease_ms(raft: RaftSettings) -> int:
 
 
 def choose_contact_timeout_ms(raft: RaftSettings) -> int:
-    """Returns how long after its last message another broker counts as unreachable.
+    """Returns how long another broker may be silent before it counts as unreachable.
 
     This time is shorter than the election timeout, so a follower notices an unreachable leader
     before an election is due.

@@ -3,7 +3,7 @@ randomness is passed as an argument.
 
 The password comes from the first of these sources that applies:
 
-    1. another Secret that the resource refers to
+    1. a Secret that the `BrokerUser` refers to
     2. the user's own Secret
     3. a newly generated password
 
@@ -66,9 +66,8 @@ def find_password_problem(password: str, source: str) -> Problem | None:
         return Problem("InvalidPassword", message)
     if not password.isascii() or not password.isprintable():
         message = (
-            f"The password in {source} has characters other than letters, digits and punctuation, "
-            "or a line break at its end. Remove these characters, because clients encode them "
-            "differently."
+            f"The password in {source} ends with a line break or contains characters that are not "
+            "printable ASCII. Remove these characters, because clients encode them differently."
         )
         return Problem("InvalidPassword", message)
     return None

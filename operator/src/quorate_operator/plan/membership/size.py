@@ -51,7 +51,7 @@ def count_current(context: ReconcileContext) -> int:
 
 
 def _count_from_volumes(context: ReconcileContext, mark: str) -> int:
-    """Derives the number of brokers from the bound claims annotated with the cluster id `mark`.
+    """Derives the number of brokers from the bound PVCs whose cluster id annotation is `mark`.
 
     A cluster that is recreated with its retained volumes starts with all its previous brokers,
     since fewer brokers may not form a majority. Brokers that the spec no longer asks for are then
@@ -90,8 +90,8 @@ def has_never_formed(context: ReconcileContext) -> bool:
     Two conditions must hold: one broker has never run, and all other brokers currently report that
     they belong to no cluster.
 
-    A broker that does not respond could belong to a cluster that formed without the operator
-    noticing. The broker that seems never to have run could then be a member that lost its volume.
+    The first condition is not enough, because a member that lost its volume also looks as if it had
+    never run. Every other broker must therefore confirm that no cluster exists.
     """
     if identity.may_have_formed(context):
         return False
@@ -137,9 +137,9 @@ def _had_a_volume(context: ReconcileContext, pod: Pod) -> bool:
 
     A bound volume does not prove that the broker has run, because the binding mode `Immediate` also
     gives a volume to a pod that never ran. The volume is known to be unused if it was created
-    together with this pod. The volume is also unused if another broker's volume has the same age,
-    and that broker reports no cluster id. If a cluster had formed on these volumes, that broker
-    would have stored the id.
+    together with this pod. In addition, every broker stores the cluster id when a cluster forms. So
+    if another broker's volume was created at the same time and has no cluster id, this volume is
+    unused too.
     """
     claim = next((one for one in context.observed.volumes if one.ordinal == pod.ordinal), None)
     if claim is None or not claim.bound:

@@ -2,8 +2,9 @@
 
 The operator lists a cluster's objects by label. If a desired object is not in that list, this
 module looks up the object by name. An object with that name may have lost its label, or may belong
-to another owner (`manifests/ownership.py`). The look-up is a list with a field selector, which
-needs only the `list` permission. In a steady state no object is missing, so no request is sent.
+to another owner (`manifests/ownership.py`). The look-up sends a LIST request with a field selector,
+which needs only the `list` permission. In a steady state no object is missing, so no request is
+sent.
 
 Read next: `reconcile.py`, which calls this module.
 """
@@ -57,7 +58,8 @@ async def _get_by_name(
         async with turns:
             found = await kube.all(kind, observed.key.namespace, "", name)
     except KubeError as error:
-        # The kind is not installed, or may not be read. Treat the object as missing, so that the
+        # The kind is not installed, or the operator has no permission to list it. Treat the object
+        as missing, so that the
         # attempt to create it reports the error.
         return None if error.status in (403, 404) else error.message
     return found[0] if found else None
