@@ -1,0 +1,75 @@
+"""Reads the manifests and contents of backups from a store, and verifies them.
+
+All functions may raise StoreError. Read next: `leases`.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from quorate_broker.backup import formats
+from quorate_broker.backup.formats import (
+    BackupError,
+    Contents,
+    DamagedObjectError,
+    Extent,
+    Manifest,
+)
+from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore, walk
+
+MAX_BACKUPS = 10_000
+
+
+class Listing(NamedTuple):
+    manifests: list[Manifest]
+    """The readable manifests, oldest first."""
+    unreadable: dict[str, BackupError]
+    """The errors of the other manifests, by key."""
+
+
+async def read_manifest(store: ObjectStore, name: str) -> Manifest | None:
+    """Returns None if the store has no such backup. Raises BackupError."""
+    return await _read_manifest(store, formats.manifest_key(name))
+
+
+async def _read_manifest(store: ObjectStore, key: str) -> Manifest | None:
+    try:
+        data = await store.get_range(key, 0, formats.MAX_MANIFEST_BYTES)
+    except ObjectNotFoundError:
+        return None
+    return formats.decode_manifest(key, data)
+
+
+async def list_manifests(store: ObjectStore) -> Listing:
+    """Read the manifests of all clusters. Raises BackupError if there are too many."""
+    found = Listing([], {})
+    async for one in walk(store, formats.MANIFESTS):
+        if len(found.manifests) + len(found.unreadable) >= MAX_BACKUPS:
+            raise BackupError(
+                f"the store has more than {MAX_BACKUPS} backups: delete the objects of old backups "
+                f"below {formats.MANIFESTS}"
+            )
+        try:
+            if (manifest := await _read_manifest(store, one.key)) is not None:
+                found.manifests.append(manifest)
+        except BackupError as error:
+            found.unreadable[one.key] = error
+    found.manifests.sort(key=lambda one: (one.cut_ms, one.name))
+    return found
+
+
+async def read_contents(store: ObjectStore, manifest: Manifest) -> Contents:
+    """Raises DamagedObjectError."""
+    try:
+        return formats.decode_contents(manifest, await store.get(manifest.contents_key))
+    except ObjectNotFoundError as error:
+        raise DamagedObjectError(error.key, "is missing") from error
+
+
+async def fetch_extent(store: ObjectStore, extent: Extent) -> bytes:
+    """Return bytes that the caller must pass to `formats.check_extent`, which is slow enough to
+    need a thread. Raises DamagedObjectError."""
+    try:
+        return await store.get_range(extent.key, extent.position, extent.size)
+    except ObjectNotFoundError as error:
+        raise DamagedObjectError(error.key, "is missing") from error
