@@ -47,12 +47,14 @@ def fill(broker: Cluster) -> None:
     producer.begin_transaction()
     producer.produce("orders", b"x")
     assert producer.flush(60) == 0
+    assert broker.post(1, "/v1/backups/nightly", "PUT") == 202
 
 
 def existing_objects(broker: Cluster) -> dict[str, dict[str, object]]:
     """Path parameters that name existing objects, by the path segment after /v1."""
     partition = {"ns": "kafka", "topic": "orders", "p": 0}
     return {
+        "backups": {"name": "nightly"},
         "brokers": {"id": 1},
         "cluster": partition,
         "config": {"name": "quorate_broker.admin"},
@@ -105,7 +107,7 @@ def test_a_broker_responds_as_its_document_describes(
     import schemathesis  # only this test pays for the import
 
     few = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
-    with cluster(tmp_path, 1, settings=few) as broker:
+    with cluster(tmp_path, 1, settings=[*few, f"object.store.url={tmp_path}/store"]) as broker:
         fill(broker)
         existing = existing_objects(broker)
         schema = schemathesis.openapi.from_url(f"{broker.url(1)}/v1/openapi.json")

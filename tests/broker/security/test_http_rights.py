@@ -156,6 +156,7 @@ def test_the_proxy_lists_the_topics_that_the_user_may_describe() -> None:
 OWN_NAME = {
     "admin-transactions",
     "await-metadata",
+    "backup",
     "controller",
     "drop-records",
     "end-transaction",
@@ -174,6 +175,7 @@ OWN_NAME = {
     "recovery-go-on",
     "recovery-survey",
     "replica-sizes",
+    "restore-status",
     "share-state",
     "transfer-leadership",
     "unread-records",

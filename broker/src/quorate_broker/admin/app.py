@@ -21,6 +21,7 @@ from starlette.responses import JSONResponse, Response
 
 from quorate_broker.admin import (
     access,
+    backups,
     brokers,
     cluster_config,
     consoles,
@@ -94,6 +95,7 @@ class StatusView(metrics.View, Protocol):
 
 class AdminView(
     StatusView,
+    backups.View,
     controller_status.View,
     flanking_nodes.View,
     groups.View,
@@ -120,6 +122,7 @@ def build(
     app = paths.build(
         [
             *_status_routes(handlers),
+            *backups.routes(view),
             *brokers.routes(view),
             *flanking_nodes.routes(view),
             *processors.routes(view),

@@ -151,7 +151,7 @@ def encode_manifest(manifest: Manifest) -> bytes:
 
 
 def decode_manifest(key: str, data: bytes) -> Manifest:
-    """Raises DamagedObjectError, or BackupError for the format of a newer version."""
+    """Verify and decode a manifest. Raises BackupError if it is damaged or has a newer format."""
     try:
         file = msgspec.json.decode(data, type=_ManifestFile)
         if file.format != FORMAT:
@@ -174,7 +174,7 @@ def encode_contents(contents: Contents) -> bytes:
 
 
 def decode_contents(manifest: Manifest, data: bytes) -> Contents:
-    """Raises DamagedObjectError."""
+    """Verify and decode the contents of a backup. Raises DamagedObjectError."""
     key = manifest.contents_key
     _compare(key, data, manifest.contents_sha256)
     try:

@@ -16,6 +16,7 @@ import asyncio
 import contextlib
 import enum
 import random
+import sys
 from collections.abc import AsyncIterator
 
 from quorate_broker.backup.formats import BackupError
@@ -24,7 +25,7 @@ from quorate_broker.object_store.store import ObjectStore, StoreError, walk
 LEASES = "leases/"
 LIFETIME_S = 600
 RENEW_S = 60
-RELEASE_S = 2
+RELEASE_S = 10
 
 
 class Kind(enum.StrEnum):
@@ -71,17 +72,20 @@ async def hold(store: ObjectStore, kind: Kind, source: random.Random) -> AsyncIt
     """Hold a lease during the block. Raises StoreBusyError and StoreError."""
     key = f"{LEASES}{kind}-{source.randbytes(12).hex()}"
     lease = Lease(store, key)
-    # A task group would wrap the errors of the caller's block in an exception group.
-    renewal = asyncio.create_task(lease.renew(), name="lease")
     try:
         await store.put(key, b"")
         await _check_others(store, kind, key)
-        yield lease
+        async with asyncio.TaskGroup() as tasks:
+            renewal = tasks.create_task(lease.renew(), name="lease")
+            yield lease
+            renewal.cancel()
+    except BaseExceptionGroup as wrapped:  # callers expect the error of their own block
+        raise wrapped.exceptions[0] from None
     finally:
-        renewal.cancel()
-        with contextlib.suppress(StoreError, TimeoutError):
-            async with asyncio.timeout(RELEASE_S):
-                await store.delete(key)
+        if not isinstance(sys.exception(), GeneratorExit):  # a closed coroutine cannot wait
+            with contextlib.suppress(StoreError, TimeoutError):
+                async with asyncio.timeout(RELEASE_S):
+                    await store.delete(key)
 
 
 async def _check_others(store: ObjectStore, kind: Kind, own_key: str) -> None:

@@ -28,7 +28,7 @@ class Listing(NamedTuple):
 
 
 async def read_manifest(store: ObjectStore, name: str) -> Manifest | None:
-    """Returns None if the store has no such backup. Raises BackupError."""
+    """Read the manifest of a backup, or return None if there is none. Raises BackupError."""
     return await _read_manifest(store, formats.manifest_key(name))
 
 
@@ -59,7 +59,7 @@ async def list_manifests(store: ObjectStore) -> Listing:
 
 
 async def read_contents(store: ObjectStore, manifest: Manifest) -> Contents:
-    """Raises DamagedObjectError."""
+    """Read and verify the contents of a backup. Raises DamagedObjectError."""
     try:
         return formats.decode_contents(manifest, await store.get(manifest.contents_key))
     except ObjectNotFoundError as error:
@@ -73,3 +73,26 @@ async def fetch_extent(store: ObjectStore, extent: Extent) -> bytes:
         return await store.get_range(extent.key, extent.position, extent.size)
     except ObjectNotFoundError as error:
         raise DamagedObjectError(error.key, "is missing") from error
+
+
+async def choose(store: ObjectStore, name: str, before_ms: int | None, cluster_id: str) -> Manifest:
+    """Return the named backup, or else the newest one that matches. Raises BackupError."""
+    if name:
+        named = await read_manifest(store, name)
+        if named is None:
+            raise BackupError(f"the store has no backup {name}: correct restore.backup")
+        return named
+    listing = await list_manifests(store)
+    if listing.unreadable:
+        raise BackupError(
+            f"the newest backup is unknown, because {next(iter(listing.unreadable.values()))}. "
+            "Choose a backup with restore.backup"
+        )
+    found = formats.newest(listing.manifests, before_ms, cluster_id)
+    if found is None:
+        raise BackupError(
+            "no backup in the store matches restore.before and restore.cluster.id"
+            if listing.manifests
+            else "the store has no backups: check restore.store.url"
+        )
+    return found

@@ -51,11 +51,28 @@ class Phase(enum.StrEnum):
     COPIED = "copied"
 
 
-class Genesis(msgspec.Struct, frozen=True):
+class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
+    """The backup that a cluster starts from, and all inputs on which its founders must agree."""
+
+    backup: str
+    contents_sha256: str
+    cut_ms: int
+    wall_ms: int
+    """The time at which the restore began."""
+    topics: tuple[str, ...]
+    """The topics to restore. If it is empty, all topics are restored."""
+    racks: tuple[tuple[int, str], ...]
+    settings: tuple[tuple[str, str], ...]
+    """The cluster-wide settings of the first seed, which override those in the backup."""
+    has_bootstrap_users: bool
+
+
+class Genesis(msgspec.Struct, frozen=True, omit_defaults=True):
     """The id and the initial voters of a cluster."""
 
     cluster_id: str
     voters: tuple[Member, ...]
+    restore: RestorePlan | None = None
 
 
 class SeedState(msgspec.Struct, frozen=True):

@@ -25,6 +25,7 @@ from quorate_broker.cluster.credentials import Credentials
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
 from quorate_broker.log.errors import DataDirError
+from quorate_broker.node.backups.loader import BackupLoader
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.context import NodeContext
 from quorate_broker.node.data_path.data_path import DataPath, Storage
@@ -71,6 +72,7 @@ class Broker:
         resources.view.attach(
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
+        resources.view.attach_backups(broker.backups.load)
         return broker
 
     def __init__(
@@ -110,6 +112,7 @@ class Broker:
         )
         self.context = NodeContext(parts, resources.authorizer)
         self.users = Users(self.context, source)
+        self.backups = BackupLoader(parts, self.context.transactions, environment.open_store)
         self.replica_reconciler = ReplicaReconciler(parts, self.context, datadir, disks)
         self._dns = DnsReadiness(controller, peers, clock, environment.resolves)
         self._membership_reconciler = MembershipReconciler(
@@ -159,6 +162,7 @@ class Broker:
         return (
             first_users
             | ({} if tokens is None else {"keys for tokens": tokens.run()})
+            | ({"backups": self.backups.run()} if parts.settings.object_store_url else {})
             | {
                 "ticker": self._tick(),
                 "replicas": self.replica_reconciler.run(),

@@ -32,6 +32,8 @@ class BrokerComponents:
     quota_manager: QuotaManager = field(default_factory=QuotaManager)
     drop_report: DropReport = field(default_factory=DropReport)
     produce_gate: ProduceGate = field(default_factory=ProduceGate)
+    pinned_logs: set[str] = field(default_factory=set)
+    """The Raft groups whose logs a backup is reading. Retention and compaction wait for it."""
 
     @property
     def settings(self) -> config.Settings:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from quorate_broker import config, native
 from quorate_broker.clock import Clock, SystemClock
+from quorate_broker.config.store_location import StoreLocation
 from quorate_broker.log.disk import Disk, OsDisk, supports_append_journal
 from quorate_broker.log.disk_layers.ballast import BALLAST_BYTES
 from quorate_broker.net import file_budget
@@ -28,9 +29,18 @@ from quorate_broker.raft.messages import Peer
 if TYPE_CHECKING:
     from quorate_native import DataPath
 
+    from quorate_broker.object_store.store import ObjectStore
+
 MIN_RESERVE_BYTES = 1 << 20
 MAX_JOURNAL_FILE_BYTES = 32 << 20
 Resolves = Callable[[str], Awaitable[bool]]
+OpenStore = Callable[[StoreLocation, random.Random], "ObjectStore"]
+
+
+def open_configured_store(location: StoreLocation, source: random.Random) -> ObjectStore:
+    from quorate_broker.object_store.opening import open_store  # most brokers never need it
+
+    return open_store(location, source)
 
 
 async def _resolves_all(host: str) -> bool:
@@ -74,6 +84,7 @@ class Environment:
     simulator lowers this limit to match its tiny logs."""
     native: NativeEnvironment | None = None
     """None if the broker runs without the native data path."""
+    open_store: OpenStore = open_configured_store
 
 
 def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | None:

@@ -16,6 +16,7 @@ import importlib.metadata
 import logging
 import random
 from collections.abc import AsyncIterator, Iterator
+from typing import TYPE_CHECKING
 
 from quorate_broker import config, native
 from quorate_broker.admin import app as admin_app
@@ -53,6 +54,9 @@ from quorate_broker.node.view import NodeView
 from quorate_broker.raft.messages import HardState, Message, Peer
 from quorate_broker.web import serve as http
 from quorate_broker.web.authentication import SignIn
+
+if TYPE_CHECKING:
+    from quorate_broker.node.backups.restore import Restorer
 
 log = logging.getLogger(__name__)
 
@@ -166,6 +170,7 @@ class Node:
         self._view = NodeView(self.dynamic_config, version, now_ms, self._security)
         self._dashboard = DashboardLoader(lambda: self.broker, self._view, self._clock.wall_ms())
         self._early: list[tuple[Peer, str, Message]] = []
+        self._restorer: Restorer | None = None
         self.broker: Broker | None = None
         """The broker, or None until this node belongs to a cluster."""
 
@@ -208,6 +213,8 @@ class Node:
                 "new member, and forms no other cluster while that file exists",
                 self._datadir.node.cluster_id,
             )
+        if settings.restore_store_url:
+            self._load_restorer()
         retires_files = False
         try:
             async with asyncio.TaskGroup() as tasks:
@@ -264,7 +271,7 @@ class Node:
                 await metrics_port.open_if_wanted(stack, admin, lambda: self._view.settings)
             await stack.enter_async_context(self._peering(tasks))
             was_copied = self._datadir.copied is not None
-            genesis = await self._forming.run(self._peers)
+            genesis = await self._form()
             # If the data directory is a copy, such as a restored backup, the broker has only now
             # learned whether it keeps its old identity or gets a new one. Restart with the final
             # identity.
@@ -272,8 +279,7 @@ class Node:
                 self.restarts = True
                 self._stopping.set()
                 return
-            if not self._peers.cluster_id:
-                self._peers.set_cluster(genesis.cluster_id)
+            await self._enter_cluster(genesis)
             member = await self._open_broker(self._founders(genesis))
             parts = member.parts
             self._start_data_path(member, stack)
@@ -313,6 +319,24 @@ class Node:
             self._view.serving = False
             if not (self._disks.journal_lost or self._retired):
                 await member.hand_over(HAND_OVER_MS)
+
+    async def _form(self) -> Genesis:
+        add_plan = None if self._restorer is None else self._restorer.add_plan
+        return await self._forming.run(self._peers, add_plan)
+
+    async def _enter_cluster(self, genesis: Genesis) -> None:
+        """Accept only the brokers of this cluster from now on, and restore its backup, if any."""
+        if not self._peers.cluster_id:
+            self._peers.set_cluster(genesis.cluster_id)
+        if self._restorer is not None or genesis.restore is not None:
+            await (self._restorer or self._load_restorer()).run(genesis)
+
+    def _load_restorer(self) -> Restorer:
+        from quorate_broker.node.backups.restore import Restorer  # most brokers never need it
+
+        self._restorer = Restorer(self._collect_resources())
+        self._requests.serve_restore = self._restorer.serve
+        return self._restorer
 
     def _start_data_path(self, member: Broker, stack: contextlib.AsyncExitStack) -> None:
         """Start the native data path if possible, and make `stack` close the logs at shutdown."""
@@ -415,8 +439,8 @@ class Node:
         is_new = self._disks.hard_state(METADATA_GROUP) == HardState()
         return genesis.voters if is_new and self._forming.is_founder else None
 
-    async def _open_broker(self, founders: tuple[Member, ...] | None) -> Broker:
-        resources = BrokerResources(
+    def _collect_resources(self) -> BrokerResources:
+        return BrokerResources(
             self.dynamic_config,
             self._environment,
             self._timer,
@@ -429,7 +453,10 @@ class Node:
             self._authorization,
             self._fail,
         )
-        member = await Broker.open(resources, founders)
+
+    async def _open_broker(self, founders: tuple[Member, ...] | None) -> Broker:
+        member = await Broker.open(self._collect_resources(), founders)
+        self._requests.backups = member.backups
         self._requests.attach(member.parts, member.context, member.flanking_nodes, member.transfers)
         self.broker = member
         member.parts.controller.follow()

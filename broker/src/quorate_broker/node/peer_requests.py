@@ -17,6 +17,8 @@ from quorate_broker.dashboard import entry as dashboard
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
+from quorate_broker.node import backups
+from quorate_broker.node.backups.loader import BackupLoader
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, unread_records
 from quorate_broker.node.coordinators import (
@@ -66,6 +68,8 @@ SERVED = frozenset(
         controller.METHOD,
         metadata_propagation.METHOD,
         joining.METHOD,
+        backups.METHOD,
+        backups.RESTORE_METHOD,
         *SYNCHRONOUS_HANDLERS,
         *flanking_nodes.METHODS,
         leadership_transfer.METHOD,
@@ -114,6 +118,10 @@ class Produced(msgspec.Struct, frozen=True):
     base_offset: int
 
 
+def _refuse_restore() -> bytes:
+    raise KafkaError(ErrorCode.INVALID_REQUEST, "restore.store.url is not set: set it on all seeds")
+
+
 class PeerRequests:
     """Dispatches requests. `attach` supplies the components once the node has joined a cluster."""
 
@@ -124,6 +132,8 @@ class PeerRequests:
         self.serve_consumers: Callable[[bytes], Awaitable[bytes]] = _refuse_while_starting
         """`listeners` replaces this function when it opens the HTTP Proxy."""
         self._formation = forming
+        self.backups: BackupLoader | None = None
+        self.serve_restore: Callable[[], bytes] = _refuse_restore
         self._parts: BrokerComponents | None = None
         self._context: BrokerContext | None = None
         self._flanking_nodes: flanking_nodes.FlankingNodes | None = None
@@ -145,12 +155,19 @@ class PeerRequests:
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, f"unknown RPC method {method!r}")
         if method == formation.METHOD:
             return msgspec.msgpack.encode(self._formation.state)
+        if method == backups.RESTORE_METHOD:
+            return self.serve_restore()
+        return await self._serve_as_member(method, body, bulk)
+
+    async def _serve_as_member(self, method: str, body: bytes, bulk: memoryview) -> bytes:
         if self._parts is None or self._flanking_nodes is None or self._transfers is None:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
         try:
             match method:
                 case controller.METHOD:
                     return await self._parts.controller.serve(body, self._parts.peers)
+                case backups.METHOD if self.backups is not None:
+                    return await self.backups.load().serve(body)
                 case joining.METHOD:
                     return await joining.serve(self._parts, body)
                 case _ if method in SYNCHRONOUS_HANDLERS:

@@ -18,6 +18,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from quorate_broker import config
+from quorate_broker.admin.backups import Backups, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
@@ -97,6 +98,8 @@ class NodeView:
         )
         self.serving = False
         self.servers: list[Server] = []
+        self.restore = no_restore()
+        self._load_backups: Callable[[], Backups] | None = None
 
     def attach(
         self,
@@ -110,6 +113,9 @@ class NodeView:
         self._parts, self._flanking_nodes, self._transfers = parts, flanking_nodes, transfers
         self._users, self._context = users, context
         self.refresh()
+
+    def attach_backups(self, load: Callable[[], Backups]) -> None:
+        self._load_backups = load
 
     # -- reading state
 
@@ -263,6 +269,11 @@ class NodeView:
     async def controller(self, command: commands.Command[R]) -> R:
         parts = self._require_parts()
         return await parts.controller.command(command, parts.peers)
+
+    def require_backups(self) -> Backups:
+        if self._load_backups is None or not self.serving:
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
+        return self._load_backups()
 
     async def find_losses(self, lost: Collection[int]) -> Findings:
         return await quorum_recovery.survey_losses(self._require_parts(), lost)

@@ -85,9 +85,14 @@ def keep_state(partition: Partition, next_offset: int, content: bytes) -> bool:
     index = log.index_of_offset(next_offset) - 1
     if index > min(log.synced_index, partition.state.commit_index):
         return False
-    log.put_state(index, _STATE.pack(next_offset) + content)
+    log.put_state(index, pack_state(next_offset, content))
     partition.kick()
     return True
+
+
+def pack_state(next_offset: int, content: bytes) -> bytes:
+    """Returns the stored form of a snapshot that covers the records before `next_offset`."""
+    return _STATE.pack(next_offset) + content
 
 
 def _unpacked(state: bytes) -> tuple[int, bytes]:

@@ -176,7 +176,7 @@ class Replica:
         self._derived = DerivedState(log.checkpoint_index)
         if corruption is None:
             try:
-                self._derived = _restore(log)
+                self._derived = load_derived_state(log)
             except CorruptLogError as error:  # corruption between the last checkpoint and the end
                 corruption = str(error)
         if corruption is not None:
@@ -631,7 +631,8 @@ def _find_corruption(log: Log, hard_state: HardState) -> str | None:
     return None
 
 
-def _restore(log: Log) -> DerivedState:
+def load_derived_state(log: Log) -> DerivedState:
+    """Reads the producer state from the checkpoint and the entries after it. Blocking."""
     try:
         derived = DerivedState(log.checkpoint_index, log.checkpoint_extra)
     except ValueError:

@@ -6,6 +6,7 @@ Read next: `config.store_location`, `settings`.
 from __future__ import annotations
 
 import dataclasses
+import datetime
 
 from quorate_broker.config.definitions.rows import row, string
 from quorate_broker.config.definitions.share_group_settings import ShareGroupSettings
@@ -86,6 +87,33 @@ class ObjectStoreSettings(ShareGroupSettings):
     )
     restore_store_credentials_dir: str = _for_restore("credentials.dir")
     restore_store_ca_file: str = _for_restore("ca.file")
+    restore_backup: str = string(
+        "restore.backup", "", "Name of the backup to restore. If empty, the newest one is restored"
+    )
+    restore_before: str = string(
+        "restore.before",
+        "",
+        "Restore the newest backup that holds nothing from after this time, such as"
+        " 2026-03-01T12:00:00Z",
+    )
+    restore_cluster_id: str = string(
+        "restore.cluster.id",
+        "",
+        "Consider only the backups of this cluster, if several clusters share the store",
+    )
+    restore_topics: tuple[str, ...] = row(
+        "restore.topics", Kind.STRINGS, (), "The topics to restore. If empty, all are restored"
+    )
+
+    @property
+    def restore_before_ms(self) -> int | None:
+        """`restore.before` in wall-clock milliseconds. Raises ValueError."""
+        if not self.restore_before:
+            return None
+        moment = datetime.datetime.fromisoformat(self.restore_before)
+        if moment.tzinfo is None:
+            raise ValueError("the time zone is missing")
+        return round(moment.timestamp() * 1000)
 
     @property
     def object_store(self) -> StoreLocation | None:

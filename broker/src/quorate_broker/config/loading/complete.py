@@ -56,6 +56,7 @@ def complete(
         problems += map(_parse_inconsistency, _check_broker(settings))
         problems += _check_ports(settings)
         problems += _check_stores(settings)
+        problems += _check_restore(settings)
     else:
         problems += map(_parse_inconsistency, _check_flanking(settings))
     rpc, found = _rpc_address(settings, node_id)
@@ -120,6 +121,20 @@ def _check_tls(settings: Settings) -> Iterator[str]:
     for name in ("rpc.ssl.keystore.location", "rpc.ssl.truststore.location"):
         if settings.rpc_ssl_mode != "disabled" and not settings[name]:
             yield f"rpc.ssl.mode: {settings.rpc_ssl_mode} needs {name}"
+
+
+def _check_restore(settings: Settings) -> Iterator[Inconsistency]:
+    for name in ("restore.backup", "restore.before", "restore.cluster.id", "restore.topics"):
+        if settings[name] and not settings.restore_store_url:
+            yield Inconsistency(name, "needs restore.store.url")
+    for name in ("restore.before", "restore.cluster.id"):
+        if settings[name] and settings.restore_backup:
+            yield Inconsistency(name, "cannot be combined with restore.backup")
+    try:
+        _ = settings.restore_before_ms
+    except ValueError:
+        text = f"must be a time such as 2026-03-01T12:00:00Z, not {settings.restore_before!r}"
+        yield Inconsistency("restore.before", text)
 
 
 def _check_stores(settings: Settings) -> Iterator[Inconsistency]:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -29,6 +29,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import placement
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.coordinators.commit_hold import CommitHold
 from quorate_broker.node.coordinators.transaction_markers import MarkerWriter, Requests
 from quorate_broker.node.replicas.replica_manager import group_name
 from quorate_broker.node.settings.component_settings import transactions
@@ -38,6 +39,7 @@ from quorate_broker.raft.state_machine import ProducerIdAndEpoch, StateMachine
 from quorate_broker.transactions import commands, rules
 from quorate_broker.transactions.coordinator import Coordinator
 from quorate_broker.transactions.records import TOPIC
+from quorate_broker.transactions.states import State
 
 R = TypeVar("R")
 
@@ -76,6 +78,7 @@ class TransactionCoordinators:
         command."""
         self._started: asyncio.Queue[_Started] = asyncio.Queue()
         self._timed_out = 0
+        self.hold: CommitHold | None = None
 
     # -- replicas and settings
 
@@ -179,13 +182,29 @@ class TransactionCoordinators:
         if host is None:
             raise KafkaError(ErrorCode.NOT_COORDINATOR, None)
         try:
-            return await host.submit(command, confirmed=True)
+            return await self._submit(host, command)
         except KafkaError as error:
             if self._producer_ids or error.code is not ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
                 raise
         new_id = await self._parts.controller.new_producer_id(self._parts.peers)
         self._producer_ids.append(new_id)
+        return await self._submit(host, command)
+
+    async def _submit(self, host: Host, command: commands.TransactionCommand[R]) -> R:
+        is_commit = isinstance(command, commands.EndTransaction) and command.committed
+        while is_commit and self.hold is not None and self.hold.is_intact:
+            await self.hold.wait()
         return await host.submit(command, confirmed=True)
+
+    async def is_committing(self, keys: Iterable[tuple[uuid.UUID, int]]) -> bool:
+        """Whether one of these coordinators is still writing commit markers. Raises KafkaError
+        unless all of them are active on this broker."""
+        try:
+            hosts = [self._hosts[key] for key in keys]
+        except KeyError:
+            raise KafkaError(ErrorCode.NOT_COORDINATOR, None) from None
+        command = commands.ListTransactions(frozenset({State.PREPARE_COMMIT}))
+        return any(await asyncio.gather(*(host.submit(command) for host in hosts)))
 
     async def coordinate_all(self, command: commands.TransactionCommand[R]) -> list[R]:
         return await submit_to_all(self._hosts.values(), command, confirmed=True)

@@ -32,6 +32,9 @@ ASK_INTERVAL_S = 0.1
 ASK_TIMEOUT_MS = 1_000
 WAITS_PER_LOG_LINE = 50
 
+AddPlan = Callable[[Genesis], Awaitable[Genesis | None]]
+"""Adds the plan of a restore to a new genesis. None means that no cluster may be formed yet."""
+
 
 class Formation:
     """Forms a cluster with the other seeds, or joins an existing one.
@@ -71,7 +74,7 @@ class Formation:
         node, found = self._datadir.node, self.genesis
         return found is not None and Member(node.node_id, node.incarnation) in found.voters
 
-    async def run(self, peers: Peers) -> Genesis:
+    async def run(self, peers: Peers, add_plan: AddPlan | None = None) -> Genesis:
         """Run until this node is a member. Returns the genesis, which holds the cluster id and the
         first voters."""
         waits = 0
@@ -84,6 +87,8 @@ class Formation:
                     reason = step.reason
                 case rules.RequestJoin():
                     reason = await self._join(step, peers)
+                case rules.Propose():
+                    await self._propose(step, add_plan)
                 case _:
                     await self._apply(step)
             if reason is not None:
@@ -125,13 +130,16 @@ class Formation:
         )
         await self._save(copied)
 
-    async def _apply(self, step: rules.Propose | rules.Adopt | rules.Form | rules.TakeOver) -> None:
+    async def _propose(self, step: rules.Propose, add_plan: AddPlan | None) -> None:
+        empty = Genesis(str(new_uuid(self._random)), step.voters)
+        new = empty if add_plan is None else await add_plan(empty)
+        if new is not None:
+            log.info("Forming cluster %s with brokers %s", new.cluster_id, _voter_ids(new))
+            await self._save(_with_genesis(self._datadir.node, new))
+
+    async def _apply(self, step: rules.Adopt | rules.Form | rules.TakeOver) -> None:
         node = self._datadir.node
         match step:
-            case rules.Propose():
-                new = Genesis(str(new_uuid(self._random)), step.voters)
-                log.info("Forming cluster %s with brokers %s", new.cluster_id, _voter_ids(new))
-                await self._save(_with_genesis(node, new))
             case rules.Adopt():
                 log.info("Joining cluster %s", step.genesis.cluster_id)
                 await self._save(_with_genesis(node, step.genesis))

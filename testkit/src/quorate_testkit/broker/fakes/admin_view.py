@@ -17,6 +17,7 @@ import httpx
 
 from quorate_broker import config
 from quorate_broker.admin import app
+from quorate_broker.admin.backups import Backups, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
@@ -148,6 +149,10 @@ class FakeView:
         self.waiting: list[asyncio.Future[None]] = []
         self.waited_for = asyncio.Event()
         self.stopped_waiting = asyncio.Event()
+        self.restore = no_restore()
+
+    def require_backups(self) -> Backups:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "there is no object store for backups")
 
     def overview(self) -> Overview:
         return self.now

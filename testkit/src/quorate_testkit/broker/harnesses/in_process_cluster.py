@@ -17,7 +17,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import Handler, PeerLost
 from quorate_broker.net.peers.rpc import Buffer
-from quorate_broker.node.environment import Environment
+from quorate_broker.node.environment import Environment, OpenStore, open_configured_store
 from quorate_broker.node.main import Node
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft import encoding
@@ -161,7 +161,10 @@ class End:
 class InProcessCluster:
     """Nodes 1 to `count`, each with its own disk."""
 
-    def __init__(self, count: int, *overrides: str) -> None:
+    def __init__(
+        self, count: int, *overrides: str, open_store: OpenStore = open_configured_store
+    ) -> None:
+        self._open_store = open_store
         self.network = Network()
         self.clock = virtual_time.LoopClock()
         self.disks = {i: SimDisk(random.Random(i)) for i in range(1, count + 1)}
@@ -181,6 +184,7 @@ class InProcessCluster:
             workers=InlineWorkers,
             peers=lambda me, handler: End(self.network, me, handler),
             listens=False,
+            open_store=self._open_store,
         )
         return Node(config.load(None, {}, own), world, self.stop)
 

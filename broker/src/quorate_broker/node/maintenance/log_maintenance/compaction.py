@@ -80,7 +80,7 @@ class LogCompaction(MaintenanceTask):
 
     async def clean(self, topic: Topic, partition: Partition) -> bool:
         """Compact one log if it is due, and return whether it was compacted."""
-        if partition.is_stopped:
+        if partition.is_stopped or self._is_pinned(partition):
             return False
         given_up = self._failed_cleanings.get(partition)
         if given_up is not None and given_up.is_current:
@@ -109,6 +109,8 @@ class LogCompaction(MaintenanceTask):
             log.exception("%s: compaction failed; will retry with new segments", partition.name)
             self._failed_cleanings[partition] = cleaning
             return False
+        while cleaned is not None and self._is_pinned(partition):  # a backup has begun meanwhile
+            await self._wait(CHECK_INTERVAL_S)
         if cleaned is None or partition.is_stopped or partition.replica.log is not found:
             return False
         taken = found.swap(cleaned)

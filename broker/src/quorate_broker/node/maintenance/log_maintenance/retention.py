@@ -84,7 +84,9 @@ class LogRetention(MaintenanceTask):
             if is_new or is_new_limit or topic.config != self._configs.get(topic.id):
                 self._configure(topic, partition)
             grown[partition] = count = len(replica.log.segments)
-            if partition.is_leader and (check_all or count != self._segments.get(partition)):
+            if self._is_pinned(partition) and not self._disk_space.is_scarce:
+                grown[partition] = 0  # check the size again after the backup
+            elif partition.is_leader and (check_all or count != self._segments.get(partition)):
                 start = self._move_log_start(topic, partition, by_age=check_all)
                 if start is not None:
                     moved[partition] = start

@@ -39,6 +39,10 @@ class MaintenanceTask:
                 await self._woken.wait()
         self._woken.clear()
 
+    def _is_pinned(self, partition: Partition) -> bool:
+        """Whether a backup still has to read this log."""
+        return partition.group in self._parts.pinned_logs
+
     def _local_partitions(self) -> Iterator[tuple[Topic, Partition]]:
         """Yield the local replicas that are online, with their topics."""
         replica_manager = self._parts.replica_manager

@@ -1,0 +1,97 @@
+"""Derives the metadata of a new cluster from the metadata in a backup.
+
+Every founding broker computes the result on its own, so it must depend only on the backup and the
+genesis. This module performs no I/O. Read next: `restored_groups`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import msgspec
+
+from quorate_broker.backup.cut import OFFSETS_TOPIC
+from quorate_broker.backup.formats import BackupError, Contents
+from quorate_broker.cluster import placement, records, snapshot
+from quorate_broker.cluster.genesis import Genesis, RestorePlan
+from quorate_broker.transactions.records import TOPIC as TRANSACTIONS_TOPIC
+
+SKIPPED_PRODUCER_IDS = 1_000_000_000
+"""The old cluster may have assigned more producer ids after the cut, and those producers may still
+be running."""
+_MAX_NAMED = 10
+
+
+def read(contents: Contents, topics: Collection[str], known_level: int) -> snapshot.State:
+    """Decode the backup's metadata. Raises BackupError if these topics cannot be restored."""
+    try:
+        state = snapshot.decode(contents.metadata)
+    except ValueError as error:
+        raise BackupError(f"the metadata in the backup cannot be read: {error}") from error
+    if state.feature_level > known_level:
+        raise BackupError(
+            f"the backup is of feature level {state.feature_level}, and this broker supports "
+            f"level {known_level} only: upgrade it"
+        )
+    if missing := sorted(set(topics) - {topic.name for topic in state.topics}):
+        raise BackupError(f"the backup has no topic {missing[:_MAX_NAMED]}: correct restore.topics")
+    stored = {(one.topic_id, one.index) for one in contents.partitions}
+    for topic in _chosen(state, topics):
+        if any((topic.topic_id, index) not in stored for index in range(len(topic.partitions))):
+            raise BackupError(f"the backup lacks a partition of the topic {topic.name}")
+    return state
+
+
+def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot.State:
+    """Replace the brokers of the old cluster with the founders, and place the replicas on them."""
+    topics: list[snapshot.StoredTopic] = []
+    placed = 0
+    for topic in _chosen(old, plan.topics):
+        count = len(topic.partitions)
+        factor = max(len(one.target or one.voters) for one in topic.partitions)
+        factor = min(factor, len(genesis.voters))
+        rows = placement.place(genesis.voters, count, factor, placed, dict(plan.racks))
+        partitions = tuple(snapshot.StoredPartition(row) for row in rows)
+        topics.append(msgspec.structs.replace(topic, partitions=partitions))
+        placed += count
+    has_settings = old.feature_level >= records.SETTINGS
+    settings = _fit(old.settings.get(0, {}), len(genesis.voters)) | dict(plan.settings)
+    return msgspec.structs.replace(
+        old,
+        cluster_id=genesis.cluster_id,
+        members=tuple(sorted(genesis.voters)),
+        retired={},
+        draining=(),
+        filling=(),
+        departed=(),
+        maintenance=(),
+        addresses={},
+        brokers=(),
+        topics=tuple(topics),
+        deleted_topics=(),
+        next_producer_id=old.next_producer_id + SKIPPED_PRODUCER_IDS,
+        settings={0: settings} if has_settings and settings else {},
+        settings_version=int(has_settings),
+        # Brokers create the bootstrap users as long as the cluster has no decoy key.
+        decoy_key=b"" if plan.has_bootstrap_users else old.decoy_key,
+    )
+
+
+def _chosen(state: snapshot.State, names: Collection[str]) -> list[snapshot.StoredTopic]:
+    """Return the topics to restore. `__transaction_state` is left out, because a restore aborts
+    all open transactions."""
+    wanted = {*names, OFFSETS_TOPIC}
+    return [
+        topic
+        for topic in state.topics
+        if topic.name != TRANSACTIONS_TOPIC and (not names or topic.name in wanted)
+    ]
+
+
+def _fit(settings: dict[str, str], brokers: int) -> dict[str, str]:
+    """Drop the replication factors with which the new cluster could not create a topic."""
+    return {
+        name: text
+        for name, text in settings.items()
+        if not (name.endswith(".replication.factor") and text.isdecimal() and int(text) > brokers)
+    }

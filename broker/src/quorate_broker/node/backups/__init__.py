@@ -1,0 +1,9 @@
+"""Takes backups of a running cluster, and restores a backup into a new cluster.
+
+A broker imports these modules only when it needs them (`loader`). The broker that gets the request
+for a backup runs `service`, `run` and `attempt`. The leaders of the partitions run `participant`
+and `uploader`. The founders of a new cluster run `restore` and `log_builder`.
+"""
+
+METHOD = "backup"
+RESTORE_METHOD = "restore-status"

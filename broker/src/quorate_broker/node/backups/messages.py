@@ -1,0 +1,70 @@
+"""The requests that the broker which takes a backup sends to other brokers. Read next: `attempt`.
+
+`attempt` is the random id of one attempt to take the cut and upload it.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate_broker.backup.cut import Action, Mark, PartitionId
+from quorate_broker.backup.formats import Extent
+from quorate_broker.config import Settings
+from quorate_broker.object_store.retrying import TIMEOUTS_PER_OPERATION
+
+STEP_TIMEOUT_MS = 10_000
+_READ_TIMEOUT_MS = 60_000
+
+
+class RunStep(msgspec.Struct, frozen=True, tag="step"):
+    """Run one step of the cut on partitions that the receiver leads."""
+
+    attempt: str
+    action: Action
+    partitions: tuple[PartitionId, ...]
+
+
+class Compare(msgspec.Struct, frozen=True, tag="compare"):
+    """Check whether the log has the last batch of an extent or, with `is_whole`, all its bytes."""
+
+    attempt: str
+    partition: PartitionId
+    extent: Extent
+    is_whole: bool
+
+
+class Upload(msgspec.Struct, frozen=True, tag="upload"):
+    """Fill one object from these offset ranges, in order. All other partitions are finished."""
+
+    attempt: str
+    key: str
+    ranges: tuple[tuple[PartitionId, int, int], ...]
+
+
+class Finish(msgspec.Struct, frozen=True, tag="finish"):
+    """End the attempt, whether or not it has succeeded."""
+
+    attempt: str
+
+
+class Describe(msgspec.Struct, frozen=True, tag="describe"):
+    """Ask for the running and the failed backups of the receiver."""
+
+
+class Reply(msgspec.Struct, frozen=True):
+    """The reply to any request of an attempt."""
+
+    marks: tuple[Mark, ...] = ()
+    matches: bool = False
+    extents: tuple[tuple[PartitionId, Extent], ...] = ()
+    unreadable: tuple[tuple[PartitionId, str], ...] = ()
+    """The partitions that could not be uploaded, each with the reason."""
+
+
+AttemptRequest = RunStep | Compare | Upload | Finish
+Request = AttemptRequest | Describe
+
+
+def upload_timeout_ms(settings: Settings) -> int:
+    """How long a broker may take to read one object from its disk and write it to the store."""
+    return _READ_TIMEOUT_MS + TIMEOUTS_PER_OPERATION * settings.object_store_timeout_ms

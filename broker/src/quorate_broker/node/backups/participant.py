@@ -1,0 +1,192 @@
+"""A broker's part in a backup: the steps of the cut and the uploads, for the partitions it leads.
+
+All state is in memory and belongs to one attempt. A restart, a newer attempt or a timeout drops
+the state. Further requests of the attempt then fail, which voids it. Read next: `uploader`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import NamedTuple
+
+from quorate_broker.backup.cut import Action, Mark, PartitionId
+from quorate_broker.backup.formats import BackupError
+from quorate_broker.node.backups import messages
+from quorate_broker.node.backups.messages import Reply
+from quorate_broker.node.backups.uploader import Range, Source, Uploader
+from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.coordinators.commit_hold import CommitHold
+from quorate_broker.node.coordinators.transactions import TransactionCoordinators
+from quorate_broker.node.replicas.replica_manager import group_name
+
+POLL_S = 0.01
+
+
+class _Pin(NamedTuple):
+    """A partition as it was when the attempt began."""
+
+    source: Source
+    term: int
+    start_offset: int
+    is_compacted: bool
+
+    def check_leads(self) -> None:
+        partition = self.source.partition
+        if not partition.is_leader or partition.state.term != self.term:
+            raise BackupError(f"the leader of {partition.name} has changed")
+
+
+class Participant:
+    """Serves the requests of attempts."""
+
+    def __init__(
+        self, parts: BrokerComponents, transactions: TransactionCoordinators, uploader: Uploader
+    ) -> None:
+        self._parts = parts
+        self._transactions = transactions
+        self._uploader = uploader
+        self._attempt = ""
+        self._pins: dict[PartitionId, _Pin] = {}
+        self._expiry: asyncio.TimerHandle | None = None
+
+    async def serve(self, request: messages.AttemptRequest) -> Reply:
+        """Serve one request. Raises BackupError, KafkaError, StoreError and TimeoutError."""
+        if isinstance(request, messages.RunStep) and request.action is Action.PIN:
+            self.finish()
+            self._attempt = request.attempt
+        self._check_attempt(request.attempt)
+        self._postpone_expiry()
+        match request:
+            case messages.Finish():
+                self.finish()
+                return Reply()
+            case messages.RunStep():
+                async with asyncio.timeout(messages.STEP_TIMEOUT_MS / 1000):
+                    reply = await self._run_step(request.action, request.partitions)
+            case messages.Compare():
+                source = self._pins[request.partition].source
+                matches = await self._uploader.matches(source, request.extent, request.is_whole)
+                reply = Reply(matches=matches)
+            case messages.Upload():
+                reply = await self._upload(request)
+        self._check_attempt(request.attempt)  # the result is valid only if the pins have lasted
+        return reply
+
+    def finish(self) -> None:
+        """End the current attempt, if there is one."""
+        self._attempt = ""
+        self._set_pins({})
+        self._release_hold()
+        if self._expiry is not None:
+            self._expiry.cancel()
+
+    def _check_attempt(self, attempt: str) -> None:
+        if attempt != self._attempt:
+            raise BackupError("a restart, a timeout or another backup has ended the attempt")
+
+    def _postpone_expiry(self) -> None:
+        if self._expiry is not None:
+            self._expiry.cancel()
+        timeout_s = messages.upload_timeout_ms(self._parts.settings) / 1000
+        self._expiry = asyncio.get_running_loop().call_later(timeout_s, self.finish)
+
+    def _set_pins(self, pins: dict[PartitionId, _Pin]) -> None:
+        self._pins = pins
+        self._parts.pinned_logs.clear()
+        self._parts.pinned_logs.update(pin.source.partition.group for pin in pins.values())
+
+    # -- the cut
+
+    async def _run_step(self, action: Action, partitions: tuple[PartitionId, ...]) -> Reply:
+        if action is Action.PIN:
+            self._set_pins({one: self._pin(one) for one in partitions})
+        pins = {one: self._pins[one] for one in partitions}
+        match action:
+            case Action.PIN:
+                await _confirm_leadership(pins)  # also wakes idle Raft groups before the hold
+            case Action.HOLD:
+                self._transactions.hold = CommitHold()
+            case Action.DRAIN:
+                while await self._transactions.is_committing(partitions):  # noqa: ASYNC110 - brief
+                    await asyncio.sleep(POLL_S)
+            case Action.MARK:
+                return Reply(marks=await _mark(pins))
+            case Action.RELEASE:
+                await self._release(pins)
+        return Reply()
+
+    def _pin(self, one: PartitionId) -> _Pin:
+        manager = self._parts.replica_manager
+        partition = manager.get(*one)
+        topic = self._parts.controller.image.topics_by_id.get(one[0])
+        if partition is None or topic is None or not partition.is_leader:
+            raise BackupError(f"the leader of {manager.names(group_name(*one))} has changed")
+        compacts = topic.effective_config(self._parts.settings).compacts
+        is_compacted = compacts or partition.replica.log.clean_to > 0
+        state = partition.state
+        return _Pin(Source(partition), state.term, state.start_offset, is_compacted)
+
+    async def _release(self, pins: dict[PartitionId, _Pin]) -> None:
+        if not self._release_hold():
+            raise BackupError("commits of transactions could not wait any longer for the backup")
+        await _confirm_leadership(pins)  # a new coordinator would not have held back commits
+
+    def _release_hold(self) -> bool:
+        """Let commits continue, and return whether the hold was still intact."""
+        hold, self._transactions.hold = self._transactions.hold, None
+        if hold is None or not hold.is_intact:
+            return False
+        hold.release()
+        return True
+
+    # -- uploads
+
+    async def _upload(self, request: messages.Upload) -> Reply:
+        self._set_pins({one: self._pins[one] for one, _, _ in request.ranges})
+        ranges = {one: Range(self._pins[one].source, at, end) for one, at, end in request.ranges}
+        uploaded = await self._uploader.upload(request.key, ranges)
+        return Reply(extents=tuple(uploaded.extents), unreadable=tuple(uploaded.unreadable))
+
+
+async def _confirm_leadership(pins: dict[PartitionId, _Pin]) -> None:
+    """Confirm with a majority that no other broker has led these partitions during the attempt."""
+    rounds = [pin.source.partition.confirm_leadership() for pin in pins.values()]
+    results = await asyncio.gather(*rounds, return_exceptions=True)
+    for pin, result in zip(pins.values(), results, strict=True):
+        pin.check_leads()
+        if isinstance(result, BaseException):
+            raise BackupError(f"the followers of {pin.source.partition.name} do not respond")
+
+
+async def _mark(pins: dict[PartitionId, _Pin]) -> tuple[Mark, ...]:
+    await _confirm_leadership(pins)
+    marks = tuple(
+        Mark(one, pin.start_offset, _visible_end(pin), pin.term, pin.is_compacted)
+        for one, pin in pins.items()
+    )
+    for mark in marks:
+        await _wait_for_commit(pins[mark.partition], mark.end_offset)
+    return marks
+
+
+def _visible_end(pin: _Pin) -> int:
+    """The offset after the last record that any consumer can have read.
+
+    A report of the native extension would not be enough. It omits the committed records that the
+    leader has not synced yet, although followers may already serve them.
+    """
+    pin.source.partition.recall_loan()
+    return pin.source.partition.state.high_watermark
+
+
+async def _wait_for_commit(pin: _Pin, end_offset: int) -> None:
+    """Wait until the records before `end_offset` are committed.
+
+    With write caching, the high watermark includes records that a failure can still replace."""
+    partition = pin.source.partition
+    while True:
+        partition.refresh()
+        pin.check_leads()
+        if partition.replica.log.high_watermark(partition.state.commit_index) >= end_offset:
+            return
+        await asyncio.sleep(POLL_S)

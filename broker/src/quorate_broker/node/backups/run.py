@@ -1,0 +1,132 @@
+"""Takes one backup, from the lease to the manifest.
+
+    lease -> extents of the previous backup -> attempts, until one succeeds -> contents -> manifest
+
+The manifest is written last, so a backup that fails or is interrupted leaves only unreferenced
+objects. Read next: `attempt`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import logging
+import uuid
+
+from quorate_broker.backup import extents, formats, leases, reading
+from quorate_broker.backup.formats import BackupError, Manifest
+from quorate_broker.cluster import snapshot
+from quorate_broker.node.backups.attempt import Attempt, Send, Taken, Uploads
+from quorate_broker.node.components import BrokerComponents
+from quorate_broker.object_store.store import ObjectStore, walk
+
+log = logging.getLogger(__name__)
+
+ATTEMPTS = 20
+FIRST_PAUSE_S = 0.5
+MAX_PAUSE_S = 10.0
+DELETION_WAIT_S = 2 * leases.LIFETIME_S
+
+
+class BackupRun:
+    """A backup that this broker takes. With `is_full`, it reuses no earlier backup's objects."""
+
+    def __init__(
+        self, parts: BrokerComponents, store: ObjectStore, name: str, is_full: bool
+    ) -> None:
+        self.name = name
+        self.cluster_id = parts.controller.image.cluster_id
+        self.started_ms = parts.clock.wall_ms()
+        self.problem = ""
+        """Why the backup is waiting, or why its last attempt has failed."""
+        run_id = parts.random.randbytes(12).hex()
+        self.uploads = Uploads(f"{formats.cluster_folder(self.cluster_id)}{run_id}/")
+        self._parts = parts
+        self._store = store
+        self._is_full = is_full
+
+    async def take(self, send: Send) -> Manifest:
+        """Take the backup and return its manifest. Raises BackupError and StoreError."""
+        async with contextlib.AsyncExitStack() as stack:
+            lease = await self._acquire_lease(stack)
+            if not self._is_full:
+                await self._load_previous()
+            manifest = await self._write_contents(await self._attempt(send))
+            data = formats.encode_manifest(manifest)
+            lease.check()
+            await self._store.put(formats.manifest_key(self.name), data)
+            return manifest
+
+    async def _acquire_lease(self, stack: contextlib.AsyncExitStack) -> leases.Lease:
+        clock, source = self._parts.clock, self._parts.random
+        deadline_ms = clock.monotonic_ms() + DELETION_WAIT_S * 1000
+        while clock.monotonic_ms() < deadline_ms:
+            holding = leases.hold(self._store, leases.Kind.BACKUP, source)
+            try:
+                lease = await stack.enter_async_context(holding)
+            except leases.StoreBusyError as error:
+                self.problem = str(error)
+                await asyncio.sleep(source.uniform(1, 3))
+            else:
+                self.problem = ""
+                return lease
+        raise BackupError(self.problem)
+
+    async def _load_previous(self) -> None:
+        listing = await reading.list_manifests(self._store)
+        previous = formats.newest(listing.manifests, cluster_id=self.cluster_id)
+        if previous is None:
+            return
+        try:
+            contents = await reading.read_contents(self._store, previous)
+        except BackupError as error:
+            log.warning("Backup %s uploads all records again, because %s", self.name, error)
+            return
+        sizes = await self._list_sizes()
+        for one in contents.partitions:
+            stored = itertools.takewhile(lambda each: extents.is_stored(each, sizes), one.extents)
+            self.uploads.extents[uuid.UUID(one.topic_id), one.index] = list(stored)
+
+    async def _list_sizes(self) -> dict[str, int]:
+        folder = formats.cluster_folder(self.cluster_id)
+        return {one.key: one.size async for one in walk(self._store, folder)}
+
+    async def _attempt(self, send: Send) -> Taken:
+        for number in range(ATTEMPTS):
+            if number:
+                log.info("Backup %s starts a new attempt: %s", self.name, self.problem)
+                pause_s = min(FIRST_PAUSE_S * number, MAX_PAUSE_S)
+                await asyncio.sleep(pause_s * self._parts.random.uniform(1, 1.5))
+            try:
+                return await Attempt(self._parts, send, self.uploads).run()
+            except BackupError as error:
+                self.problem = str(error)
+        raise BackupError(f"{ATTEMPTS} attempts have failed, the last one with: {self.problem}")
+
+    async def _write_contents(self, taken: Taken) -> Manifest:
+        contents = taken.contents
+        sizes = await self._list_sizes()
+        for extent in contents.extents():
+            if not extents.is_stored(extent, sizes):
+                raise BackupError(
+                    f"the object {extent.key} was uploaded, but the store does not have it: make "
+                    "sure that object.store.url names the same store on all brokers"
+                )
+        key = f"{self.uploads.folder}contents"
+        data = await self._parts.disks.call(lambda: formats.encode_contents(contents))
+        await self._store.put(key, data)
+        topics = [one for one in snapshot.decode(contents.metadata).topics if not one.internal]
+        return Manifest(
+            name=self.name,
+            cluster_id=self.cluster_id,
+            started_ms=self.started_ms,
+            cut_ms=taken.cut_ms,
+            completed_ms=self._parts.clock.wall_ms(),
+            topics=len(topics),
+            partitions=sum(len(one.partitions) for one in topics),
+            size_bytes=sum(extent.size for extent in contents.extents()),
+            uploaded_bytes=self.uploads.uploaded_bytes,
+            contents_key=key,
+            contents_sha256=formats.checksum(data).hex(),
+        )

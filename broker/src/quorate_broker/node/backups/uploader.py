@@ -1,0 +1,109 @@
+"""Copies committed batches from local replicas to the object store.
+
+The uploader knows nothing about backups: it turns offset ranges into an object and its extents.
+It reads like a consumer, so every batch is verified, and Raft's internal entries are left out.
+Read next: `backup.extents`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from quorate_broker.backup import extents, formats
+from quorate_broker.backup.cut import PartitionId
+from quorate_broker.backup.formats import BackupError, Extent
+from quorate_broker.errors import KafkaError
+from quorate_broker.node.disks import Disks
+from quorate_broker.object_store.store import ObjectStore
+from quorate_broker.partition.partition import Partition
+from quorate_broker.wire import batch
+
+READ_BYTES = 256 << 10
+"""How much is read in one iteration of the event loop."""
+
+
+class Source:
+    """The current log of a local replica. Its committed batches stay readable after the replica
+    has lost the leadership, but not after the log has been replaced."""
+
+    def __init__(self, partition: Partition) -> None:
+        self.partition = partition
+        self._replica = partition.replica
+
+    async def read(self, offset: int, end_offset: int, max_bytes: int) -> list[bytes]:
+        """Return about `max_bytes` of whole batches, at least one. Raises BackupError."""
+        chunks: list[bytes] = []
+        while offset < end_offset and max_bytes > 0:
+            size = min(max_bytes, READ_BYTES)
+            self._check(offset)
+            await (self.partition.prefetch(offset, size) or asyncio.sleep(0))
+            self._check(offset)
+            try:
+                batches = self.partition.scan(offset, size, end_offset)
+            except KafkaError as error:
+                raise BackupError(f"{self.partition.name} cannot be read: {error}") from error
+            if not batches:
+                raise BackupError(f"no batch of {self.partition.name} ends at offset {end_offset}")
+            chunks.append(b"".join(batches))
+            max_bytes -= len(chunks[-1])
+            offset = batch.parse_header(batches[-1]).next_offset
+        return chunks
+
+    def _check(self, offset: int) -> None:
+        partition = self.partition
+        if partition.is_stopped or partition.replica is not self._replica:
+            raise BackupError(f"the replica of {partition.name} was closed")
+        if offset < partition.state.start_offset:
+            raise BackupError(f"offset {offset} of {partition.name} was deleted before its upload")
+
+
+class Range(NamedTuple):
+    source: Source
+    offset: int
+    end_offset: int
+
+
+class Uploaded(NamedTuple):
+    extents: list[tuple[PartitionId, Extent]]
+    unreadable: list[tuple[PartitionId, str]]
+
+
+class Uploader:
+    """Writes data objects. Checksums are computed in the disk threads."""
+
+    def __init__(self, store: ObjectStore, disks: Disks) -> None:
+        self._store = store
+        self._disks = disks
+
+    async def upload(self, key: str, ranges: Mapping[PartitionId, Range]) -> Uploaded:
+        """Write one object with as much of these non-empty ranges as fits. Raises StoreError."""
+        runs: dict[PartitionId, list[bytes]] = {}
+        unreadable = []
+        left = extents.OBJECT_BYTES
+        for partition, (source, offset, end_offset) in ranges.items():
+            if left <= 0:
+                break
+            try:
+                runs[partition] = await source.read(offset, end_offset, left)
+                left -= sum(map(len, runs[partition]))
+            except BackupError as error:
+                unreadable.append((partition, str(error)))
+        data, packed = await self._disks.call(lambda: extents.pack(key, runs))
+        runs.clear()
+        if packed:
+            await self._store.put(key, data)
+        return Uploaded(packed, unreadable)
+
+    async def matches(self, source: Source, extent: Extent, is_whole: bool) -> bool:
+        """Whether the log has the last batch of the extent or, with `is_whole`, all its bytes."""
+        end = extent.next_offset
+        try:
+            if not is_whole:
+                (last,) = await source.read(end - 1, end, 1)
+                return extents.ends_with(extent, batch.parse_header(last))
+            chunks = await source.read(extent.base_offset, end, extent.size)
+        except BackupError:
+            return False
+        return extent.sha256 == await self._disks.call(lambda: formats.checksum(b"".join(chunks)))
