@@ -7,8 +7,12 @@ slower by an order of magnitude, and include everything between a client's socke
 from __future__ import annotations
 
 import gc
+from collections.abc import Callable
 
+from quorate_testkit.broker.fakes import memory_store
 from quorate_testkit.broker.simulation import batch
+from quorate_testkit.broker.simulation.backups import interference
+from quorate_testkit.broker.simulation.backups.run import BackupSimulation
 from quorate_testkit.broker.simulation.batch import Layer, Outcome, attempt
 from quorate_testkit.broker.simulation.report import LineWriter
 from quorate_testkit.broker.simulation.whole import faults, options
@@ -75,10 +79,19 @@ TROUBLES = {
 
 def run_whole(seed: int, write_line: LineWriter | None = None) -> Outcome:
     """Runs one seed of whole brokers."""
+    return _run_without_collector(seed, lambda: WholeSimulation(seed, write_line))
+
+
+def run_backups(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of whole brokers that take backups."""
+    return _run_without_collector(seed, lambda: BackupSimulation(seed, write_line))
+
+
+def _run_without_collector(seed: int, make: Callable[[], WholeSimulation]) -> Outcome:
     gc.disable()  # a collection at a random moment would make runs differ
     gc.freeze()  # the final collection then visits only this run's objects, unused by then
     try:
-        return attempt(seed, WholeSimulation(seed, write_line))
+        return attempt(seed, make())
     finally:
         gc.enable()
         gc.collect()
@@ -96,6 +109,24 @@ TRANSACTIONS = Layer(
     has_transactions,
 )
 """The seeds of whole brokers that have transactions. None of them drops the oldest records."""
+BACKUPS = Layer(
+    run_backups,
+    {
+        20: (
+            *memory_store.FAULTS,
+            "backup under faults",
+            "incremental backup",
+            "backup deleted",
+            "deletion refused",
+            "crash during a restore",
+        ),
+        200: (
+            *faults.KINDS,
+            *(f"cut: {kind}" for kind in interference.KINDS),
+            "open transaction restored",
+        ),
+    },
+)
 LAYERS = {
     "core": batch.CORE,
     "caching": batch.CACHING,
@@ -103,4 +134,5 @@ LAYERS = {
     "journal": batch.JOURNAL,
     "whole": WHOLE,
     "transactions": TRANSACTIONS,
+    "backups": BACKUPS,
 }

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from quorate_broker.node.environment import OpenStore, open_configured_store
 from quorate_testkit.broker.simulation.clock import Scheduler
 from quorate_testkit.broker.simulation.whole.drops import Drops
 from quorate_testkit.broker.simulation.whole.options import Options
@@ -29,3 +30,6 @@ class Cluster:
     troubles: list[str] = field(default_factory=list)
     """Unhandled exceptions of processes that have ended, and violations that were found within a
     broker's own code, which would only log them."""
+    settings: tuple[str, ...] = ()
+    """Additional settings of all brokers."""
+    open_store: OpenStore = open_configured_store

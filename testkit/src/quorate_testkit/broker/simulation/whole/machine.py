@@ -192,6 +192,7 @@ class Machine:
             listens=False,
             native=native_path.make_environment(cluster, self) if self.is_native else None,
             ballast_bytes=BALLAST_BYTES,
+            open_store=cluster.open_store,
             least_reserve_bytes=(
                 RESERVE_BYTES if cluster.options.short_disk else MIN_RESERVE_BYTES
             ),
@@ -254,6 +255,7 @@ class Machine:
                 # unlimited, since the cleaner's threads may wait
                 f"log.cleaner.io.max.bytes.per.second={1 << 40}",
                 "log.cleaner.backoff.ms=100",
+                *self._cluster.settings,
             ),
         )
 

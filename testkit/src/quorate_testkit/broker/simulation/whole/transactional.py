@@ -79,6 +79,16 @@ class Ledger:
         fate = self._fates[_transaction(value)]
         must(fate in (Fate.ENDING, Fate.COMMITTED), f"K: {value!r} is read, but {fate.value}")
 
+    def committed(self) -> frozenset[bytes]:
+        return frozenset(name for name, fate in self._fates.items() if fate is Fate.COMMITTED)
+
+    def as_of(self, committed: frozenset[bytes]) -> Ledger:
+        """The ledger of a backup that began when only these transactions were committed."""
+        earlier = Ledger()
+        earlier._values = self._values
+        earlier._fates = self._fates | dict.fromkeys(self.committed() - committed, Fate.ENDING)
+        return earlier
+
     def goes_on(self, producer: str, offset: int) -> None:
         """Checks the offset that a restarted producer gets, which names its last transaction."""
         fates = {

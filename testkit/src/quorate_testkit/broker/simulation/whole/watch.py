@@ -133,6 +133,8 @@ class Watch:
     def _has_committed(self, node_id: int, partition: Partition, seen: _Seen) -> None:
         group, replica = partition.group, partition.replica
         index, high_watermark = replica.state.commit_index, partition.state.high_watermark
+        if replica.write_caching is not None:  # only the committed part is permanent
+            high_watermark = replica.log.high_watermark(index)
         must(index > seen.commit_index, f"E: node {node_id} goes back in {group} to {index}")
         must(high_watermark >= seen.high_watermark, f"B: {group} ends at {high_watermark} again")
         seen.commit_index, seen.high_watermark = index, high_watermark

@@ -1,0 +1,1 @@
+"""The layer `backups`: whole brokers take backups under faults. Read first: `run`."""
