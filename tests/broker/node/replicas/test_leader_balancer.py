@@ -13,7 +13,7 @@ from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.replicas.leader_balancer import LeaderBalancer
-from quorate_broker.node.replicas.leaders import Leaders
+from quorate_broker.node.replicas.leaders import LeaderClaim, Leaders
 from quorate_broker.raft.messages import Peer
 
 ME, HOME = Member(1, "a"), Member(2, "b")
@@ -112,6 +112,18 @@ def test_a_broker_without_live_peers_checks_no_partition() -> None:
     node.up = {1}
     node.partitions.clear()  # a look at one would raise
     assert node.look(0, 1) == [0, 0]
+
+
+def test_a_balanced_broker_checks_its_partitions_again_only_after_a_change() -> None:
+    node = Node()
+    node.only.is_leader = False
+    node.look(0)
+    partitions, node.partitions = node.partitions, {}  # checking a partition would raise
+    assert node.look(1, 2) == [0, 0]
+    node.partitions = partitions
+    node.only.is_leader = True
+    node.leaders.update_from_leader(LeaderClaim("g-0", 1, ME.node_id, (1, 2)))
+    assert node.look(3, 7, 8) == [0, 0, 1]
 
 
 def test_a_new_leader_is_not_moved_at_once() -> None:

@@ -50,6 +50,9 @@ class LeaderBalancer:
         """For each group that this broker leads: the term, and the time when this broker became
         leader."""
         self._asked_ms: dict[str, int] = {}
+        self._balanced_at: tuple[int, int] | None = None
+        """The versions of the metadata and of the leader table at the last check, if this broker
+        was then the preferred leader of all partitions that it led."""
 
     async def run(self) -> None:
         while True:
@@ -63,12 +66,19 @@ class LeaderBalancer:
         self._track_alive(image, now_ms)
         if len(self._alive_since) < 2:
             return 0  # there is no other broker
-        begun = 0
+        versions = image.version, self._parts.leaders.version
+        if versions == self._balanced_at and not self._asked_ms:
+            return 0
+        self._balanced_at = versions
+        begun, me = 0, self._parts.peers.me.node_id
         led: dict[str, tuple[int, int]] = {}
         for partition, info in self._led_partitions(image):
             group, term = partition.group, partition.state.term
             since = self._led_since.get(group, (-1, 0))
             led[group] = since if since[0] == term else (term, now_ms)
+            if info.wanted[0].node_id == me:
+                continue
+            self._balanced_at = None
             if begun < MAX_TRANSFERS and self._should_transfer(
                 partition, info, now_ms - led[group][1], now_ms
             ):
@@ -91,15 +101,13 @@ class LeaderBalancer:
     def _should_transfer(
         self, partition: Partition, info: PartitionInfo, led_ms: int, now_ms: int
     ) -> bool:
-        """Whether the preferred replica is on another broker, and can take over."""
+        """Whether the preferred replica, which is on another broker, can take over."""
         parts = self._parts
         image = parts.controller.image
         preferred = info.wanted[0]
         node_id = preferred.node_id
         return (
-            node_id != parts.peers.me.node_id
-            and led_ms
-            >= (MANUAL_HOLD_MS if self._was_moved_by_user(partition) else MIN_LEADERSHIP_MS)
+            led_ms >= (MANUAL_HOLD_MS if self._was_moved_by_user(partition) else MIN_LEADERSHIP_MS)
             and info.target is None
             and partition.group not in self._asked_ms
             and node_id in partition.state.in_sync
