@@ -17,6 +17,7 @@ from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.dashboard import questions
 from quorate_broker.dashboard.backend import Backend
 from quorate_broker.dashboard.entry import PEER_METHOD
+from quorate_broker.dashboard.pacing import paced
 from quorate_broker.dashboard.questions import Group, Logs, Position, Question
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.commands import ListGroups
@@ -31,8 +32,6 @@ T = TypeVar("T")
 CLIENT_ID = "quorate-dashboard"
 MAX_POSITIONS = 20_000
 """The number of committed offsets that are listed per partition of `__consumer_offsets`."""
-STEP = 100
-"""The number of items after which a long loop lets the broker's other tasks run."""
 
 
 async def ask(
@@ -78,12 +77,10 @@ async def _list_logs(backend: Backend, names: list[str] | None) -> Logs:
     topics = [known[name] for name in (known if names is None else names) if name in known]
     partitions = ((topic, info.index) for topic in topics for info in topic.partitions)
     logs: Logs = {}
-    for number, (topic, index) in enumerate(partitions, 1):
+    async for topic, index in paced(partitions):
         log = backend.led_log(topic.id, index)
         if log is not None:
             logs.setdefault(topic.name, {})[index] = log
-        if number % STEP == 0:
-            await asyncio.sleep(0)
     return logs
 
 
@@ -91,8 +88,7 @@ async def _list_groups(context: BrokerContext) -> list[Group]:
     found = await context.coordinate_all(ListPositions(MAX_POSITIONS))
     committed = {name: positions for coordinator in found for name, positions in coordinator}
     groups = []
-    for coordinator in await context.coordinate_all(ListGroups()):
-        await asyncio.sleep(0)
+    async for coordinator in paced(await context.coordinate_all(ListGroups())):
         for one in coordinator:
             if one.type_name == "share":
                 positions = await _list_share_positions(context, one.group_id)

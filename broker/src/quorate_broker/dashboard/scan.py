@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from typing import NamedTuple, cast
 
 from quorate_broker.cluster.image import Topic
-from quorate_broker.dashboard.answers import STEP
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.wire import batch, compression, records
 from quorate_broker.wire.messages import fetch
@@ -23,6 +22,8 @@ FETCH_BYTES = 256 << 10
 MAX_BATCH_BYTES = 16 << 20
 """The maximum size of a decompressed batch. Larger batches are skipped."""
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
+STEP = 100
+"""The number of records after which a scan lets the broker's other tasks run."""
 
 
 class Filter(NamedTuple):

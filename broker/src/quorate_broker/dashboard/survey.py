@@ -16,6 +16,7 @@ from typing import Generic, NamedTuple, TypeVar
 from quorate_broker.admin import processors
 from quorate_broker.dashboard import answers, questions
 from quorate_broker.dashboard.backend import Backend
+from quorate_broker.dashboard.pacing import paced
 from quorate_broker.dashboard.questions import Counters, Group, Logs, Question
 from quorate_broker.dashboard.timeline import Event
 from quorate_broker.errors import KafkaError
@@ -149,11 +150,7 @@ class Survey:
         listed = await self._ask_all(questions.AskGroups(), list[Group], TIMEOUT_MS)
         groups = {one.name: one for some in listed.values() for one in some}
         logs = await self.logs(None)
-        lags = {}
-        for number, group in enumerate(groups.values()):
-            lags[group.name] = _lag_by_topic(group, logs)
-            if number % answers.STEP == 0:
-                await asyncio.sleep(0)
+        lags = {one.name: _lag_by_topic(one, logs) async for one in paced(groups.values())}
         image = self.backend.context.image
         sizes = {
             name: (

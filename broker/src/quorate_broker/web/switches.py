@@ -47,7 +47,7 @@ def find_refusal(settings: config.Settings, principal: Principal, switch: Switch
         return f"{subject} may not {action} in this cluster: set {setting} to true"
     # A flanking node reads through a Kafka listener, which refuses anonymous clients itself.
     if principal == ANONYMOUS and settings.node_role == "broker" and _requires_user(settings):
-        return f"sign in to {action}: every Kafka listener of this broker requires a user"
+        return f"sign in to {action}: every Kafka listener of this broker requires authentication"
     return None
 
 

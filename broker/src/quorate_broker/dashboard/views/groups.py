@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from quorate_broker.admin import group_findings
 from quorate_broker.admin.view import GroupExplanation
+from quorate_broker.dashboard.pacing import paced
 from quorate_broker.dashboard.questions import Position
 from quorate_broker.dashboard.survey import total
 from quorate_broker.dashboard.user import User, check
@@ -35,7 +36,7 @@ async def list_groups(user: User, query: Listing) -> Json:
     contents = await user.survey.contents.get()
     sees_all, sees_topic = user.may(Operation.DESCRIBE), functools.cache(user.sees_topic)
     rows = []
-    for name, group in sorted(contents.groups.items()):
+    async for name, group in paced(sorted(contents.groups.items())):
         is_shown = user.sees_group(name)
         if is_shown or sees_all:
             lags = [lag for topic, lag in contents.lags[name].items() if sees_topic(topic)]
@@ -43,7 +44,7 @@ async def list_groups(user: User, query: Listing) -> Json:
             rows.append({"name": name, "kind": group.kind, "state": group.state, "lag": lag})
     page = query.select(rows, "name")
     waiting: dict[str, list[Position]] = {}
-    for row in page["rows"]:
+    async for row in paced(page["rows"]):
         positions = contents.groups[row["name"]].positions if row["lag"] else []
         behind = [one for one in positions if sees_topic(one.topic) and one.lag(contents.logs)]
         waiting[row["name"]] = sorted(behind, key=lambda one: one.reached_ms)[:TIMES_PER_GROUP]

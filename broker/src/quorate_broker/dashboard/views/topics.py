@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from quorate_broker.dashboard.pacing import paced
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.dashboard.views.listing import Json, Listing
 from quorate_broker.security.principal import Operation, ResourceType
@@ -37,7 +38,7 @@ async def list_topics(user: User, query: Listing) -> Json:
     leaderless = _count_by_topic(overview.unavailable_partitions)
     behind = _count_by_topic(overview.under_replicated_partitions)
     sees_sizes = user.may(Operation.DESCRIBE)
-    rows = (
+    rows = [
         {
             "name": name,
             "partitions": len(topic.partitions),
@@ -47,9 +48,9 @@ async def list_topics(user: User, query: Listing) -> Json:
             "leaderless": leaderless.get(name, 0),
             "under_replicated": behind.get(name, 0),
         }
-        for name, topic in sorted(user.context.image.topics.items())
+        async for name, topic in paced(sorted(user.context.image.topics.items()))
         if (query.internal or not topic.internal) and user.sees_topic(name)
-    )
+    ]
     return query.select(rows, "name")
 
 
