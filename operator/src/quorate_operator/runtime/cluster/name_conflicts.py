@@ -59,7 +59,6 @@ async def _get_by_name(
             found = await kube.all(kind, observed.key.namespace, "", name)
     except KubeError as error:
         # The kind is not installed, or the operator has no permission to list it. Treat the object
-        as missing, so that the
-        # attempt to create it reports the error.
+        # as missing, so that the attempt to create it reports the error.
         return None if error.status in (403, 404) else error.message
     return found[0] if found else None
