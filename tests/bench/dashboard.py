@@ -1,7 +1,7 @@
 """Measures the dashboard: how fast its views load, and what open pages cost a producer.
 
     python tests/bench/dashboard.py views [--partitions 10000] [--groups 1000]
-    python tests/bench/dashboard.py producer [--rounds 9] [--seconds 15]
+    python tests/bench/dashboard.py producer [--rounds 7] [--seconds 20]
 
 `views` loads each view in Chromium with an empty cache, after the broker's figures have expired.
 It then kills the metadata leader, and measures how long the page takes to show the new one.
@@ -163,8 +163,8 @@ def main() -> int:
     parser.add_argument("--partitions", type=int, default=10_000)
     parser.add_argument("--replicas", type=int, default=1, help="of the idle partitions")
     parser.add_argument("--groups", type=int, default=1_000)
-    parser.add_argument("--rounds", type=int, default=9)
-    parser.add_argument("--seconds", type=int, default=15, choices=range(1, 31), metavar="1..30")
+    parser.add_argument("--rounds", type=int, default=7)
+    parser.add_argument("--seconds", type=int, default=20, choices=range(1, 31), metavar="1..30")
     options = parser.parse_args()
     settings = (*sample_shop.UNLOCKED, "log.preallocate.bytes=65536")
     with (

@@ -32,7 +32,7 @@ from quorate_broker.dashboard.actions import brokers, offsets, produce
 from quorate_broker.dashboard.actions import topics as topic_actions
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.entry import PREFIX
-from quorate_broker.dashboard.survey import Survey
+from quorate_broker.dashboard.survey import INTERVAL_S, Survey
 from quorate_broker.dashboard.user import User
 from quorate_broker.dashboard.views import (
     cluster,
@@ -87,6 +87,8 @@ VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "transactions": transactions.list_open,
     "processors": processors.list_all,
 }
+SURVEYED_LISTS = ("topics", "groups")
+"""The views that are built only once for each survey, because they cover the whole cluster."""
 ACTIONS: Mapping[str, tuple[type, Callable[[User, Any], Awaitable[Plan]]]] = {
     "create-topic": (topic_actions.NewTopic, topic_actions.create),
     "change-setting": (topic_actions.SettingChange, topic_actions.change_setting),
@@ -179,7 +181,12 @@ class Dashboard:
 
     async def _respond(self, request: Request, read: Callable[[], Awaitable[Json]]) -> Response:
         if request.headers.get("accept") == "text/event-stream":
-            return streams.Stream(read, self._survey().backend, self._closing, self._streams)
+            survey, is_list = self._survey(), request.path_params.get("name") in SURVEYED_LISTS
+
+            def max_age_s() -> float:
+                return max(INTERVAL_S, survey.contents.remaining_s if is_list else 0)
+
+            return streams.Stream(read, survey.backend, self._closing, self._streams, max_age_s)
         return _json(await read())
 
     async def _plan(self, request: Request) -> Plan:

@@ -11,6 +11,7 @@ limit also bounds how long a deleted user or an expired token keeps receiving ev
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections.abc import Awaitable, Callable
 
 import msgspec
@@ -27,10 +28,15 @@ from quorate_broker.errors import KafkaError
 MAX_STREAMS = 100
 MAX_AGE_S = 30.0
 CHECKS_PER_INTERVAL = 5
+KEEP_ALIVE = b":\n\n"
+"""An empty comment, which tells the page that the broker is still reachable."""
 
 
 class Stream(Response):
-    """The response that streams the results of `read`. It holds one of `slots` while it runs."""
+    """The response that streams the results of `read`. It holds one of `slots` while it runs.
+
+    `max_age_s` returns how long a result stays valid while the cluster's state does not change.
+    """
 
     def __init__(
         self,
@@ -38,12 +44,14 @@ class Stream(Response):
         backend: Backend,
         closing: asyncio.Event,
         slots: asyncio.Semaphore,
+        max_age_s: Callable[[], float],
     ) -> None:
         super().__init__()
         self._read = read
         self._backend = backend
         self._closing = closing
         self._slots = slots
+        self._max_age_s = max_age_s
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def write(event: bytes) -> None:
@@ -77,18 +85,21 @@ class Stream(Response):
                 code, message = describe_error(error)
                 await write(_encode(b"problem", {"message": message, "code": code}))
                 return
-            # An empty comment tells the page that the broker is still there.
-            await write(b":\n\n" if event == previous else event)
+            await write(KEEP_ALIVE if event == previous else event)
             previous = event
-            for _ in range(CHECKS_PER_INTERVAL):
+            due_s = min(until_s, now() + self._max_age_s())
+            for check in itertools.count(1):
                 await asyncio.sleep(INTERVAL_S / CHECKS_PER_INTERVAL)
-                if self._state() != state:
+                if now() >= due_s or self._state() != state:
                     break
+                if check % CHECKS_PER_INTERVAL == 0:
+                    await write(KEEP_ALIVE)
         await write(_encode(b"renew", None))
 
-    def _state(self) -> tuple[int, int]:
+    def _state(self) -> tuple[int, int, int]:
         """Return a value that changes when the view should be sent before the interval ends."""
-        return self._backend.view.overview().version, self._backend.context.controller_id
+        context = self._backend.context
+        return self._backend.view.overview().version, context.controller_id, context.image.version
 
 
 def _encode(name: bytes, data: object) -> bytes:

@@ -66,10 +66,16 @@ class Shared(Generic[T]):
         self._lock = asyncio.Lock()
         self._latest: tuple[float, T] | None = None
 
+    @property
+    def remaining_s(self) -> float:
+        """The time until the cached value expires."""
+        now_s = asyncio.get_running_loop().time()
+        return 0 if self._latest is None else self._latest[0] + self.max_age_s - now_s
+
     async def get(self) -> T:
         now = asyncio.get_running_loop().time
         async with self._lock:
-            if self._latest is None or now() - self._latest[0] >= self.max_age_s:
+            if self._latest is None or self.remaining_s <= 0:
                 value = await self._collect()
                 self._latest = now(), value
             return self._latest[1]

@@ -1,0 +1,41 @@
+"""How often a stream builds its view, on a simulated clock."""
+
+import asyncio
+from types import SimpleNamespace
+
+from quorate_broker.dashboard import pacing, streams
+from quorate_testkit.broker.fakes.virtual_time import TURN_S, run
+
+
+def test_a_list_is_built_again_only_when_it_expires_or_the_metadata_changes():
+    image, reads, writes = SimpleNamespace(version=1), [], []
+    backend = SimpleNamespace(
+        view=SimpleNamespace(overview=lambda: SimpleNamespace(version=1)),
+        context=SimpleNamespace(controller_id=1, image=image),
+    )
+
+    async def main():
+        loop = asyncio.get_running_loop()
+
+        async def read():
+            reads.append(round(loop.time()))
+
+        async def send(message):
+            writes.append(loop.time())
+
+        loop.call_later(4.9, setattr, image, "version", 2)
+        stream = streams.Stream(read, backend, asyncio.Event(), asyncio.Semaphore(), lambda: 19.9)
+        await stream({}, asyncio.Event().wait, send)
+
+    run(main())
+    assert reads == [0, 5, 25]
+    assert max(map(float.__sub__, writes[1:], writes)) < 2.1, "the page must not time out"
+
+
+def test_a_long_loop_leaves_most_of_the_time_to_other_threads():
+    async def main():
+        async for _ in pacing.paced(range(1_000)):
+            await asyncio.sleep(0)  # takes one turn, which stands for the work on an item
+        return asyncio.get_running_loop().time()
+
+    assert 2.5 < run(main()) / (1_000 * TURN_S) < 3.6
