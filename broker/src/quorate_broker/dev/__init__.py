@@ -40,7 +40,7 @@ def _run_locked(options: Options, base: pathlib.Path) -> int:
     wrong = plan.check_hosts(options) + plan.check_processors(options, base)
     if wrong:
         raise config.ConfigError(tuple(wrong))
-    nodes = plan.nodes(dataclasses.replace(options, unlocks_dashboard=True), base)
+    nodes = plan.nodes(dataclasses.replace(options, enables_all_features=True), base)
     try:
         with directory.lock(base):
             directory.check_size(base, options.nodes)

@@ -64,8 +64,9 @@ class Options:
     restart: bool = False
     overrides: tuple[str, ...] = ()
     processors: tuple[processor_options.Options, ...] = ()
-    unlocks_dashboard: bool = False
-    """Whether a new cluster serves records over HTTP, and its dashboard may make changes."""
+    enables_all_features: bool = False
+    """Whether a new cluster has an object store, serves records over HTTP, and lets its dashboard
+    make changes. Test clusters have none of these, because they may run older versions."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -225,7 +226,6 @@ def _broker(options: Options, base: pathlib.Path, index: int) -> Node:
             "node.role": "broker",
             "node.id": node_id,
             "data.dir": str(directory / "data"),
-            "object.store.url": str(base.absolute() / "store"),
             "seeds": seeds,
             "rpc.host": HOST,
             "rpc.port": ports["rpc-port"],
@@ -234,9 +234,10 @@ def _broker(options: Options, base: pathlib.Path, index: int) -> Node:
             **_http(options, ports),
         }
     )
-    if options.unlocks_dashboard:
+    if options.enables_all_features:
         text += _toml({"dashboard.records.enable": True, "dashboard.changes.enable": True})
         text += _toml({"proxy.records.enable": True})
+        text += _toml({"object.store.url": str(base.absolute() / "store")})
     listener = {"name": "PLAINTEXT", "host": options.host, "port": ports["port"]}
     listener |= {"authentication": "none", "advertised": str(advertised(options, index))}
     text += "\n[[listeners]]\n" + _toml(listener)
