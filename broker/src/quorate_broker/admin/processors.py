@@ -106,7 +106,7 @@ def routes(view: View) -> list[Endpoint]:
         return await describe(view)
 
     async def report(request: Request) -> None:
-        """The report of a node that is not registered is ignored."""
+        """Store a node's report. The report is ignored if the node is not registered."""
         body: ProcessorReport = await requests.decode_body(request, ProcessorReport, MAX_BODY_BYTES)
         node_id = request.path_params["id"]
         await view.report_processors(NodeReport(node_id, body.pod, body.processors))
@@ -124,7 +124,7 @@ def routes(view: View) -> list[Endpoint]:
 
 
 async def describe(view: View) -> Processors:
-    """The brokers measure the lag, so that it is also known for a processor that has failed."""
+    """List the processors. The brokers measure the lag, so it is also known after a failure."""
     reports = await view.processor_reports()
     processors = _summarize(reports.nodes)
 

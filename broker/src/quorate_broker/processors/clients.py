@@ -100,7 +100,7 @@ class Clients:
                 raise ProcessorError(Reason.TOPIC_MISSING, message)
 
     async def _create(self, topic: str, partitions: int) -> str:
-        """Return the end of the error message, or nothing if the topic now exists."""
+        """Try to create a topic. Return the end of the error message, or "" on success."""
         if not partitions:
             return ": create the topic or add the ACL"
         request = CreateTopicsRequest(

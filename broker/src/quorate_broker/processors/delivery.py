@@ -57,7 +57,7 @@ class AtLeastOnce:
             self._producer = await self._clients.open_producer()
 
     async def deliver(self, batch: Batch) -> None:
-        """The offsets are committed last, so a crash repeats records and never loses one."""
+        """Write the results, and then commit the offsets, so that a crash loses no record."""
         await write(self._producer, (one for some in batch.outputs.values() for one in some))
         # If the group has moved on, the partitions' next owners repeat these records.
         with contextlib.suppress(errors.CommitFailedError):
@@ -92,7 +92,8 @@ class ExactlyOnce:
         await asyncio.gather(*(self._commit(partition, batch) for partition in batch.offsets))
 
     async def _commit(self, partition: TopicPartition, batch: Batch) -> None:
-        """After an error, the partition's next owner aborts the transaction."""
+        """Write one partition's results and offset in a transaction. After an error, the
+        partition's next owner aborts that transaction."""
         producer = self._producers[partition]
         await producer.begin_transaction()
         await write(producer, batch.outputs[partition])
@@ -102,7 +103,8 @@ class ExactlyOnce:
 
 
 async def write(producer: Any, outputs: Iterable[EncodedOutput]) -> None:
-    """Wait for every acknowledgement: aiokafka would commit a transaction with a failed batch."""
+    """Write the records and wait for every acknowledgement. Without this wait, aiokafka would
+    commit a transaction even if one of its batches had failed."""
     sent = [
         (one.topic, await producer.send(one.topic, one.value, one.key, headers=list(one.headers)))
         for one in outputs

@@ -57,7 +57,7 @@ def load(name: str) -> Function | Failure:
 
 
 def _check_parameters(function: Function) -> None:
-    """A function with the wrong parameters would turn every record into a dead letter."""
+    """Reject a function with the wrong parameters, which would make every record a dead letter."""
     try:
         inspect.signature(function, follow_wrapped=False).bind(None)
     except TypeError:
@@ -88,7 +88,7 @@ async def _collect(items: AsyncIterator[object]) -> list[object]:
 
 @functools.cache
 def _runner() -> asyncio.Runner:
-    """All calls share one event loop, so that a function can keep its connections open."""
+    """Return the event loop that all calls share, so that a function can keep connections open."""
     import asyncio
 
     return asyncio.Runner()

@@ -56,7 +56,7 @@ class Reporter:
                 self.log.warning("  %s", line)
 
     async def keep_writing(self) -> None:
-        """Write the status even if it is unchanged, because the file's age is a sign of life."""
+        """Write the status file every second. The node reports an old file as unresponsive."""
         while self._directory is not None:
             try:
                 status.write(self._directory, self.status)

@@ -61,7 +61,7 @@ class ReportedError(msgspec.Struct, frozen=True):
 
 
 class ProcessorStatus(msgspec.Struct, kw_only=True):
-    """The counters start at zero when the processor starts."""
+    """The contents of the status file. The counters start at zero when the processor starts."""
 
     name: Name
     function: Name = ""

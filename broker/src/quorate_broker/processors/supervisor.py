@@ -91,7 +91,7 @@ class _Supervisor:
             delay_s = min(2 * delay_s, LONGEST_DELAY_S)
 
     def _read_files(self) -> watched_files.Fingerprint | None:
-        """Return None while the processor is suspended."""
+        """Return the fingerprint of the watched files, or None while the processor is suspended."""
         is_suspended = watched_files.is_suspended(self._options)
         return None if is_suspended else watched_files.fingerprint(self._options)
 

@@ -113,7 +113,7 @@ class Worker(ConsumerRebalanceListener):  # type: ignore[misc]
         await self.interrupt()
 
     def on_partitions_assigned(self, assigned: set[TopicPartition]) -> None:
-        """Leave the work to `run`, because aiokafka would only log an error of this callback."""
+        """Store the assignment for `run`, because aiokafka ignores errors of this callback."""
         self._assigned = assigned
 
     async def _take_over(self, delivery: AtLeastOnce | ExactlyOnce) -> None:
@@ -143,7 +143,8 @@ class Worker(ConsumerRebalanceListener):  # type: ignore[misc]
     # -- steps
 
     async def _check_topics(self) -> None:
-        """aiokafka's consumer reports neither a deleted topic nor unreachable brokers."""
+        """Check at intervals that the brokers respond and the topics exist, because aiokafka's
+        consumer reports neither problem."""
         if self._now() >= self._next_topic_check_at:
             await self._clients.ensure_topics()
             self._next_topic_check_at = self._now() + TOPIC_CHECK_INTERVAL_S

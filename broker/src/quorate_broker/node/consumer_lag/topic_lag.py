@@ -21,7 +21,7 @@ TIMEOUT_S = 2.0
 async def measure(
     parts: BrokerComponents, context: CoordinatorContext, group_id: str, names: Collection[str]
 ) -> int | None:
-    """Return None if a topic is missing, or if the coordinator or a leader does not answer."""
+    """Return the group's lag, or None if a topic is missing or a broker does not answer."""
     topics = [context.image.topics.get(name) for name in sorted(set(names))]
     if not topics or None in topics:
         return None
