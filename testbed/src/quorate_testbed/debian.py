@@ -6,6 +6,7 @@ elsewhere is left alone.
 
 import functools
 import os
+import re
 import shutil
 import tempfile
 import threading
@@ -39,7 +40,8 @@ CLUSTER = {
 IMAGES = {"buildah": "buildah", "mmdebstrap": "mmdebstrap"}
 """What builds images. It comes first, since they take longer than Kubernetes."""
 CHAOS = {**NETWORK, "mount": "mount", "e2fsprogs": "mkfs.ext4"}
-CLIENTS = {"kcat": "kcat"}
+CLIENTS = {"kcat": "kcat", "curl": "curl"}
+SYSLOG_NG = ("syslog-ng-core", "syslog-ng-mod-http")
 JAVA = {"maven": "mvn", "default-jdk-headless": "javac"}
 C_COMPILER = {"gcc": "cc", "libc6-dev": "/usr/include/stdio.h"}
 LOCKED = "Could not get lock"
@@ -109,6 +111,29 @@ def unpacked(package: str, program: str) -> Path:
             run(["dpkg-deb", "-x", *Path(made).glob("*.deb"), Path(made) / "whole"])
             (Path(made) / "whole").rename(directory)
     return directory / program
+
+
+def unpacked_with_libraries(*packages: str) -> Path:
+    """Unpacks packages into one folder of the cache, and installs only the libraries that they
+    need. Installing the packages themselves would start a service."""
+    directory = paths.cache() / "debian" / "+".join(packages)
+    if not directory.exists():
+        if shutil.which("apt-get") is None:
+            raise BedError(f"missing: apt-get, which downloads {packages[0]}")
+        directory.parent.mkdir(parents=True, exist_ok=True)
+        fresh = tempfile.TemporaryDirectory(dir=directory.parent)
+        with step(f"{packages[0]}, out of its Debian package"), fresh as made:
+            _update_lists()
+            _apt_get("download", "-q", *packages, directory=Path(made))
+            whole, depends = Path(made) / "whole", []
+            for file in Path(made).glob("*.deb"):
+                run(["dpkg-deb", "-x", file, whole])
+                depends.append(run(["dpkg-deb", "-f", file, "Depends"]))
+            (whole / "depends").write_text(", ".join(depends))
+            whole.rename(directory)
+    libraries = re.findall(r"(?:^|, )(lib[^\s,]+)", (directory / "depends").read_text())
+    install({name: f"/usr/share/doc/{name}" for name in libraries})
+    return directory
 
 
 def _there(program: str) -> bool:

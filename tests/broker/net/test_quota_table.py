@@ -129,6 +129,8 @@ def test_an_api_counts_against_its_quotas(key: ApiKey) -> None:
 PROXY = {
     ("GET", "/topics"): None,
     ("POST", "/topics/{topic}"): PRODUCER_BYTE_RATE,
+    ("POST", "/topics/{topic}/records"): PRODUCER_BYTE_RATE,
+    ("POST", "/topics/{topic}/partitions/{partition:int}"): PRODUCER_BYTE_RATE,
     ("GET", "/brokers"): None,
     ("GET", "/status/ready"): None,
 }

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
 from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.cluster import commands
-from quorate_broker.errors import ErrorCode
+from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node import peer_requests
 from quorate_broker.node.coordinators import marker_requests
 from quorate_broker.partition import admission
@@ -67,6 +69,33 @@ def test_a_forwarded_record_is_written_with_the_right_of_the_client_who_sent_it(
     standard = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     enforced = (f"authorizer.class.name={standard}", "super.users=User:admin")
     run_with_topic(2, test, enforced)
+
+
+def test_a_batch_whose_acknowledgement_is_lost_with_its_leader_is_stored_once() -> None:
+    async def test(cluster: InProcessCluster) -> None:
+        leader = await cluster.leader("t", (1, 2, 3))
+        others = sorted({1, 2, 3} - {leader})
+        node, offsets = cluster.nodes[others[0]], []
+        assert node.parts is not None
+        appends = peer_requests.ProxyAppends(node.parts, node.context)
+
+        async def append(*arguments: Any) -> int:
+            offsets.append(await appends.append(*arguments))
+            if len(offsets) == 1:
+                for other in others:
+                    cluster.network.cut(leader, other)
+                raise KafkaError(ErrorCode.NETWORK_EXCEPTION)
+            return offsets[-1]
+
+        port = LocalPort(node.context, append)
+        for offset in (0, 1):
+            assert await port.produce("t", [ProxyRecord(None, b"v")], UNKNOWN) == [
+                RecordResult(0, offset)
+            ]
+        assert offsets == [0, 0, 1]
+        cluster.network.heal()
+
+    run_with_topic(3, test, ())
 
 
 def test_a_transaction_is_ended_on_a_partition_from_any_broker() -> None:

@@ -12,8 +12,8 @@ import pytest
 
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy import app, payload
-from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
+from quorate_broker.proxy.produce import handlers, v2_format
 from quorate_broker.security.principal import (
     AllowAll,
     Client,
@@ -173,14 +173,12 @@ def test_an_invalid_record_is_refused_with_the_reason() -> None:
         RecordResult(0, -1, ErrorCode.INVALID_RECORD, "needs a key"),
         RecordResult(0, -1, ErrorCode.NOT_LEADER_OR_FOLLOWER),
     ]
-    first, second = payload.encode_results(placed)["offsets"]  # type: ignore[misc]
+    first, second = json.loads(b"".join(v2_format.encode_offsets(placed)))
     assert first["message"] == "needs a key"
     assert second["message"] == "the partition has no leader at the moment: try again"
 
 
-@pytest.mark.parametrize(
-    "form", ["text/plain", "application/json", "application/vnd.kafka.avro.v2+json", ""]
-)
+@pytest.mark.parametrize("form", ["text/plain", "application/vnd.kafka.avro.v2+json", ""])
 def test_another_content_type_is_415(form: str) -> None:
     answer = post(FakePort(), {"records": [{"value": 1}]}, form)
     assert (answer.status_code, answer.json()["error_code"]) == (415, 415)
@@ -239,10 +237,9 @@ def test_a_malformed_body_is_422(body: bytes) -> None:
 def test_a_deeply_nested_value_is_accepted_or_refused_but_ends_no_process() -> None:
     """The limit is the interpreter's; exceeding it must not end the process."""
     deep = b'{"records": [{"value": ' + b"[" * 900_000 + b"]" * 900_000 + b"}]}"
-    with pytest.raises(Refusal) as caught:
-        payload.records(deep, payload.Format.JSON)
-    assert caught.value.status == 422
-    flat = payload.records(b'{"records": [{"value": [[[]]]}]}', payload.Format.JSON)
+    with pytest.raises(ValueError, match="nested too deeply"):
+        list(v2_format.records(deep, payload.Format.JSON))
+    flat = list(v2_format.records(b'{"records": [{"value": [[[]]]}]}', payload.Format.JSON))
     assert flat == [ProxyRecord(None, b"[[[]]]")]
 
 
@@ -317,16 +314,19 @@ async def stalling() -> AsyncIterator[bytes]:
 
 
 def test_a_body_that_stalls_is_408(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(app, "BODY_SECONDS", 0.01)
+    monkeypatch.setattr(handlers, "BODY_SECONDS", 0.01)
     answer = ask(
         FakePort(), "POST", "/topics/logs", content=stalling(), headers={"Content-Type": JSON}
     )
     assert (answer.status_code, answer.json()["error_code"]) == (408, 408)
 
 
-def test_bodies_beyond_the_budget_are_503_and_the_budget_comes_back() -> None:
-    """Nine requests of nearly the greatest length stall half-way; the budget is for eight."""
-    body = json.dumps({"records": [{"value": "x" * 9_900}]}).encode()
+def test_bodies_beyond_the_budget_are_503_and_the_budget_comes_back(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Nine large requests stall half-way; the budget is for seven, and one may exceed it."""
+    monkeypatch.setattr(handlers, "MIN_BUDGET_BYTES", 75_000)
+    body = json.dumps({"records": [{"value": 1}]}).encode().ljust(9_900)
 
     async def scenario() -> tuple[list[httpx.Response], httpx.Response]:
         go = asyncio.Event()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import uuid
 from collections.abc import Callable
 
@@ -13,6 +14,7 @@ from quorate_broker.cluster.image import PartitionInfo, Topic
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.local import LocalPort
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
+from quorate_broker.proxy.produce import producers
 from quorate_broker.security.principal import UNKNOWN, Client
 from quorate_broker.wire import batch
 from quorate_testkit.broker.fakes import virtual_time
@@ -52,7 +54,14 @@ class FakeContext:
         self.live_brokers = frozenset({3, 1, 2})
         self.batches: list[tuple[int, list[batch.Record]]] = []
         self.next_offsets = [100, 200, 300]
+        self.producer_ids = 0
+        self.attempts: list[tuple[int, int]] = []
+        """The producer id and the first sequence number of each batch that was sent."""
         self.fail: Callable[[int], ErrorCode | None] = lambda partition: None
+
+    async def new_producer_id(self) -> int:
+        self.producer_ids += 1
+        return self.producer_ids
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership:
         return Leadership(1, 0, (1,))
@@ -61,10 +70,12 @@ class FakeContext:
         self, client: Client, topic_id: uuid.UUID, partition: int, built: bytearray, timeout_ms: int
     ) -> int:
         assert topic_id == LOGS
+        header = batch.validate_produced(built)
+        self.attempts.append((header.producer_id, header.base_sequence))
+        await asyncio.sleep(0)
         code = self.fail(partition)
         if code is not None:
             raise KafkaError(code)
-        header = batch.validate_produced(built)
         self.batches.append((partition, batch.records(built)))
         base = self.next_offsets[partition]
         self.next_offsets[partition] += header.count
@@ -183,3 +194,54 @@ def test_internal_topics_are_not_listed() -> None:
     port = LocalPort(context, context.append)  # type: ignore[arg-type]
     assert virtual_time.run(port.topics()) == ["logs"]
     assert virtual_time.run(port.brokers()) == [1, 2, 3]
+
+
+@pytest.mark.parametrize(
+    ("error", "attempts"),
+    [
+        (None, [(1, 0), (1, 2), (1, 4)]),
+        (ErrorCode.NETWORK_EXCEPTION, [(1, 0), (1, 2), (1, 2), (1, 4)]),
+        (ErrorCode.UNKNOWN_SERVER_ERROR, [(1, 0), (1, 2), (2, 0)]),
+        (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, [(1, 0), (1, 2), (2, 0), (2, 2)]),
+    ],
+)
+def test_only_a_retry_repeats_sequence_numbers(
+    error: ErrorCode | None, attempts: list[tuple[int, int]]
+) -> None:
+    context, answers = FakeContext(), iter([None, error])
+    context.fail = lambda partition: next(answers, None)
+    port = LocalPort(context, context.append)  # type: ignore[arg-type]
+    for _ in range(3):
+        virtual_time.run(port.produce("logs", [ProxyRecord(None, b"a", 0)] * 2, UNKNOWN))
+    assert context.attempts == attempts
+
+
+def test_concurrent_requests_use_different_producers_and_reuse_them() -> None:
+    context = FakeContext()
+    port = LocalPort(context, context.append)  # type: ignore[arg-type]
+
+    async def two_at_once() -> None:
+        records = [ProxyRecord(None, b"a", 0)]
+        await asyncio.gather(*(port.produce("logs", records, UNKNOWN) for _ in range(2)))
+
+    for _ in range(2):
+        virtual_time.run(two_at_once())
+    assert sorted(context.attempts) == [(1, 0), (1, 1), (2, 0), (2, 1)]
+
+
+def test_idle_producers_are_limited_and_sequence_numbers_wrap() -> None:
+    idle = producers.IdleProducers()
+    for number in range(producers.MAX_IDLE + 1):
+        idle.put("logs", number, producers.Producer(number, 2**31 - 1).after(3))
+    assert [idle.take("logs", number) for number in (0, 1, 1)] == [None, (1, 2), None]
+
+
+def test_a_leader_that_does_not_know_the_topic_is_a_temporary_failure() -> None:
+    context = FakeContext()
+    context.fail = lambda partition: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    assert produce(context, ProxyRecord(None, b"a"))[0].error is ErrorCode.LEADER_NOT_AVAILABLE
+
+
+def test_a_key_that_fits_into_no_batch_gets_no_partition() -> None:
+    placed = produce(FakeContext(), ProxyRecord(b"k" * 401, b"a"))
+    assert placed == [RecordResult(-1, -1, ErrorCode.MESSAGE_TOO_LARGE)]

@@ -35,10 +35,16 @@ def test_a_key_goes_where_aiokafka_sends_it(key: bytes, count: int) -> None:
     assert partitioner.partition_for_key(key, count) == theirs
 
 
+def spread(
+    turns: StickyPartitioner, records: list[ProxyRecord], count: int, available: list[int]
+) -> list[int]:
+    return list(map(turns.for_request(count, available), records))
+
+
 def test_records_of_one_request_without_a_key_stay_together_and_requests_take_turns() -> None:
     turns = StickyPartitioner(first=0)
     records = [ProxyRecord(None, b"a"), ProxyRecord(None, b"b")]
-    seen = [turns.spread(records, 3, [0, 1, 2]) for _ in range(3)]
+    seen = [spread(turns, records, 3, [0, 1, 2]) for _ in range(3)]
     assert all(first == second for first, second in seen)
     assert {first for first, _ in seen} == {0, 1, 2}
 
@@ -49,8 +55,8 @@ def test_partitions_without_a_leader_are_skipped_for_records_without_a_key() -> 
     home = partitioner.partition_for_key(b"k", 4)
     others = [index for index in range(4) if index != home]
     for _ in range(8):
-        sticky, by_key, named = turns.spread(
-            [ProxyRecord(None, b"v"), keyed, ProxyRecord(None, b"v", 9)], 4, others
+        sticky, by_key, named = spread(
+            turns, [ProxyRecord(None, b"v"), keyed, ProxyRecord(None, b"v", 9)], 4, others
         )
         assert sticky in others
         assert by_key == home
@@ -58,9 +64,9 @@ def test_partitions_without_a_leader_are_skipped_for_records_without_a_key() -> 
 
 
 def test_without_any_leader_a_partition_is_chosen_all_the_same() -> None:
-    assert StickyPartitioner(first=0).spread([ProxyRecord(None, b"v")], 2, []) in ([0], [1])
+    assert spread(StickyPartitioner(first=0), [ProxyRecord(None, b"v")], 2, []) in ([0], [1])
 
 
 def test_a_topic_without_partitions_is_refused() -> None:
     with pytest.raises(KafkaError):
-        StickyPartitioner(first=0).spread([ProxyRecord(None, b"v")], 0, [])
+        spread(StickyPartitioner(first=0), [ProxyRecord(None, b"v")], 0, [])

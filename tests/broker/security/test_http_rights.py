@@ -35,6 +35,8 @@ OPEN = {("GET", "/v1/status/ready")}
 PROXY = {
     ("GET", "/topics"): None,
     ("POST", "/topics/{topic}"): (Op.WRITE, TOPIC),
+    ("POST", "/topics/{topic}/records"): (Op.WRITE, TOPIC),
+    ("POST", "/topics/{topic}/partitions/{partition:int}"): (Op.WRITE, TOPIC),
     ("GET", "/brokers"): None,
     ("GET", "/status/ready"): None,
 }

@@ -53,5 +53,4 @@ def test_invalid_json_has_a_message(text: bytes, reason: str) -> None:
 def test_a_name_that_is_given_twice_is_found() -> None:
     assert json_text.repeated_name(b'{"a":1,"b":{"a":2}}') is None
     assert json_text.repeated_name(b'{"a":1,"b":{"c":2,"c":3}}') == "c"
-    assert json_text.repeated_name(b'{"a":1,"b":{"c":2,"c":3}}', anywhere=False) is None
     assert json_text.repeated_name(rb'{"a":1,"\u0061":' + b"9" * 5_000 + b"}") == "a"

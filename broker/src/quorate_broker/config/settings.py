@@ -124,8 +124,8 @@ class Settings(ObjectStoreSettings):
     proxy_request_max_bytes: int = broker(
         "proxy.request.max.bytes",
         Kind.INTEGER,
-        4 * 1024 * 1024,
-        "Maximum size of a request body sent to the HTTP Proxy",
+        16 * 1024 * 1024,
+        "Maximum size of a request body sent to the HTTP Proxy, before and after decompression",
         unit="bytes",
         minimum=1024,
         maximum=1 << 30,

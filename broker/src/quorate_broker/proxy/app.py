@@ -1,9 +1,4 @@
-"""The routes of the HTTP Proxy. Bodies are decoded in `payload`.
-
-The size of a body is limited, and so is the total size of all bodies that are being read. If a
-request would exceed the total limit, the proxy responds with the status 503 and `Retry-After: 0`.
-An invalid request does not affect other requests.
-"""
+"""Builds the app of the HTTP Proxy, and formats its errors. `produce` has the routes that write."""
 
 from __future__ import annotations
 
@@ -18,10 +13,11 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 from starlette.types import Scope
 
-from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.errors import KafkaError
 from quorate_broker.proxy import payload
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.port import ProxyPort
+from quorate_broker.proxy.produce.routes import ProduceRoutes
 from quorate_broker.proxy.remote_users import RemoteIdentity
 from quorate_broker.security.principal import (
     UNKNOWN,
@@ -31,17 +27,14 @@ from quorate_broker.security.principal import (
     Operation,
     ResourceType,
 )
-from quorate_broker.web import bodies, paths
+from quorate_broker.web import paths
 
 log = logging.getLogger(__name__)
 
 ALLOW_ALL = AllowAll()
 ClientOf = Callable[[Scope], Client]
 """Finds the client that sent a request."""
-MAX_BODY_BYTES = 4 * 1024 * 1024
-BODY_SECONDS = 30
-BODY_BUDGET_FACTOR = 8
-"""The number of maximum-size request bodies that may be in memory at the same time."""
+MAX_BODY_BYTES = 16 * 1024 * 1024
 
 
 def build(
@@ -52,37 +45,29 @@ def build(
     client_of: ClientOf = lambda scope: UNKNOWN,
 ) -> Starlette:
     """Build the app for `web.serve`. Call `app.state.limit` to change the maximum body size."""
-    handlers = _Handlers(port, max_body_bytes, authorizer, client_of)
+    handlers = _Handlers(port, authorizer, client_of)
+    writes = ProduceRoutes(handlers.port_of, authorizer, client_of, max_body_bytes)
     app = paths.build(
         [
             Route("/topics", handlers.topics, methods=["GET"]),
-            Route("/topics/{topic}", handlers.produce, methods=["POST"]),
+            *writes.routes(),
             Route("/brokers", handlers.brokers, methods=["GET"]),
             Route("/status/ready", handlers.ready, methods=["GET"]),
         ],
         ERROR_HANDLERS,
         middleware,
     )
-    app.state.limit = handlers.limit
+    app.state.limit = writes.limit
     return app
 
 
 class _Handlers:
-    def __init__(
-        self, port: ProxyPort, max_body_bytes: int, authorizer: Authorizer, client_of: ClientOf
-    ) -> None:
+    def __init__(self, port: ProxyPort, authorizer: Authorizer, client_of: ClientOf) -> None:
         self._port = port
-        self.limit(max_body_bytes)
-        self._buffered_bytes = 0
         self._authorizer = authorizer
         self._client_of = client_of
 
-    def limit(self, max_body_bytes: int) -> None:
-        """Set the maximum size of a body."""
-        self._max_body_bytes = max_body_bytes
-        self._budget_bytes = max_body_bytes * BODY_BUDGET_FACTOR
-
-    def _port_of(self, request: Request) -> ProxyPort:
+    def port_of(self, request: Request) -> ProxyPort:
         """Return the `ProxyPort` for a request. On a flanking node (a proxy node without storage),
         each user has a separate `ProxyPort`.
         """
@@ -99,42 +84,15 @@ class _Handlers:
         client, shows = self._client_of(request.scope), self._authorizer.shows
         names = [
             name
-            for name in await self._port_of(request).topics()
+            for name in await self.port_of(request).topics()
             if shows(client, Operation.DESCRIBE, ResourceType.TOPIC, name)
         ]
         return JSONResponse(names, media_type=media_type)
 
     async def brokers(self, request: Request) -> Response:
         media_type = payload.response_type(request.headers.get("accept"))
-        brokers = await self._port_of(request).brokers()
+        brokers = await self.port_of(request).brokers()
         return JSONResponse({"brokers": brokers}, media_type=media_type)
-
-    async def produce(self, request: Request) -> Response:
-        media_type = payload.response_type(request.headers.get("accept"))
-        form = payload.record_format(request.headers.get("content-type"))
-        topic = request.path_params["topic"]
-        client = self._client_of(request.scope)
-        if not self._authorizer.allows(client, Operation.WRITE, ResourceType.TOPIC, topic):
-            raise KafkaError(
-                ErrorCode.TOPIC_AUTHORIZATION_FAILED, f"no permission to write to topic {topic}"
-            )
-        body = bytearray()
-        try:
-            await bodies.read_into(body, request, self._max_body_bytes, BODY_SECONDS, self._count)
-            port, records = self._port_of(request), payload.records(bytes(body), form)
-            placed = await port.produce(topic, records, client)
-        finally:
-            self._buffered_bytes -= len(body)
-        results = payload.encode_results(placed)
-        if (refusal := payload.find_refusal(placed)) is not None:
-            return _refuse(refusal, results)
-        return JSONResponse(results, media_type=media_type)
-
-    def _count(self, size: int) -> None:
-        """Add received or decompressed bytes to the total size of all buffered bodies."""
-        self._buffered_bytes += size
-        if self._buffered_bytes > self._budget_bytes:
-            raise Refusal(503, "too many concurrent requests; try again")
 
 
 def error_response(status: int, message: str) -> JSONResponse:
@@ -142,15 +100,8 @@ def error_response(status: int, message: str) -> JSONResponse:
     return _refuse(Refusal(status, message))
 
 
-def _refuse(refusal: Refusal, results: dict[str, object] | None = None) -> JSONResponse:
-    return JSONResponse(
-        {"error_code": refusal.code, "message": refusal.message, **(results or {})},
-        status_code=refusal.status,
-        headers={"Retry-After": str(refusal.retry_after_s)}
-        if refusal.status in (429, 503)
-        else None,
-        media_type=payload.CONTROL,
-    )
+def _refuse(refusal: Refusal) -> JSONResponse:
+    return JSONResponse(refusal.content, refusal.status, refusal.headers, payload.CONTROL)
 
 
 async def _on_refusal(request: Request, error: Exception) -> Response:

@@ -18,11 +18,19 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.tcp import writing
 from quorate_broker.wire import frames
 from quorate_broker.wire.apis import BY_REQUEST
-from quorate_broker.wire.messages import api_versions, describe_cluster, metadata, produce, sasl
+from quorate_broker.wire.messages import (
+    api_versions,
+    describe_cluster,
+    init_producer_id,
+    metadata,
+    produce,
+    sasl,
+)
 
 VERSIONS = {
     metadata.MetadataRequest: 9,
     produce.ProduceRequest: 9,
+    init_producer_id.InitProducerIdRequest: 0,
     describe_cluster.DescribeClusterRequest: 0,
     api_versions.ApiVersionsRequest: 0,
     sasl.SaslHandshakeRequest: 1,

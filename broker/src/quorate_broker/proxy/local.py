@@ -2,20 +2,22 @@
 
 Any broker accepts records for all partitions: the broker appends the records if it leads the
 partition, and otherwise forwards them to the leader.
-Read next: `writing`.
+Read next: `produce.topic_writer`.
 """
 
 from __future__ import annotations
 
 import uuid
 from collections.abc import Awaitable, Callable, Sequence
+from typing import Protocol
 
 from quorate_broker.api.cluster.context import BrokersContext
 from quorate_broker.cluster.append_rules import append_rules
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.partitioner import StickyPartitioner
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
-from quorate_broker.proxy.writing import TopicWriter
+from quorate_broker.proxy.produce.producers import IdleProducers
+from quorate_broker.proxy.produce.topic_writer import TopicWriter
 from quorate_broker.security.principal import Client
 
 Append = Callable[[Client, uuid.UUID, int, bytearray, int], Awaitable[int]]
@@ -23,13 +25,18 @@ Append = Callable[[Client, uuid.UUID, int, bytearray, int], Awaitable[int]]
 It returns the base offset once a majority of the replicas has the batch."""
 
 
+class ProxyContext(BrokersContext, Protocol):
+    async def new_producer_id(self) -> int: ...
+
+
 class LocalPort:
     """Implements `port.ProxyPort` on a broker."""
 
-    def __init__(self, context: BrokersContext, append: Append) -> None:
+    def __init__(self, context: ProxyContext, append: Append) -> None:
         self._context = context
         self._append = append
         self._partitioner = StickyPartitioner(context.me)
+        self._producers = IdleProducers()
 
     @property
     def ready(self) -> bool:
@@ -64,8 +71,10 @@ class LocalPort:
             target_batch_bytes=max_batch_bytes,
             timeout_ms=timeout_ms,
             clock=self._context.clock,
+            producers=self._producers,
+            new_producer_id=self._context.new_producer_id,
             append=lambda partition, built: self._append(
                 client, topic_id, partition, built, timeout_ms
             ),
         )
-        return await writer.write(records, self._partitioner.spread(records, count, available))
+        return await writer.write(records, self._partitioner.for_request(count, available))

@@ -8,7 +8,7 @@ partition, which changes from request to request.
 from __future__ import annotations
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.port import ProxyRecord
@@ -47,10 +47,9 @@ class StickyPartitioner:
     def __init__(self, first: int) -> None:
         self._next = first
 
-    def spread(
-        self, records: Sequence[ProxyRecord], count: int, available: Sequence[int]
-    ) -> list[int]:
-        """Choose a partition for each record. `available` lists the partitions that have a leader.
+    def for_request(self, count: int, available: Sequence[int]) -> Callable[[ProxyRecord], int]:
+        """Return a function that chooses the partition of each record of one request. `available`
+        lists the partitions that have a leader.
 
         If the request specifies a partition for a record, that partition is used even if it does
         not exist. In that case, only that record fails.
@@ -60,7 +59,7 @@ class StickyPartitioner:
         self._next += 1
         choice = available or range(count)
         sticky = choice[self._next % len(choice)]
-        return [_choose(record, count, sticky) for record in records]
+        return lambda record: _choose(record, count, sticky)
 
 
 def _choose(record: ProxyRecord, count: int, sticky: int) -> int:

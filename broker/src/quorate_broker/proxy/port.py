@@ -6,21 +6,31 @@ import dataclasses
 from collections.abc import Sequence
 from typing import Protocol
 
+import msgspec
+
 from quorate_broker.errors import ErrorCode
 from quorate_broker.security.principal import Client
+from quorate_broker.wire.records import Headers
+
+MAX_HEADERS = 100
+"""The maximum number of headers that a record of a request can have."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
-class ProxyRecord:
+class ProxyRecord(msgspec.Struct, frozen=True, gc=False):
     """A record to produce. `partition` is set only if the request specifies a partition."""
 
     key: bytes | None
     value: bytes | None
     partition: int | None = None
+    headers: Headers = ()
+    timestamp_ms: int | None = None
 
     @property
     def size(self) -> int:
-        return len(self.key or b"") + len(self.value or b"")
+        size = len(self.key or b"") + len(self.value or b"")
+        for name, value in self.headers:
+            size += len(name.encode()) + len(value or b"")
+        return size
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -3,7 +3,8 @@ flanking nodes, which serve the HTTP Proxy but store no data.
 
 Each batch goes to the leader of its partition. This node reads the user's authorized operations
 from the Metadata response. The node can therefore return the same authorization errors as the HTTP
-Proxy of a broker. Topics are never created. Read next: `connections`, `writing`.
+Proxy of a broker. Topics are never created.
+Read next: `connections`, `produce.topic_writer`.
 """
 
 from __future__ import annotations
@@ -22,13 +23,14 @@ from quorate_broker.proxy.connections import Brokers, Connections
 from quorate_broker.proxy.partitioner import StickyPartitioner
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
+from quorate_broker.proxy.produce.producers import IdleProducers
+from quorate_broker.proxy.produce.topic_writer import TopicWriter
 from quorate_broker.proxy.sign_in import Credential
 from quorate_broker.proxy.throttling import MAX_WAIT_MS
-from quorate_broker.proxy.writing import TopicWriter
 from quorate_broker.quotas.quotas import PRODUCER_BYTE_RATE
 from quorate_broker.security.principal import Client, Operation
 from quorate_broker.security.sasl import AuthenticationFailed
-from quorate_broker.wire.messages import describe_cluster, metadata, produce
+from quorate_broker.wire.messages import describe_cluster, init_producer_id, metadata, produce
 
 METADATA_MAX_AGE_MS = 5_000
 METADATA_SECONDS = 5.0
@@ -59,6 +61,7 @@ class RemotePort:
         self._clock = clock
         self._connections = Connections(brokers, credential)
         self._partitioner = StickyPartitioner(self._settings.node_id)
+        self._producers = IdleProducers()
         self._topics: BoundedMap[str, _Topic] = BoundedMap(MAX_TOPICS)
         self._reading = asyncio.Lock()
         self._known: tuple[Address, ...] = ()
@@ -113,13 +116,15 @@ class RemotePort:
             target_batch_bytes=TARGET_BATCH_BYTES,
             timeout_ms=self._settings.proxy_produce_timeout_ms,
             clock=self._clock,
+            producers=self._producers,
+            new_producer_id=lambda: self._new_producer_id(topic),
             append=lambda partition, built: self._append(topic, partition, built),
         )
-        places = self._partitioner.spread(records, len(found.leaders), available)
-        placed = await writer.write(records, places)
-        errors, reason = {one.error for one in placed}, placed[0].reason
+        choose = self._partitioner.for_request(len(found.leaders), available)
+        placed = await writer.write(records, choose)
+        errors = {one.error for one in placed}
         if errors == {ErrorCode.SASL_AUTHENTICATION_FAILED}:
-            raise AuthenticationFailed(reason)
+            raise AuthenticationFailed(placed[0].reason)
         if errors == {ErrorCode.TOPIC_AUTHORIZATION_FAILED}:  # the permission was just revoked
             raise _not_writable(topic)
         return placed
@@ -144,11 +149,20 @@ class RemotePort:
             return await self._send(await self._find(topic), topic, partition, built)
         except AuthenticationFailed as failure:
             raise KafkaError(ErrorCode.SASL_AUTHENTICATION_FAILED, str(failure)) from None
-        except KafkaError as error:
-            # Report an unavailable broker as NETWORK_EXCEPTION, which `TopicWriter` retries.
-            if error.code is ErrorCode.BROKER_NOT_AVAILABLE:
-                raise KafkaError(ErrorCode.NETWORK_EXCEPTION, error.message) from None
-            raise
+
+    async def _new_producer_id(self, topic: str) -> int:
+        """Request a producer id, for which Write on any topic suffices. Raises KafkaError."""
+        try:
+            answer = await self._ask(
+                init_producer_id.InitProducerIdRequest(transaction_timeout_ms=-1)
+            )
+        except AuthenticationFailed as failure:
+            raise KafkaError(ErrorCode.SASL_AUTHENTICATION_FAILED, str(failure)) from None
+        if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            raise _not_writable(topic)
+        if answer.error_code:
+            raise KafkaError(to_code(answer.error_code), "the brokers allocated no producer id")
+        return int(answer.producer_id)
 
     async def _send(self, found: _Topic, topic: str, partition: int, built: bytearray) -> int:
         leader = found.leaders[partition] if partition < len(found.leaders) else None

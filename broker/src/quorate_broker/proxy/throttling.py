@@ -26,6 +26,7 @@ MAX_WAIT_MS = 10_000
 MAX_EXPECTED_BYTES = 4 * 1024 * 1024
 """A request's Content-Length is charged to the quota in advance, up to this number of bytes.
 Further bytes are charged when they arrive."""
+_CHARGE = "quorate.charge"
 
 Refuse = Callable[[int, str], Response]
 """A function that takes an HTTP status and a message, and returns an error response in the API's
@@ -42,7 +43,7 @@ class QuotaMiddleware:
         self._refuse = refuse
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or scope["method"] != "POST" or not self._quotas.is_active:
+        if not (self._quotas.is_active and _is_produce(scope)):
             await self._app(scope, receive, send)
             return
         user = scope.get("state", {}).get("principal", ANONYMOUS).name
@@ -55,18 +56,22 @@ class QuotaMiddleware:
 
         # Charge the quota before the next await. Otherwise, all waiting requests of this user would
         # see unused quota and proceed together.
-        expected = _expected_bytes(scope)
-        self._count(user, expected)
+        charged, received = _expected_bytes(scope), 0
+        self._count(user, charged)
+
+        def charge_up_to(size: int) -> None:
+            nonlocal charged
+            self._count(user, max(0, size - charged))
+            charged = max(charged, size)
 
         async def receive_counted() -> Message:
-            nonlocal expected
+            nonlocal received
             message = await receive()
-            size = len(message.get("body", b""))
-            self._count(user, max(0, size - expected))
-            expected = max(0, expected - size)
+            received += len(message.get("body", b""))
+            charge_up_to(received)
             return message
 
-        await self._app(scope, receive_counted, send)
+        await self._app({**scope, _CHARGE: charge_up_to}, receive_counted, send)
 
     def _count(self, user: str, size: int) -> None:
         self._quotas.record(PRODUCER_BYTE_RATE, user, "", size, self._clock.monotonic_ms())
@@ -83,6 +88,17 @@ class QuotaMiddleware:
             if not wait_ms or now_ms + wait_ms > until_ms:
                 return wait_ms
             await asyncio.sleep(wait_ms / 1000)
+
+
+def charge_at_least(scope: Scope, size: int) -> None:
+    """Charge a request for the size of its records, if that exceeds the size of its body. Records
+    are stored uncompressed, so gzip would otherwise multiply the quota."""
+    if charge := scope.get(_CHARGE):
+        charge(size)
+
+
+def _is_produce(scope: Scope) -> bool:
+    return scope.get("method") == "POST" and bool(scope["path"].startswith("/topics/"))
 
 
 def _expected_bytes(scope: Scope) -> int:

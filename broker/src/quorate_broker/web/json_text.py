@@ -42,12 +42,13 @@ def decode(decoder: msgspec.json.Decoder[Any], text: bytes) -> Any:
     except msgspec.ValidationError as error:
         raise ValueError(str(error)) from None
     except msgspec.DecodeError as error:
-        raise ValueError(_explain(str(error), text)) from None
+        raise ValueError(explain(str(error), text)) from None
     except RecursionError:
         raise ValueError("it is nested too deeply") from None
 
 
-def _explain(reason: str, text: bytes) -> str:
+def explain(reason: str, text: bytes) -> str:
+    """Reword an error of msgspec about this text."""
     if ("surrogate" in reason or "truncated" in reason) and (lone := _LONE_SURROGATE.search(text)):
         return (
             f"{lone[0].decode()} at position {lone.start()} is half of a surrogate pair, which "
@@ -58,15 +59,12 @@ def _explain(reason: str, text: bytes) -> str:
     return reason[:1].lower() + reason[1:] if reason[1:2].islower() else reason
 
 
-def repeated_name(text: bytes, anywhere: bool = True) -> str | None:
-    """Return a key that occurs twice in the top-level object, or None. With `anywhere`, nested
-    objects are checked too."""
+def repeated_name(text: bytes) -> str | None:
+    """Return a key that occurs twice in one object, at any depth, or None."""
     found: list[str] = []
 
     def note(pairs: list[tuple[str, object]]) -> None:
-        """Record the repeated keys of one object. The parser passes the outermost object last."""
-        if not anywhere:
-            found.clear()
+        """Record the repeated keys of one object."""
         names = [name for name, _ in pairs]
         if len(names) > len(set(names)):
             found.extend(name for name in names if names.count(name) > 1)

@@ -8,7 +8,7 @@ Such a site can send requests to a port in two ways:
 
 `dashboard.entry` refuses both kinds on a broker's Admin API. All other ports use `RebindingGuard`.
 On those ports, a forged request can change nothing: only the HTTP Proxy accepts writes, and its
-content types require a CORS preflight, which it never grants.
+routes refuse other sites unless the content type requires a CORS preflight, which they never grant.
 """
 
 from __future__ import annotations

@@ -379,6 +379,14 @@ def build(  # noqa: PLR0913 - the fields of a header, by name
     )
 
 
+def with_producer(buf: bytearray, producer_id: int, base_sequence: int) -> bytearray:
+    """Return a copy of a batch that belongs to an idempotent producer with epoch 0."""
+    header = msgspec.structs.replace(
+        parse_header(buf), producer_id=producer_id, producer_epoch=0, base_sequence=base_sequence
+    )
+    return assemble(header, buf[HEADER_SIZE:])
+
+
 def assemble(header: BatchHeader, payload: bytes | bytearray) -> bytearray:
     """Serialize a batch and compute its CRC. The header must have the correct length."""
     out = bytearray(header.size)

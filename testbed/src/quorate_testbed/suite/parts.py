@@ -83,6 +83,7 @@ def _go(folder: str) -> Need:
 HELM = functools.partial(binaries.tool, "helm")
 CLIENTS = functools.partial(debian.install, {**debian.CLIENTS, **debian.CHAOS})
 ISSUER = functools.partial(binaries.program, "vault")
+SHIPPER = functools.partial(debian.unpacked_with_libraries, *debian.SYSLOG_NG)
 GATEWAY = functools.partial(binaries.program, "traefik")
 S3 = functools.partial(binaries.program, "weed")
 ON_KUBERNETES = (HELM, native.require, images.build_all)
@@ -93,7 +94,7 @@ NEEDS: dict[str, tuple[Need, ...]] = {
     ),
     "chaos": (CLIENTS, native.require),
     "availability": (CLIENTS, native.require),
-    "processes": (CLIENTS, ISSUER, GATEWAY, S3, browser.install, native.require),
+    "processes": (CLIENTS, ISSUER, GATEWAY, SHIPPER, S3, browser.install, native.require),
     "packages": (CLIENTS, native.require),
     "conformance": (
         *(functools.partial(debian.install, debian.JAVA), kafka_jars.fetch, golang.compiler),
@@ -128,7 +129,9 @@ def _area(name: str, tier: Tier, track: Track, *minutes: int) -> list[Part]:
     python = Python.BROKERS if name in WITH_BROKERS else Python.NOTHING
     needs = NEEDS.get(name, (native.require,))
     if tier is Tier.TEST:
-        needs = tuple(need for need in needs if need not in (ISSUER, GATEWAY, S3, browser.install))
+        needs = tuple(
+            need for need in needs if need not in (ISSUER, GATEWAY, SHIPPER, S3, browser.install)
+        )
     if (name, tier) == ("packages", Tier.FULL):  # two processes must not build the same image
         needs = (*needs, images.build_all)
     whole = Part(
