@@ -96,7 +96,7 @@ class LocalCluster:
 
 
 async def serve(consumers: Consumers, body: bytes) -> bytes:
-    """The sending broker has admitted the client, and checks that again before it sends records."""
+    """Run a call from another broker, which has already admitted the client."""
     asked = msgspec.msgpack.decode(body, type=Forwarded)
     client = asked.sender.client
     admitted = Access(consumers.reading.gateway(client), check=lambda: None)

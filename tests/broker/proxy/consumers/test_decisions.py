@@ -1,4 +1,4 @@
-"""The parts of HTTP consumers that need no cluster: dialects, positions, limits and addresses."""
+"""The parts of HTTP consumers that need no cluster: dialects, expiry, limits and addresses."""
 
 from __future__ import annotations
 
@@ -14,17 +14,14 @@ from quorate_broker.admin.flanking_registry import FlankingNode
 from quorate_broker.node.membership import proxy_addresses
 from quorate_broker.proxy.consumers import registry, shapes
 from quorate_broker.proxy.consumers.calls import Call
-from quorate_broker.proxy.consumers.instance import Instance
-from quorate_broker.proxy.consumers.membership import Member
-from quorate_broker.proxy.consumers.progress import Progress
 from quorate_broker.proxy.consumers.registry import Key, Registry
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access
-from quorate_broker.proxy.reading.gateway import Gateway, Partition, Topic
+from quorate_broker.proxy.reading.gateway import Gateway, Partition
 from quorate_broker.proxy.reading.service import Reading
 from quorate_testkit.broker.fakes import virtual_time
 
-A, B = Partition("t", 0), Partition("t", 1)
+A = Partition("t", 0)
 SEVEN = [{"topic": "t", "partition": 0, "offset": 7}]
 CONFLUENT, STRIMZI = {"auto.commit.enable": "false"}, {"enable.auto.commit": False}
 DEFAULTS = shapes.options(b"", "n")
@@ -83,77 +80,15 @@ def test_an_invalid_body_is_the_clients_error(decode: Any, body: bytes) -> None:
     assert refused.value.status in (400, 409, 422)
 
 
-def started() -> Progress:
-    progress = Progress()
-    progress.assign({A, B})
-    progress.positions = {A: 0, B: 0}
-    return progress
-
-
-def test_records_are_passed_once_confirmed_and_committed_once_processed() -> None:
-    progress = started()
-    abandoned = progress.offer({A: 9, B: 9})
-    receipt = progress.offer({A: 5, B: 0})
-    progress.confirm(abandoned)
-    assert progress.positions == {A: 0, B: 0}
-    progress.confirm(receipt)
-    assert (progress.positions, progress.busy, progress.to_commit()) == ({A: 5, B: 0}, {A}, {})
-    progress.finish()
-    assert progress.to_commit() == {A: 5}
-    progress.note_commit([A])
-    assert progress.to_commit() == {}
-
-
-def test_a_late_confirmation_undoes_neither_a_seek_nor_a_revocation() -> None:
-    progress = started()
-    receipt = progress.offer({A: 5, B: 5})
-    progress.seek({A: 1})
-    progress.assign({A})
-    progress.confirm(receipt)
-    assert progress.positions == {A: 1}
-
-
-class Group(Member):
-    """A coordinator that wants the member to have `target`, and a clock."""
-
-    now_ms = 0
-    target: Any = None
-
-    def monotonic_ms(self) -> int:
-        return self.now_ms
-
-    async def heartbeat(self, *_: object) -> Any:
-        return self.target
-
-
-def test_a_revoked_partition_is_kept_for_30_s_while_its_records_are_processed() -> None:
-    async def scenario() -> None:
-        group: Any = Group("g", "m")
-        access = Access(Gateway(group, group), lambda: None)
-        instance = Instance(group, DEFAULTS, access, group, lambda added: None)
-        group.target = {A: "id", B: "id"}
-        await instance.subscribe(shapes.Subscription(("t",)))
-        progress = instance.progress
-        progress.seek({A: 0, B: 3})
-        progress.confirm(progress.offer({A: 5}))
-        for now_ms, target, positions in (
-            (29_000, {B: "id"}, {A: 5, B: 3}),
-            (30_000, {B: "id"}, {B: 3}),
-            (31_000, {B: "the id of a recreated topic"}, {}),
-        ):
-            group.now_ms, group.target = now_ms, target
-            await instance.keep_alive()
-            assert progress.positions == positions
-            assert group.owned.keys() == progress.assigned == {B, *positions}
-
-    asyncio.run(scenario())
-
-
 class WideTopics(Gateway):
-    """Every topic exists, and has 1,000 partitions."""
+    """Every topic has 1,000 partitions, and no broker answers other requests."""
 
-    async def topic(self, name: str) -> Topic:
-        return Topic(None, (1,) * 1_000, 0)  # type: ignore[arg-type]
+    async def metadata(self, names: Any) -> Any:
+        wide = types.SimpleNamespace(name="t", error_code=0, partitions=range(1_000))
+        return types.SimpleNamespace(topics=[wide])
+
+    async def ask(self, *_: Any, **__: Any) -> Any:
+        await asyncio.Event().wait()
 
 
 def make_registry(tasks: asyncio.TaskGroup) -> tuple[Registry, Access]:
@@ -169,7 +104,7 @@ def test_an_instance_expires_five_minutes_after_its_last_request() -> None:
         async with asyncio.TaskGroup() as tasks:
             instances, access = make_registry(tasks)
             instances.add(Key("u", "g", "n"), DEFAULTS, access)
-            for seconds, code in ((299, 200), (299, 200), (301, 40403)):
+            for seconds, code in ((299, 200), (299, 200), (302, 40403)):
                 await asyncio.sleep(seconds)
                 assert (
                     await instances.run("u", Call("assignments", "g", "n"), access)
@@ -179,24 +114,24 @@ def test_an_instance_expires_five_minutes_after_its_last_request() -> None:
 
 
 def test_the_instances_and_partitions_of_a_node_are_limited() -> None:
-    wide = encoded({"partitions": [{"topic": "t", "partition": n} for n in range(1_000)]})
+    wide = encoded({"topics": ["t"]})
 
     async def scenario() -> None:
         async with asyncio.TaskGroup() as tasks:
             instances, access = make_registry(tasks)
-            for user, refused, reason in (("a", "a", "user has 200"), ("b", "c", "node has 400")):
+            for user, refused, reason in (("a", "a", "user has 100"), ("b", "c", "node has 200")):
                 for number in range(registry.MAX_INSTANCES_PER_USER):
                     instances.add(Key(user, "g", str(number)), DEFAULTS, access)
                 with pytest.raises(Refusal, match=reason):
                     instances.add(Key(refused, "g", "more"), DEFAULTS, access)
-            assigning = [Call("assign", "g", str(number), wide) for number in range(21)]
-            asked = [*assigning, Call("delete", "g", "0"), assigning[-1]]
+            subscribing = [Call("subscribe", "g", str(number), wide) for number in range(21)]
+            asked = [*subscribing, Call("delete", "g", "0"), subscribing[-1]]
             codes = [(await instances.run("a", call, access)).code for call in asked]
             assert codes == [204] * 20 + [503, 204, 204]
             instances.add(Key("c", "g", "more"), DEFAULTS, access)
             await instances.close()
 
-    virtual_time.run(scenario())
+    asyncio.run(scenario())
 
 
 @pytest.mark.parametrize(

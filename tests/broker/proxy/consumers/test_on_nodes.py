@@ -31,8 +31,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from starlette.applications import Starlette
 
 from quorate_broker.proxy.consumers.entry import Loader
-from quorate_broker.proxy.consumers.registry import Key
-from quorate_broker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from quorate_broker.wire.messages.leave_group import LeaveGroupRequest
 from quorate_testbed import debian, pages, paths
 from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.clients.kafka_client import KafkaClient
@@ -83,11 +82,6 @@ class Site:
             "sasl.oauthbearer.expected.issuer=test",
             "sasl.oauthbearer.expected.audience=kafka",
             "offsets.topic.num.partitions=3",
-            "group.consumer.min.heartbeat.interval.ms=500",
-            "group.consumer.heartbeat.interval.ms=500",
-            # No test passes just because the session of a member has expired.
-            "group.consumer.max.session.timeout.ms=600000",
-            "group.consumer.session.timeout.ms=600000",
         )
         of_flanking = (
             f"bootstrap.servers={users}",
@@ -147,6 +141,16 @@ class Site:
         self.manage("POST", "/v1/security/users", {"username": name, "password": PASSWORD})
         self.wait_everywhere(200, "GET /brokers", basic(name))
         return basic(name)
+
+    def describe(self, group: str) -> Any:
+        def attempt() -> Any:
+            with contextlib.suppress(confluent_kafka.KafkaException):  # the coordinator may move
+                return wait(self.shop.admin.describe_consumer_groups([group]))[0]
+
+        return eventually(attempt, f"group {group}")
+
+    def members(self, group: str) -> list[str]:
+        return [one.member_id for one in self.describe(group).members]
 
     def topic(self, name: str, records: int = 0, partitions: int = 1) -> str:
         """Create a topic with the values 0, 1, 2 and so on."""
@@ -340,7 +344,7 @@ def test_positions_and_commits_work_through_every_node(site: Site, home: int) ->
 def test_an_automatic_commit_follows_the_processing_of_the_records(site: Site) -> None:
     topic = site.topic("automatic", 2)
     one = Consumer(site, topic, **{"auto.offset.reset": "latest"}).assign()
-    assert one.do("GET /records?timeout=0") == []
+    eventually(lambda: not one.do("GET /records?timeout=0") and one.committed() == [2], "the end")
     site.write(topic, [b"2", b"3"])
     assert (one.read(), one.committed()) == ([2], [2])
     assert (one.read(), one.committed()) == ([3], [3])
@@ -353,13 +357,17 @@ def test_members_share_partitions_and_hand_them_over_without_repeats(site: Site)
     first = Consumer(site, topic, BROKER).subscribe()
     assert sorted(first.read(2, 10_000)) == [0, 1]
     second = Consumer(site, topic, FLANKING).subscribe()
+    eventually(lambda: len(site.members(topic)) == 2, "a rebalance")
+    assert second.do("GET /records?timeout=3000") == [], "the first one is still processing"
     assert first.do("GET /records?timeout=0") == []
     second.wait_assigned(1)
     site.write(topic, [b"2", b"3"], 2)
     assert sorted(first.read() + second.read()) == [2, 3]
     first.do("DELETE")
-    second.wait_assigned(2)
+    assert len(site.members(topic)) == 1
     assert second.do("GET /records?timeout=0") == []
+    second.wait_assigned(2)
+    assert second.do("GET /records") == []
     outsider = Consumer(site, topic)
     assert code(outsider.ask("POST /offsets", {"offsets": at(topic, offset=0)})) == 40903
 
@@ -371,8 +379,12 @@ def test_an_instance_joins_a_group_of_classic_kafka_clients(site: Site) -> None:
         classic.subscribe([topic])
         eventually(lambda: not classic.poll(0.1) and len(classic.assignment()) == 2, "both")
         one = Consumer(site, topic).subscribe()
-        eventually(lambda: not classic.poll(0.1) and len(classic.assignment()) == 1, "one")
-        one.wait_assigned(1)
+
+        def is_shared() -> bool:
+            classic.poll(0.1)
+            return len(classic.assignment()) == len(one.do("GET /assignments")["partitions"]) == 1
+
+        eventually(is_shared, "one partition each")
 
 
 def test_a_pattern_follows_new_and_deleted_topics(site: Site) -> None:
@@ -400,7 +412,7 @@ def test_wrong_requests_are_refused_and_leave_the_instance_usable(site: Site) ->
         ("POST /subscription", {"topics": ["x" * 300_000]}, 413),
         ("POST /assignments", {"partitions": at(topic)}, 204),
         ("POST /subscription", {"topics": [topic]}, 40903),
-        ("GET /records", None, 40002),
+        ("GET /records?timeout=30000", None, 40002),
         ("POST /positions/beginning", {"partitions": []}, 204),
     ):
         assert code(one.ask(line, body)) == wanted, line
@@ -484,8 +496,10 @@ def test_the_acls_and_the_quota_of_the_kafka_api_apply(site: Site, home: int) ->
     for line in ("POST /assignments", "POST /positions/beginning", "POST /positions/end"):
         assert code(one.ask(line, {"partitions": at("secret")})) == 40301
     assert code(one.ask("GET /offsets", {"partitions": at("secret")})) == 40301
-    assert code(one.ask("POST /subscription", {"topics": [name]})) == 40301
-    assert code(one.assign().ask("GET /records")) == 40301
+    assert code(one.ask("POST /subscription", {"topics": ["secret"]})) == 40301
+    assert "read group" in one.subscribe().ask("GET /records?timeout=30000").json()["message"]
+    one.do("DELETE /subscription")
+    assert code(one.assign().ask("GET /records?timeout=30000")) == 40301
     site.shop.allow(name, "READ", "TOPIC", name)
     one.wait_code(200, "GET /records")
     assert code(one.ask("POST /offsets", first)) == 40301
@@ -516,10 +530,10 @@ def test_an_abandoned_poll_skips_no_record(site: Site, node: int) -> None:
 
 
 def test_an_instance_joins_again_after_the_group_has_removed_it(site: Site) -> None:
-    one = Consumer(site, site.topic("fenced", 1), name="n", **MANUAL).subscribe()
+    one = Consumer(site, site.topic("fenced", 1), **MANUAL).subscribe()
     assert one.read() == [0]
-    member_id = Key("User:alice", one.group, "n").member_id
-    leave = ConsumerGroupHeartbeatRequest(group_id=one.group, member_id=member_id, member_epoch=-1)
+    (member_id,) = site.members(one.group)
+    leave = LeaveGroupRequest(group_id=one.group, member_id=member_id)
 
     async def remove(node: int) -> bool:
         client = await KafkaClient.connect(site.cluster.options.port + node - 1)
@@ -540,6 +554,7 @@ def test_an_idle_instance_leaves_its_group_without_a_commit(site: Site) -> None:
     try:
         assert other.read() == [0]
         assert code(idle.ask("GET /records")) == 40403
+        assert len(site.members(topic)) == 1
     finally:
         site.configure("proxy.consumer.idle.ms", 300_000)
 
@@ -580,4 +595,4 @@ def test_a_stopping_node_ends_its_polls_and_leaves_its_groups(site: Site) -> Non
         site.cluster.signal(FLANKING, signal.SIGTERM)
         assert connection.recv(100).startswith((b"HTTP/1.1 200", b"HTTP/1.1 503"))
     assert site.cluster.wait_ended(FLANKING) == 0
-    Consumer(site, topic, BROKER).subscribe().wait_assigned(1)
+    eventually(lambda: not site.members(topic), "an empty group")

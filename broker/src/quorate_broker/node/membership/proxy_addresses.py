@@ -35,7 +35,9 @@ def connected_brokers(parts: BrokerComponents) -> list[int]:
 
 
 def of_flanking(nodes: Iterable[FlankingNode], settings: config.Settings) -> dict[int, str]:
-    """A flanking pod registers its bare name, which resolves only in the domain of the headless
+    """Return the addresses of flanking nodes.
+
+    A flanking pod registers its bare name, which resolves only in the domain of the headless
     Service. The brokers' pods are in the same domain."""
     own_name, _, domain = settings.rpc_advertised.host.partition(".")
     found = {}
@@ -47,7 +49,7 @@ def of_flanking(nodes: Iterable[FlankingNode], settings: config.Settings) -> dic
 
 
 async def of_brokers(parts: BrokerComponents) -> dict[int, str]:
-    """The address of a broker that is connected but does not answer is empty."""
+    """Ask the connected brokers for their addresses. The address is empty without an answer."""
     found = {parts.peers.me.node_id: serve(parts, b"").decode()}
 
     async def ask(node_id: int) -> None:

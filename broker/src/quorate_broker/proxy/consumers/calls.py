@@ -6,13 +6,17 @@ from typing import Annotated
 
 import msgspec
 
+from quorate_broker.errors import KafkaError
 from quorate_broker.proxy.payload import CONTROL, Refusal
+from quorate_broker.security.sasl import AuthenticationFailed
 
 FIND = "find"
 """The operation that only asks whether a node has the instance."""
 CONFIRM = "confirm"
 """The operation which reports that the records of a poll have been sent to the client."""
+FAILURES = (KafkaError, Refusal, AuthenticationFailed)
 NO_INSTANCE = 40403
+WRONG_STATE = 40903
 MEDIA_TYPE = "application/vnd.quorate.forwarded+msgpack"
 MAX_POLL_MS = 30_000
 MAX_POLL_BYTES = 1 << 20
@@ -21,7 +25,7 @@ Count = Annotated[int, msgspec.Meta(ge=0)]
 
 
 class Call(msgspec.Struct, frozen=True):
-    """`operation` is one of the cases in `operations`. `body` is the client's JSON."""
+    """A request to an instance. `operations` lists the operations. `body` is the client's JSON."""
 
     operation: str
     group: str
@@ -38,7 +42,7 @@ class Call(msgspec.Struct, frozen=True):
 
 
 class Reply(msgspec.Struct, frozen=True):
-    """`code` is an HTTP status, or the code of a `Refusal` whose message is `body`."""
+    """A call's result. `code` is an HTTP status, or an error code whose message is `body`."""
 
     code: Annotated[int, msgspec.Meta(ge=200, le=59_999)] = 204
     body: bytes = b""
@@ -66,3 +70,8 @@ def no_instance(group: str, name: str) -> Refusal:
         f"this user has no consumer instance {name} in group {group}; an instance ends when it is "
         "idle for too long or when its node stops: create it again",
     )
+
+
+def no_offset(topic: str, number: int) -> Refusal:
+    problem = f"{topic}/{number} has no valid offset, and auto.offset.reset is none"
+    return Refusal(40002, f"{problem}: set a position")

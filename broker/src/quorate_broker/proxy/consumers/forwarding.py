@@ -49,7 +49,7 @@ class Cluster(Protocol):
 
 
 class Forwarder:
-    """The methods raise Refusal."""
+    """Forwards calls, and caches the node of each instance. The methods raise Refusal."""
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster = cluster
@@ -60,7 +60,7 @@ class Forwarder:
         self._searching = asyncio.Semaphore(MAX_SEARCHES)
 
     async def forward(self, key: Key, call: Call, scope: Scope) -> Reply:
-        """Every operation may be repeated, so a failure at the known node leads to a new search."""
+        """Send a call to the instance's node. If the cached node fails, search and try again."""
         node_id = self._locations.get(key)
         if node_id is not None:
             if self._clock.monotonic_ms() - self._others_ms > MEMBERS_MAX_AGE_MS:

@@ -30,7 +30,7 @@ _NOT_FOR_THIS_USER = (401, 403, 404)
 
 
 class HttpLink:
-    """`truststore` is a PEM file, or empty for the system's CAs."""
+    """An HTTP client for other nodes. `truststore` is a PEM file, or empty for the system's CAs."""
 
     def __init__(self, truststore: str, budget: Budget, clock: Clock) -> None:
         self._files = TlsFiles(truststore=truststore)

@@ -1,259 +1,263 @@
-"""One consumer instance: its subscription or assignment, its polls and its commits.
+"""One consumer instance: maps the requests of an HTTP client to an aiokafka consumer.
 
-Changes and heartbeats take turns under a lock. A poll waits for records without that lock, and
-starts over when a change interrupts it. Read next: `progress`, `membership`.
+    fetched ──offer──▶ being sent ──confirm──▶ being processed ──next poll or commit──▶ done
+
+A position advances only on `confirm`. If the client or a forwarding node disappears during a poll,
+the next poll therefore returns the same records. Changes take turns under a lock. A poll waits for
+records without that lock, and starts over when a change interrupts it. Read next: `kafka_consumer`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Mapping, Set
+import importlib
+from collections.abc import AsyncIterator, Callable, Collection, Set
+from typing import TYPE_CHECKING
 
-from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.proxy.consumers import calls
-from quorate_broker.proxy.consumers.membership import Assignment, Member
-from quorate_broker.proxy.consumers.progress import Progress
+from quorate_broker.proxy.consumers import calls, subscriptions
+from quorate_broker.proxy.consumers.calls import FAILURES, WRONG_STATE
 from quorate_broker.proxy.consumers.shapes import Commit, Options, Subscription
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading import offsets, rendering
 from quorate_broker.proxy.reading.fetching import Access, Fetcher, OutOfRange
-from quorate_broker.proxy.reading.gateway import BACKOFF_S, NotFound, Partition, Positions
+from quorate_broker.proxy.reading.gateway import NotFound, Partition, Positions
 from quorate_broker.proxy.reading.pages import Page, Wanted
-from quorate_broker.security.sasl import AuthenticationFailed
 
-HANDOVER_MS = 30_000
-"""How long a rebalance waits for a client that is still processing a partition's records."""
-HEARTBEAT_RETRY_MS = 2_000
-LEAVE_S = 10.0
-WRONG_STATE = 40903
-FAILURES = (KafkaError, Refusal, AuthenticationFailed)
-_NOT_A_MEMBER = (
-    ErrorCode.UNKNOWN_MEMBER_ID,
-    ErrorCode.STALE_MEMBER_EPOCH,
-    ErrorCode.ILLEGAL_GENERATION,
-    ErrorCode.REBALANCE_IN_PROGRESS,
-    ErrorCode.GROUP_ID_NOT_FOUND,
-)
+if TYPE_CHECKING:
+    from quorate_broker.proxy.consumers.kafka_consumer import KafkaConsumer
+
+HANDOVER_S = 30.0
+"""How long a rebalance waits for a client that is still processing records."""
+REVIEW_MS = 5_000
+"""The interval at which a poll looks for new topics, and for errors of the consumer."""
+PENDING_MS = 100
+"""The same interval while the assignment or a position is not known yet."""
 
 
 class Instance:
-    """The methods raise `FAILURES`. `check_room` raises if the node cannot take more partitions."""
+    """The state of one HTTP consumer. The methods raise one of `FAILURES`.
+
+    `check_room` raises Refusal if the node cannot take that many additional partitions.
+    """
 
     def __init__(
         self,
-        member: Member,
+        group: str,
         options: Options,
         access: Access,
         fetcher: Fetcher,
         check_room: Callable[[int], None],
     ) -> None:
-        self.group = member.group
+        self.group = group
         self.options = options
         self.access = access
-        """That of the owner's latest request, because a token may have been renewed."""
+        """Each request replaces this access, because the owner may have renewed a token."""
         self.subscription: Subscription | None = None
-        self.progress = Progress()
+        self.topics: dict[str, int] = {}
+        """The number of partitions of each topic that the instance reads."""
         self.ended = asyncio.Event()
-        self._member = member
+        self._assigned: Set[Partition] = frozenset()
+        self._consumer: KafkaConsumer | None = None
         self._fetcher = fetcher
         self._check_room = check_room
         self._now_ms = access.gateway.clock.monotonic_ms
         self._lock = asyncio.Lock()
-        self._is_reconciled = True
-        """Whether the last heartbeat succeeded, and its assignment is in effect."""
-        self._heartbeat_due_ms = 0
-        self._offered_ms = 0
+        self._is_done = asyncio.Event()
+        """Cleared while the client processes records."""
+        self._is_done.set()
+        self._offered: Positions = {}
+        self._committed: Positions = {}
+        self._matched_ms = 0
         self._polls = 0
         self._changes = 0
         self._waiting: set[asyncio.Timeout] = set()
 
+    @property
+    def partitions(self) -> set[Partition]:
+        return self._consumer.partitions if self._consumer else set()
+
     @contextlib.asynccontextmanager
-    async def _turn(self) -> AsyncIterator[None]:
+    async def _turn(self) -> AsyncIterator[KafkaConsumer]:
         async with self._lock:
             if self.ended.is_set():
                 raise calls.no_instance(self.group, self.options.name)
-            yield
+            usable = self._consumer if self._consumer and not self._consumer.has_failed else None
+            yield usable or await self._restart()
 
-    # -- choosing partitions
+    async def _restart(self) -> KafkaConsumer:
+        """Replace the consumer with one for the current subscription or assignment."""
+        # Importing aiokafka on the event loop would delay a broker's heartbeats.
+        await asyncio.to_thread(importlib.import_module, "aiokafka")
+        from quorate_broker.proxy.consumers.kafka_consumer import KafkaConsumer
 
-    async def subscribe(self, subscription: Subscription) -> None:
-        """If the coordinator refuses the subscription, the previous one stays in effect."""
-        async with self._turn():
-            if self.subscription is None and self.progress.assigned:
-                raise _exclusive("assigned partitions")
-            await self._finish_records()
-            before, self.subscription = self.subscription, subscription
-            try:
-                await self.access.gateway.retry(self._reconcile)
-            except FAILURES:
-                if before is None:
-                    await self._leave()
-                self.subscription = before
-                raise
+        positions = self._consumer.positions if self._consumer else {}
+        await self._stop()
+        consumer = KafkaConsumer(self.group, self.options, lambda: self.access, self._hand_over)
+        await consumer.start()
+        if self._assigned:
+            consumer.take(self._assigned)
+            consumer.move(positions)
+        elif self.topics:
+            consumer.join(self.topics)
+        self._consumer = consumer
+        return consumer
 
-    async def unsubscribe(self) -> None:
-        async with self._turn():
-            try:
-                await self._finish_records()
-            finally:
-                await self._leave()
-
-    async def assign(self, partitions: Set[Partition]) -> None:
-        async with self._turn():
-            if self.subscription is not None:
-                raise _exclusive("a subscription")
-            gateway = self.access.gateway
-            await gateway.retry(lambda: gateway.by_leader(partitions))  # they must exist
-            await self._finish_records()
-            self._set_partitions(partitions)
-
-    async def seek(self, positions: Positions) -> None:
-        async with self._turn():
-            if others := positions.keys() - self.progress.assigned:
-                topic, number = min(others)
-                advice = "assign it, or wait until the group has assigned it"
-                raise Refusal(
-                    WRONG_STATE, f"this instance does not have {topic}/{number}: {advice}"
-                )
-            self.progress.seek(positions)
-            self._interrupt()
+    async def _stop(self) -> None:
+        consumer, self._consumer = self._consumer, None
+        self._offered, self._committed = {}, {}
+        self._interrupt()
+        if consumer is not None:
+            await asyncio.shield(consumer.leave())
 
     async def end(self) -> None:
         """Leave the group without a commit, because the client may have crashed."""
         self.ended.set()
         async with self._lock:
-            await self._leave()
+            await self._stop()
 
-    def _set_partitions(self, partitions: Set[Partition]) -> None:
-        if partitions != self.progress.assigned:
-            self._check_room(len(partitions) - len(self.progress.assigned))
-            self.progress.assign(partitions)
+    # -- choosing partitions
+
+    async def subscribe(self, subscription: Subscription) -> None:
+        async with self._turn() as consumer:
+            if self._assigned:
+                raise _exclusive("assigned partitions")
+            await self._match(consumer, subscription)
+
+    async def _match(self, consumer: KafkaConsumer, subscription: Subscription) -> None:
+        topics = await subscriptions.resolve(self.access.gateway, subscription)
+        has_changed = topics.keys() != self.topics.keys()
+        if has_changed:
+            await self._finish_records(consumer)
+        self._set_topics(topics)
+        self.subscription, self._matched_ms = subscription, self._now_ms()
+        if has_changed:
+            await self._stop()
+            await self._restart()
+
+    async def unsubscribe(self) -> None:
+        async with self._turn() as consumer:
+            try:
+                await self._finish_records(consumer)
+            finally:
+                self.subscription, self.topics, self._assigned = None, {}, frozenset()
+                await self._stop()
+
+    async def assign(self, partitions: Set[Partition]) -> None:
+        async with self._turn() as consumer:
+            if self.subscription is not None:
+                raise _exclusive("a subscription")
+            await self._check_partitions(partitions)
+            named = Subscription(tuple(offsets.by_topic(partitions)))
+            topics = await subscriptions.resolve(self.access.gateway, named)
+            await self._finish_records(consumer)
+            self._set_topics(topics)
+            self._assigned = partitions
+            await self._restart()
+
+    async def seek(self, positions: Positions) -> None:
+        async with self._turn() as consumer:
+            if others := positions.keys() - consumer.partitions:
+                topic, number = min(others)
+                problem = f"this instance does not have {topic}/{number}"
+                raise Refusal(WRONG_STATE, f"{problem}: assign it, or poll until it is assigned")
+            consumer.move(positions)
+            self._offered = {}
             self._interrupt()
 
-    # -- the group
+    def _set_topics(self, topics: dict[str, int]) -> None:
+        self._check_room(sum(topics.values()) - sum(self.topics.values()))
+        self.topics = topics
 
-    async def keep_alive(self) -> None:
-        """Send a heartbeat if one is due. The next poll reports a failure that persists."""
-        if self.subscription is not None and self._now_ms() >= self._heartbeat_due_ms:
-            with contextlib.suppress(*FAILURES):
-                async with self._turn():
-                    self.access.check()
-                    await self._reconcile()
+    async def _check_partitions(self, partitions: Collection[Partition]) -> None:
+        """Raise NotFound for a partition that does not exist, which aiokafka would wait for."""
+        gateway = self.access.gateway
+        await gateway.retry(lambda: gateway.by_leader(partitions))
 
-    async def _reconcile(self) -> None:
-        """Send heartbeats until the instance has the partitions that the coordinator wants."""
-        self._is_reconciled = False
-        self._heartbeat_due_ms = self._now_ms() + HEARTBEAT_RETRY_MS
-        while self.subscription is not None:
-            target = await self._member.heartbeat(self.access.gateway, self.subscription)
-            self._heartbeat_due_ms = self._now_ms() + self._member.interval_ms
-            if target is None:
-                self._set_partitions(frozenset())
-            elif target == self._member.owned:
-                break
-            elif not self._adopt(target):
-                return
-        self._is_reconciled = True
-
-    def _adopt(self, target: Assignment) -> bool:
-        """Return False if the client first has to finish the records of a revoked partition."""
-        kept = dict(self._member.owned.items() & target.items())
-        if self.progress.busy - kept.keys() and self._now_ms() < self._offered_ms + HANDOVER_MS:
-            return False
-        for step in (kept, target):  # two steps, so that a recreated topic loses its positions
-            self._set_partitions(step.keys())
-            self._member.owned = step
-        return True
-
-    async def _leave(self) -> None:
-        was_member, self.subscription = self.subscription is not None, None
-        self.progress.assign(frozenset())
+    async def _hand_over(self) -> None:
+        """Delay a rebalance until the client has processed the records of its last poll."""
         self._interrupt()
-        if was_member:
-            gateway = self.access.gateway
-            with contextlib.suppress(TimeoutError, *FAILURES):  # the session expires instead
-                async with asyncio.timeout(LEAVE_S):
-                    await gateway.retry(lambda: self._member.leave(gateway))
+        with contextlib.suppress(TimeoutError, *FAILURES):
+            async with asyncio.timeout(HANDOVER_S):
+                await self._is_done.wait()
+                async with self._lock:
+                    if self._consumer is not None:
+                        await self._finish_records(self._consumer)
+        self._offered, self._committed = {}, {}
+        self._is_done.set()
 
     # -- commits
 
     async def commit(self, asked: Commit) -> None:
-        async with self._turn():
-            if not self._is_reconciled:  # a lost response may have had a new epoch
-                await self.access.gateway.retry(self._reconcile)
-            positions = (
-                dict(self.progress.positions) if asked.positions is None else asked.positions
-            )
-            if not await self._store(positions, asked.metadata):
+        async with self._turn() as consumer:
+            positions = consumer.positions if asked.positions is None else asked.positions
+            await self._check_partitions(positions)
+            if positions and not await consumer.store(positions, asked.metadata):
                 raise Refusal(
                     WRONG_STATE,
                     f"nothing was committed, because group {self.group} has rebalanced or has "
                     "members that this instance is not one of: subscribe, and poll again",
                 )
+            if not self.options.auto_commit:  # otherwise, a rebalance would commit all records
+                self._is_done.set()
 
-    async def _finish_records(self) -> None:
-        self.progress.finish()
-        if self.options.auto_commit:
-            await self._store_existing(self.progress.to_commit())
+    async def committed(self, partitions: Set[Partition]) -> dict[Partition, tuple[int, str]]:
+        async with self._turn() as consumer:
+            await self._check_partitions(partitions)
+            return await consumer.stored(partitions)
 
-    async def _store_existing(self, positions: Positions) -> None:
-        """Commit automatically. A deleted topic must not keep the client from reading others."""
-        try:
-            await self._store(positions, {})
-        except NotFound:
-            for listed in offsets.by_topic(positions).values():
-                with contextlib.suppress(NotFound):
-                    await self._store({one: positions[one] for one in listed}, {})
-
-    async def _store(self, positions: Positions, metadata: Mapping[Partition, str]) -> bool:
-        """Return False if the group does not accept commits from this instance."""
-        member = offsets.NO_MEMBER
-        if self.subscription is not None:
-            member = (self._member.id, self._member.epoch)
-        try:
-            if positions:
-                await offsets.commit(self.access.gateway, self.group, positions, member, metadata)
-        except KafkaError as error:
-            if error.code not in _NOT_A_MEMBER:
-                raise
-            self._is_reconciled = False
-            return False
-        self.progress.note_commit(positions)
-        return True
+    async def _finish_records(self, consumer: KafkaConsumer) -> None:
+        """Treat all delivered records as processed, and commit them if commits are automatic."""
+        self._offered = {}
+        self._is_done.set()
+        if not self.options.auto_commit:
+            return
+        moved = dict(consumer.positions.items() - self._committed.items())
+        for topic in offsets.by_topic(moved).values():
+            positions = {one: moved[one] for one in topic}
+            with contextlib.suppress(NotFound):  # a deleted topic must not block the others
+                if await consumer.store(positions, {}):
+                    self._committed |= positions
 
     # -- polls
 
     async def poll(self, timeout_ms: int, max_bytes: int) -> tuple[bytes, int]:
         """Return a JSON array of records, and its receipt. A newer poll ends this one."""
         until_ms = self._now_ms() + timeout_ms
-        self._polls = number = self._polls + 1
+        self._polls = receipt = self._polls + 1
         self._interrupt()
-        async with self._turn():
-            if self.subscription is None and not self.progress.assigned:
-                raise Refusal(
-                    WRONG_STATE, "this instance reads no topic: subscribe or assign first"
-                )
-            await self._finish_records()
-            if not self._is_reconciled:
-                await self.access.gateway.retry(self._reconcile)
-        while self._polls == number and not self.ended.is_set():
+        while await self._prepare(receipt):
             changes = self._changes
             if page := await self._read_until_change(until_ms, max_bytes):
                 with page:
                     if changes == self._changes:
-                        return self._offer(page)
+                        self._offered = page.positions
+                        if page.count:
+                            self._is_done.clear()
+                            return b"".join((b"[", page.body, b"]")), receipt
+                        self.confirm(receipt)  # the page may have passed aborted records
             if self._now_ms() >= until_ms:
                 break
         return b"[]", 0
 
-    def _offer(self, page: Page) -> tuple[bytes, int]:
-        receipt, self._offered_ms = self.progress.offer(page.positions), self._now_ms()
-        if page.count:
-            return b"".join((b"[", page.body, b"]")), receipt
-        self.progress.confirm(receipt)  # the page may have passed aborted records
-        self.progress.finish()
-        return b"[]", 0
+    def confirm(self, receipt: int) -> None:
+        if receipt == self._polls and self._consumer is not None:
+            self._consumer.move(self._offered)
+
+    async def _prepare(self, receipt: int) -> bool:
+        """Commit and update the topics before a fetch. Return False if a newer poll has started."""
+        async with self._turn() as consumer:
+            wanted = self.subscription
+            if wanted is None and not self._assigned:
+                raise Refusal(
+                    WRONG_STATE, "this instance reads no topic: subscribe or assign first"
+                )
+            if receipt == self._polls:
+                await self._finish_records(consumer)
+                await consumer.raise_errors()
+                if wanted is not None and self._now_ms() - self._matched_ms >= REVIEW_MS:
+                    await self._match(consumer, wanted)
+        return receipt == self._polls
 
     def _interrupt(self) -> None:
         self._changes += 1
@@ -266,46 +270,41 @@ class Instance:
                 self._waiting.add(waiting)
                 try:
                     return await self._read(until_ms, max_bytes)
-                except NotFound:
-                    if self.subscription is None:
-                        raise
-                    self._heartbeat_due_ms = 0  # the coordinator revokes a deleted topic
-                    await asyncio.sleep(BACKOFF_S)
                 finally:
                     self._waiting.discard(waiting)
         return None
 
     async def _read(self, until_ms: int, max_bytes: int) -> Page | None:
-        progress, changes = self.progress, self._changes
-        if missing := progress.assigned - progress.positions.keys():
-            committed = await offsets.committed(self.access.gateway, self.group, missing)
-            others = await self._find_reset(missing - committed.keys())
-            if changes != self._changes:
-                return None
-            progress.positions |= committed
-            progress.seek(others)
+        consumer, options, changes = self._consumer, self.options, self._changes
+        assert consumer is not None
+        positions = consumer.positions if consumer.is_stable else {}
+        is_settled = consumer.is_stable and len(positions) == len(consumer.partitions)
         wanted = Wanted(
-            render=rendering.v2(self.options.format),
+            render=rendering.v2(options.format),
             max_bytes=max_bytes,
-            timeout_ms=max(0, until_ms - self._now_ms()),
-            read_committed=self.options.read_committed,
+            timeout_ms=min(
+                max(0, until_ms - self._now_ms()), REVIEW_MS if is_settled else PENDING_MS
+            ),
+            read_committed=options.read_committed,
         )
         try:
-            return await self._fetcher.read(self.access, progress.positions, wanted)
+            if not is_settled:
+                await self._check_partitions(self._assigned)
+            return await self._fetcher.read(self.access, positions, wanted)
+        except NotFound:
+            if self.subscription is None:
+                raise
+            await consumer.refresh_metadata()
         except OutOfRange as error:
-            found = await self._find_reset({error.partition})
+            if options.reset == "none":
+                raise calls.no_offset(*error.partition) from None
+            at = offsets.EARLIEST if options.reset == "earliest" else offsets.LATEST
+            found = await offsets.find(
+                self.access.gateway, [error.partition], at, options.read_committed
+            )
             if changes == self._changes:
-                progress.seek(found)
-            return None
-
-    async def _find_reset(self, partitions: Set[Partition]) -> Positions:
-        options = self.options
-        if partitions and options.reset == "none":
-            topic, number = min(partitions)
-            problem = f"{topic}/{number} has no valid offset, and auto.offset.reset is none"
-            raise Refusal(40002, f"{problem}: set a position")
-        at = offsets.EARLIEST if options.reset == "earliest" else offsets.LATEST
-        return await offsets.find(self.access.gateway, partitions, at, options.read_committed)
+                consumer.move(found)
+        return None
 
 
 def _exclusive(present: str) -> Refusal:

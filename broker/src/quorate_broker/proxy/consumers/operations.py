@@ -1,4 +1,4 @@
-"""Runs a `Call` on an instance of this node, and shapes the reply."""
+"""Runs a `Call` on a consumer instance that is in this node's memory, and builds the reply."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _ENDS = {"seek_to_beginning": offsets.EARLIEST, "seek_to_end": offsets.LATEST}
 
 
 async def run(instance: Instance, call: Call) -> Reply:
-    """Raises `instance.FAILURES`."""
+    """Run the call's operation, and return its reply. Raises one of `calls.FAILURES`."""
     match call.operation:
         case "poll":
             return await _poll(instance, call)
@@ -25,7 +25,7 @@ async def run(instance: Instance, call: Call) -> Reply:
         case "subscription":
             return _subscription(instance)
         case "assignments":
-            assigned = sorted(instance.progress.assigned)
+            assigned = sorted(instance.partitions)
             return Reply.of({"partitions": [{"topic": t, "partition": n} for t, n in assigned]})
     await _change(instance, call)
     return Reply()
@@ -34,7 +34,7 @@ async def run(instance: Instance, call: Call) -> Reply:
 async def _change(instance: Instance, call: Call) -> None:
     match call.operation:
         case calls.CONFIRM:
-            instance.progress.confirm(call.receipt)
+            instance.confirm(call.receipt)
         case "subscribe":
             wanted = shapes.subscription(call.body)
             await (instance.unsubscribe() if wanted is None else instance.subscribe(wanted))
@@ -45,7 +45,7 @@ async def _change(instance: Instance, call: Call) -> None:
         case "seek":
             await instance.seek(shapes.positions(call.body))
         case end if end in _ENDS:
-            partitions = shapes.partitions(call.body) or instance.progress.assigned
+            partitions = shapes.partitions(call.body) or instance.partitions
             gateway, read_committed = instance.access.gateway, instance.options.read_committed
             await instance.seek(await offsets.find(gateway, partitions, _ENDS[end], read_committed))
         case other:
@@ -62,10 +62,10 @@ async def _poll(instance: Instance, call: Call) -> Reply:
 
 
 async def _committed(instance: Instance, call: Call) -> Reply:
-    """Many HTTP clients cannot send a body with GET, so the default is the assigned partitions."""
+    """Return the committed offsets. The body is optional, as many clients send none with GET."""
     has_body = call.body.strip() not in (b"", b"{}")
-    partitions = shapes.partitions(call.body) if has_body else instance.progress.assigned
-    found = await offsets.committed_with_metadata(instance.access.gateway, call.group, partitions)
+    partitions = shapes.partitions(call.body) if has_body else instance.partitions
+    found = await instance.committed(partitions)
     listed = [
         {"topic": one.topic, "partition": one.number, "offset": offset, "metadata": metadata}
         for one, (offset, metadata) in sorted(found.items())
@@ -74,8 +74,7 @@ async def _committed(instance: Instance, call: Call) -> Reply:
 
 
 def _subscription(instance: Instance) -> Reply:
-    assigned = offsets.by_topic(sorted(instance.progress.assigned))
-    subscription = instance.subscription
-    topics = [] if subscription is None else sorted(set(subscription.topics or assigned))
+    assigned = offsets.by_topic(sorted(instance.partitions))
+    topics = [] if instance.subscription is None else sorted(instance.topics)
     partitions = [{topic: [one.number for one in listed]} for topic, listed in assigned.items()]
     return Reply.of({"topics": topics, "partitions": partitions})

@@ -13,7 +13,7 @@ _SUBJECTS = ("sub", "client_id", "azp")
 
 
 def owner_of(user: object) -> str:
-    """`user` is an authenticated result of `reading.service.Backend.user_of`."""
+    """Return the owner's name for a result of `reading.service.Backend.user_of`."""
     match user:
         case Client():
             return str(user.principal)

@@ -1,4 +1,4 @@
-"""The instances of this node, with their limits and their expiry.
+"""Holds the consumer instances that this node has created, limits them and expires them.
 
 The owner is a part of an instance's key. Users therefore cannot see or use each other's instances,
 and cannot take each other's names. Read next: `operations`.
@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import logging
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -18,7 +17,6 @@ from quorate_broker.proxy import payload
 from quorate_broker.proxy.consumers import calls, operations
 from quorate_broker.proxy.consumers.calls import Call, Reply
 from quorate_broker.proxy.consumers.instance import Instance
-from quorate_broker.proxy.consumers.membership import Member
 from quorate_broker.proxy.consumers.shapes import Options
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access
@@ -26,11 +24,11 @@ from quorate_broker.proxy.reading.service import Reading
 
 log = logging.getLogger(__name__)
 
-MAX_INSTANCES = 400
-MAX_INSTANCES_PER_USER = 200
+MAX_INSTANCES = 200
+MAX_INSTANCES_PER_USER = 100
 MAX_PARTITIONS = 20_000
-"""The maximum number of partitions that all instances of a node have together."""
-TICK_S = 0.5
+"""The limit for all instances of a node. Each one has the metadata of its topics' partitions."""
+TICK_S = 1.0
 STOP_S = 3.0
 
 
@@ -38,12 +36,6 @@ class Key(NamedTuple):
     owner: str
     group: str
     name: str
-
-    @property
-    def member_id(self) -> str:
-        """The same on every node. If a node is killed, the instance that the client creates again
-        takes over the member's partitions, and need not wait for the session to expire."""
-        return f"{self.name}-{hashlib.sha256(self.owner.encode()).hexdigest()[:16]}"
 
 
 @dataclass(slots=True)
@@ -69,7 +61,7 @@ class Registry:
         return key in self._entries
 
     def add(self, key: Key, options: Options, access: Access) -> None:
-        """Raises Refusal."""
+        """Create an instance. Raises Refusal if the name is in use or a limit is reached."""
         if key in self._entries:
             raise exists(key)
         advice = "which is the limit: delete unused instances, or use another node"
@@ -78,8 +70,7 @@ class Registry:
             raise Refusal(429, f"{problem}, {advice}", 1)
         if len(self._entries) >= MAX_INSTANCES:
             raise Refusal(503, f"this node has {MAX_INSTANCES} consumer instances, {advice}", 1)
-        member = Member(key.group, key.member_id)
-        instance = Instance(member, options, access, self._reading.fetcher, self._check_room)
+        instance = Instance(key.group, options, access, self._reading.fetcher, self._check_room)
         entry = self._entries[key] = _Entry(instance, self._now_ms())
         task = self._reading.tasks.create_task(self._keep(key, entry), name="proxy consumer")
         self._tasks.add(task)
@@ -90,7 +81,7 @@ class Registry:
             entry.instance.ended.set()
 
     async def run(self, owner: str, call: Call, access: Access) -> Reply:
-        """Raises only AuthenticationFailed. Other errors are in the reply."""
+        """Run a call on the owner's instance. Errors except AuthenticationFailed become replies."""
         key = Key(owner, call.group, call.name)
         entry = self._entries.get(key)
         if entry is None:
@@ -120,12 +111,12 @@ class Registry:
                 task.cancel()
 
     def _check_room(self, added: int) -> None:
-        present = sum(len(one.instance.progress.assigned) for one in self._entries.values())
+        present = sum(sum(one.instance.topics.values()) for one in self._entries.values())
         if present + added > MAX_PARTITIONS:
             raise Refusal(
                 503,
                 f"the consumer instances of this node would have {present + added} partitions, and "
-                f"the limit is {MAX_PARTITIONS}: read fewer partitions, or use another node",
+                f"the limit is {MAX_PARTITIONS}: read fewer topics, or use another node",
                 1,
             )
 
@@ -141,7 +132,6 @@ class Registry:
                     log.info("Idle consumer instance %r of group %r expired", key.name, key.group)
                     self.remove(key)
                     break
-                await instance.keep_alive()
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(TICK_S):
                         await instance.ended.wait()

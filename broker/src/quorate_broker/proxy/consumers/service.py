@@ -133,7 +133,7 @@ class Consumers:
                 await output.write(reply.body[-1:])
 
     async def _serve_forwarded(self, request: Request, access: Access) -> Response:
-        """The sender has the client's credentials, and so only the client's permissions."""
+        """Run a call from another node, which has authenticated with its client's credentials."""
         async with self._body(request, MAX_CALL_BYTES) as body:
             try:
                 call = msgspec.msgpack.decode(body, type=Call)

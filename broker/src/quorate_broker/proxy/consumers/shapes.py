@@ -67,7 +67,7 @@ class _Offsets(msgspec.Struct):
 
 
 class _Commit(msgspec.Struct, forbid_unknown_fields=True):
-    """With a misspelt key, the body would otherwise count as empty and commit all positions."""
+    """The body of a commit. Ignoring a misspelt key would commit all positions."""
 
     offsets: Annotated[list[_Offset], _FEW] | None = None
     partitions: Annotated[list[_Offset], _FEW] | None = None
@@ -125,7 +125,7 @@ def check_name(what: str, name: str) -> str:
 
 
 def subscription(body: bytes) -> Subscription | None:
-    """Return None for an empty list of topics, which ends a subscription as in Kafka's client."""
+    """Decode a subscription. An empty list of topics unsubscribes, and is returned as None."""
     given = _decode(body, Subscription)
     if given.topics and given.topic_pattern:
         raise Refusal(40903, "the body has both topics and topic_pattern: send only one of them")
@@ -143,7 +143,7 @@ def positions(body: bytes) -> Positions:
 
 
 def commit(body: bytes, is_confluent: bool) -> Commit:
-    """Confluent's clients send the last offset that they have read, and the others the next one."""
+    """Decode a commit. Confluent's clients send the last offset read, and others the next one."""
     given = _decode(body, _Commit)
     if given.offsets is not None and given.partitions is not None:
         raise Refusal(422, "the body has both offsets and partitions: send only one of them")

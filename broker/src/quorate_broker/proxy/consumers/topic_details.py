@@ -17,7 +17,7 @@ DESCRIBE_CONFIGS_VERSION = 4
 
 
 async def describe(operation: str, gateway: Gateway, request: Request) -> Response:
-    """Raises Refusal, and the errors of a `Gateway`."""
+    """Respond with the details that `operation` names. Raises one of `calls.FAILURES`."""
     media_type = payload.response_type(request.headers.get("accept"))
     name = request.path_params["topic"]
     number = shapes.count("partition", request.path_params.get("partition", "0"))
@@ -56,7 +56,7 @@ async def _partitions(gateway: Gateway, name: str) -> list[dict[str, object]]:
 
 
 async def _configs(gateway: Gateway, name: str) -> dict[str, str | None]:
-    """The result is empty for a user without the permission DescribeConfigs."""
+    """Return the topic's settings, or none for a user without the permission DescribeConfigs."""
     resource = describe_configs.DescribeConfigsResource(
         resource_type=TOPIC_RESOURCE, resource_name=name, configuration_keys=None
     )

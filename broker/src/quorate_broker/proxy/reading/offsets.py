@@ -5,16 +5,12 @@ Each function retries after temporary errors, and raises the errors of a `gatewa
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 
-from quorate_broker.errors import ErrorCode
 from quorate_broker.proxy.reading.gateway import Gateway, Partition, Positions, check
 from quorate_broker.wire.messages import list_offsets, offset_commit, offset_fetch
 
 LATEST, EARLIEST = -1, -2
-NO_MEMBER = ("", -1)
-MEMBER_COMMIT_VERSION = 9
-"""The first version of OffsetCommit for the members of KIP-848."""
 
 
 def by_topic(partitions: Iterable[Partition]) -> dict[str, list[Partition]]:
@@ -60,20 +56,13 @@ async def find(
 
 async def committed(gateway: Gateway, group: str, partitions: Iterable[Partition]) -> Positions:
     """Return a group's offsets, for those partitions that have one."""
-    found = await committed_with_metadata(gateway, group, partitions)
-    return {one: offset for one, (offset, _) in found.items()}
-
-
-async def committed_with_metadata(
-    gateway: Gateway, group: str, partitions: Iterable[Partition]
-) -> dict[Partition, tuple[int, str]]:
     topics = [
         offset_fetch.OffsetFetchRequestTopic(name=name, partition_indexes=[n for _, n in listed])
         for name, listed in by_topic(partitions).items()
     ]
     request = offset_fetch.OffsetFetchRequest(group_id=group, topics=topics, require_stable=True)
 
-    async def attempt() -> dict[Partition, tuple[int, str]]:
+    async def attempt() -> Positions:
         response = await gateway.ask(await gateway.coordinator(group), request)
         check(response.error_code, f"group {group}")
         found = {}
@@ -81,29 +70,22 @@ async def committed_with_metadata(
             for one in topic.partitions:
                 check(one.error_code, f"topic {topic.name} in group {group}")
                 if one.committed_offset >= 0:
-                    partition = Partition(topic.name, one.partition_index)
-                    found[partition] = (one.committed_offset, one.metadata or "")
+                    found[Partition(topic.name, one.partition_index)] = one.committed_offset
         return found
 
     return await gateway.retry(attempt)
 
 
 async def commit(
-    gateway: Gateway,
-    group: str,
-    positions: Positions,
-    member: tuple[str, int] = NO_MEMBER,
-    metadata: Mapping[Partition, str] | None = None,
+    gateway: Gateway, group: str, positions: Positions, member_id: str = "", generation: int = -1
 ) -> None:
-    """Commit offsets. Without a member's id and epoch, the group must have no members."""
+    """Commit offsets. Without a member id, this works only while the group has no members."""
     topics = [
         offset_commit.OffsetCommitRequestTopic(
             name=name,
             partitions=[
                 offset_commit.OffsetCommitRequestPartition(
-                    partition_index=one.number,
-                    committed_offset=positions[one],
-                    committed_metadata=(metadata or {}).get(one, ""),
+                    partition_index=one.number, committed_offset=positions[one]
                 )
                 for one in listed
             ],
@@ -111,15 +93,12 @@ async def commit(
         for name, listed in by_topic(positions).items()
     ]
     request = offset_commit.OffsetCommitRequest(
-        group_id=group, member_id=member[0], generation_id_or_member_epoch=member[1], topics=topics
+        group_id=group, member_id=member_id, generation_id_or_member_epoch=generation, topics=topics
     )
-    version = None if member == NO_MEMBER else MEMBER_COMMIT_VERSION
 
     async def attempt() -> None:
-        for topic in (await gateway.ask(await gateway.coordinator(group), request, version)).topics:
+        for topic in (await gateway.ask(await gateway.coordinator(group), request)).topics:
             for one in topic.partitions:
-                if one.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                    await gateway.by_leader(positions)  # raises NotFound, which is not retried
                 check(one.error_code, f"topic {topic.name} in group {group}")
 
     await gateway.retry(attempt)

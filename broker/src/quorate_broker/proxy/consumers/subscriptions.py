@@ -1,0 +1,29 @@
+"""Finds the topics of a subscription.
+
+aiokafka would match a pattern with `re`, with which a client could block the node for any time.
+"""
+
+from __future__ import annotations
+
+from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.groups.consumer.topic_regex import compile_regex
+from quorate_broker.proxy.consumers.shapes import Subscription
+from quorate_broker.proxy.payload import Refusal
+from quorate_broker.proxy.reading.gateway import Gateway, check
+
+
+async def resolve(gateway: Gateway, subscription: Subscription) -> dict[str, int]:
+    """Return the number of partitions of each topic, which is 0 until a named topic is created."""
+    pattern = subscription.topic_pattern or ""
+    try:
+        matches = compile_regex(pattern)
+    except KafkaError as error:
+        raise Refusal(422, f"topic_pattern: {error.message}") from None
+    names = None if pattern else subscription.topics
+    found = {}
+    for one in (await gateway.retry(lambda: gateway.metadata(names))).topics:
+        if one.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            check(one.error_code, f"topic {one.name}")
+        if one.name and (not pattern or (matches(one.name) and not one.is_internal)):
+            found[one.name] = len(one.partitions)
+    return found
