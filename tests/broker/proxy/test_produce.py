@@ -101,6 +101,7 @@ def test_each_way_to_write_two_values_stores_the_same_records(
     [
         (JSON, b"[ ]", []),
         (NDJSON, b"", []),
+        (TEXT, b"a\rb\r", [b"a", b"b"]),
         (NDJSON, b"[1, 2]\nnull\n3", [b"[1,2]", b"null", b"3"]),
         (TEXT, b" caf\xe9\rx \n", [b" caf\xe9\rx "]),
         ("application/octet-stream", b"\x1f\x8b\n\0", [b"\x1f\x8b\n\0"]),

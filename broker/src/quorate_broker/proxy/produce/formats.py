@@ -39,6 +39,8 @@ def _lines(body: bytes) -> Iterator[ProxyRecord]:
     _check_uncompressed(body)
     if body.startswith(_BYTE_ORDER_MARKS):
         body = json_text.to_utf8(body)
+    if b"\n" not in body:  # some programs end their lines with a carriage return alone
+        body = body.replace(b"\r", b"\n")
     for line in _LINE.finditer(body.removeprefix(codecs.BOM_UTF8)):
         yield ProxyRecord(None, line[0].rstrip(b"\r"))
 
