@@ -449,7 +449,20 @@ def _add_role(add: Add) -> None:
 def _add_run(add: Add) -> None:
     add("--config", metavar="FILE", type=pathlib.Path, help="Configuration file, TOML or JSON.")
     _add_role(add)
+    _add_restore(add)
     _add_overrides(add)
+
+
+def _add_restore(add: Add) -> None:
+    def as_setting(url: str) -> str:
+        return f"restore.store.url={url if '://' in url else os.path.abspath(url)}"
+
+    about = (
+        "Create a new cluster from the newest backup in this object store or directory; the same "
+        "as --set restore.store.url=STORE. It has no effect on an existing cluster."
+    )
+    more = {"dest": "overrides", "action": "append", "default": [], "type": as_setting}
+    add("--restore", metavar="STORE", help=about, **more)
 
 
 def _add_topics(command: Command, commands: Commands) -> None:
@@ -529,6 +542,7 @@ def _add_dev(add: Add) -> None:
     keep = "Directory for all data (default: a temporary directory)."
     add("--data", metavar="DIR", type=pathlib.Path, help=keep)
     add("--restart", action="store_true", help="Restart nodes automatically when they exit.")
+    _add_restore(add)
     _add_overrides(add)
     processor_options.add_to_dev(add)
 

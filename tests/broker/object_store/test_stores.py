@@ -9,13 +9,14 @@ import shutil
 
 import pytest
 
+from quorate_broker.cli import main
 from quorate_broker.config.store_location import StoreLocation
 from quorate_broker.object_store import store as stores
 from quorate_broker.object_store.cloud import CloudStore
 from quorate_broker.object_store.opening import open_store
 from quorate_broker.object_store.store import ObjectNotFoundError, StoreError, StoreUnavailableError
 from quorate_testbed import binaries
-from quorate_testkit.broker import s3_server
+from quorate_testkit.broker import processes, s3_server
 from quorate_testkit.broker.processes import free_port
 
 EMULATOR_KEY = {"disable_oauth": True, "client_email": "", "private_key": "", "private_key_id": ""}
@@ -106,6 +107,30 @@ def test_a_wrong_key_is_not_retried_and_a_corrected_key_applies_immediately(s3, 
         assert raised.type is StoreError
     shutil.copytree(s3.credentials_dir, tmp_path, dirs_exist_ok=True)
     assert asyncio.run(keys(store)) == []
+
+
+@pytest.mark.process
+def test_a_backup_in_a_bucket_is_verified_and_deleted_without_its_cluster(
+    s3, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    location, lines = s3.location("orders"), tmp_path / "lines"
+    lines.write_text("a record\n")
+    settings = [
+        f"object.store.url={location.url}",
+        f"object.store.endpoint={s3.endpoint}",
+        "object.store.credentials.source=files",
+        f"object.store.credentials.dir={s3.credentials_dir}",
+    ]
+    with processes.cluster(tmp_path, nodes=1, settings=settings) as cluster:
+        for line in ("topics create a", f"produce a {lines}", "backup create only"):
+            assert main.run(f"{line} -b {cluster.bootstrap} --admin {cluster.url(1)}".split()) == 0
+    access = (
+        f"--store {location.url} --endpoint {s3.endpoint} --credentials-dir {s3.credentials_dir}"
+    )
+    for line in ("list --max-age 1h", "verify", "delete only --yes"):
+        assert main.run(f"backup {line} {access}".split()) == 0
+    assert asyncio.run(keys(CloudStore(location), "data/")) == []
 
 
 @pytest.mark.process

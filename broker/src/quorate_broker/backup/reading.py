@@ -15,7 +15,7 @@ from quorate_broker.backup.formats import (
     Extent,
     Manifest,
 )
-from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore, walk
+from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore, StoredObject, walk
 
 MAX_BACKUPS = 10_000
 
@@ -40,9 +40,15 @@ async def _read_manifest(store: ObjectStore, key: str) -> Manifest | None:
     return formats.decode_manifest(key, data)
 
 
-async def list_manifests(store: ObjectStore) -> Listing:
-    """Read the manifests of all clusters. Raises BackupError if there are too many."""
+async def list_manifests(
+    store: ObjectStore, cache: dict[StoredObject, Manifest] | None = None
+) -> Listing:
+    """Read the manifests of all clusters. Raises BackupError if there are too many.
+
+    A caller that lists repeatedly passes the same `cache`, so that each manifest is read once."""
     found = Listing([], {})
+    cache = {} if cache is None else cache
+    deleted = set(cache)
     async for one in walk(store, formats.MANIFESTS):
         if len(found.manifests) + len(found.unreadable) >= MAX_BACKUPS:
             raise BackupError(
@@ -50,10 +56,14 @@ async def list_manifests(store: ObjectStore) -> Listing:
                 f"below {formats.MANIFESTS}"
             )
         try:
-            if (manifest := await _read_manifest(store, one.key)) is not None:
+            if (manifest := cache.get(one) or await _read_manifest(store, one.key)) is not None:
+                cache[one] = manifest
+                deleted.discard(one)
                 found.manifests.append(manifest)
         except BackupError as error:
             found.unreadable[one.key] = error
+    for one in deleted:
+        del cache[one]
     found.manifests.sort(key=lambda one: (one.cut_ms, one.name))
     return found
 

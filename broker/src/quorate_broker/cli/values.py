@@ -43,6 +43,12 @@ def position(text: str) -> Position:
     return Position("time", round(moment.timestamp() * 1000))
 
 
+def age_ms(text: str) -> int:
+    if not re.fullmatch(r"[0-9]{1,9}[smhd]", text):
+        raise ArgumentTypeError(f"{text!r} is not an age such as 90m, 26h or 7d")
+    return int(text[:-1]) * _UNIT_MS[text[-1]]
+
+
 def number(least: int, most: int = 2**31 - 1) -> Callable[[str], int]:
     def parse(text: str) -> int:
         if not re.fullmatch(r"-?[0-9]{1,19}", text) or not least <= int(text) <= most:

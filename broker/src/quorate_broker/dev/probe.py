@@ -35,7 +35,7 @@ async def _explain_not_ready(node: Node, nodes: Sequence[Node]) -> str:
     try:
         status, _ = await get(node, "/v1/status/ready")
         if status != 200:
-            return f"node {node.node_id} is booting"
+            return f"node {node.node_id} {await _describe_start(node)}"
         if not node.is_broker:
             return ""
         _, health = await get(node, "/v1/cluster/health_overview")
@@ -47,3 +47,12 @@ async def _explain_not_ready(node: Node, nodes: Sequence[Node]) -> str:
     if not health.get("is_healthy"):
         return f"node {node.node_id}: {', '.join(health.get('unhealthy_reasons', ()))}"
     return ""
+
+
+async def _describe_start(node: Node) -> str:
+    match await get(node, "/v1/restore"):
+        case 200, {"error": error} if error:
+            return f"cannot restore: {error}"
+        case 200, {"state": "downloading", "restored_bytes": done, "total_bytes": total}:
+            return f"has restored {done} of {total} bytes"
+    return "is booting"

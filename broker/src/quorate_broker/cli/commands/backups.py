@@ -1,0 +1,206 @@
+"""`quorate backup`. With --store, a command uses the object store directly and needs no cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import datetime
+import os
+import random
+import re
+import secrets
+import time
+from argparse import Namespace
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from quorate_broker.admin import stored_backups
+from quorate_broker.backup import catalog, formats, reading
+from quorate_broker.cli import output
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.clock import SystemClock
+from quorate_broker.config.store_location import StoreLocation
+from quorate_broker.object_store.opening import open_store
+from quorate_broker.object_store.store import ObjectStore, StoreError
+
+POLL_S = 0.25
+_GENERATED_NAME = re.compile(r"backup-[0-9]{8}-[0-9]{6}-[0-9a-f]{4}")
+
+_T = TypeVar("_T")
+
+
+def create(session: Session, chosen: Namespace) -> None:
+    if chosen.keep and (chosen.no_wait or chosen.name):
+        raise CommandError("--keep cannot be combined with a name or with --no-wait")
+    name = chosen.name or f"backup-{_now():%Y%m%d-%H%M%S}-{secrets.token_hex(2)}"
+    path = _path(name)
+    if chosen.name and name in _names(_list_in_cluster(session)):
+        raise CommandError(f"the backup {name} exists already: choose another name, or delete it")
+    backup = session.admin.call("PUT", f"{path}?full=true" if chosen.full else path)
+    if chosen.no_wait:
+        output.show(chosen, backup, [f"Started backup {name}."])
+        return
+    with output.progress() as report:
+        while backup["state"] == "running":
+            report(backup["error"] or f"uploaded {output.size(backup['uploaded_bytes'])}")
+            time.sleep(POLL_S)
+            backup = session.admin.call("GET", path)
+    if backup["state"] != "completed":
+        raise CommandError(f"the backup {name} has failed: {backup['error']}")
+    size, uploaded = output.size(backup["size_bytes"]), output.size(backup["uploaded_bytes"])
+    output.show(chosen, backup, [f"Created backup {name}: {size}, of which {uploaded} are new."])
+    if chosen.keep:
+        _delete_older(session, backup, chosen.keep - 1)
+
+
+def _delete_older(session: Session, new: Json, keep: int) -> None:
+    others = [
+        one["name"]
+        for one in reversed(_list_in_cluster(session)["backups"])
+        if one["cluster_id"] == new["cluster_id"] and one["name"] != new["name"]
+    ]
+    for name in list(filter(_GENERATED_NAME.fullmatch, others))[keep:]:
+        output.note(_describe_deletion(name, session.admin.call("DELETE", _path(name))))
+
+
+def list_all(session: Session, chosen: Namespace) -> None:
+    found = _list(session, chosen)
+    rows = [
+        {
+            "name": one["name"],
+            "time": one["cut_at"],
+            "age": _format_age(_age_s(one)),
+            "topics": one["topics"],
+            "size": output.size(one["size_bytes"]),
+            "new": output.size(one["uploaded_bytes"]),
+            "cluster_id": one["cluster_id"],
+        }
+        for one in found["backups"]
+    ]
+    output.show(chosen, found, output.table(rows, f"There are no backups in {found['store']}."))
+    output.note(*(f"Backup {name} is unreadable: {why}" for name, why in found["unreadable"].items()))
+    if chosen.max_age is not None:
+        own = "" if chosen.store else session.admin.health()["cluster_id"]
+        ages = [_age_s(one) for one in found["backups"] if own in ("", one["cluster_id"])]
+        if not ages:
+            raise CommandError("there is no backup: take one with `quorate backup create`")
+        if min(ages) * 1000 > chosen.max_age:
+            raise CommandError(f"the newest backup is {_format_age(min(ages))} old")
+
+
+def verify(session: Session, chosen: Namespace) -> None:
+    async def check(store: ObjectStore) -> tuple[formats.Manifest, dict[str, str]]:
+        manifest = await _find(store, chosen)
+        total = output.size(manifest.size_bytes)
+        with output.progress() as report:
+            return manifest, await catalog.verify(
+                store, manifest, lambda done: report(f"checked {output.size(done)} of {total}")
+            )
+
+    manifest, problems = _in_store(chosen, check)
+    intact = f"Backup {manifest.name} is intact ({output.size(manifest.size_bytes)})."
+    output.show(chosen, {"name": manifest.name, "damaged": problems}, [] if problems else [intact])
+    if problems:
+        output.note(*problems.values())
+        raise CommandError(
+            f"the backup {manifest.name} is damaged, and other backups may share these objects: "
+            "take a new backup with `quorate backup create --full`"
+        )
+
+
+async def _find(store: ObjectStore, chosen: Namespace) -> formats.Manifest:
+    if chosen.name:
+        manifest = await reading.read_manifest(store, _checked(chosen.name))
+    else:
+        listing = await reading.list_manifests(store)
+        for error in listing.unreadable.values():
+            raise CommandError(f"{error}; it may be the newest backup, so give a backup's name")
+        manifest = formats.newest(listing.manifests)
+    if manifest is None:
+        raise CommandError(f"{chosen.store} has no backup {chosen.name or 'at all'}")
+    return manifest
+
+
+def delete(session: Session, chosen: Namespace) -> None:
+    name, found = _checked(chosen.name), _list(session, chosen)
+    if name not in _names(found):
+        raise CommandError(f"{found['store']} has no backup {name}: see `quorate backup list`")
+    output.confirm(chosen, f"Delete backup {name} from {found['store']} permanently?")
+    if chosen.store:
+        source = random.SystemRandom()
+        done = dataclasses.asdict(_in_store(chosen, lambda one: catalog.delete(one, name, source)))
+    else:
+        done = session.admin.call("DELETE", _path(name))
+    output.show(chosen, done, [_describe_deletion(name, done)])
+
+
+def _describe_deletion(name: str, done: Json) -> str:
+    if done["warning"]:
+        return f"Deleted backup {name}, but {done['warning']}."
+    return f"Deleted backup {name}, which freed {output.size(done['removed_bytes'])}."
+
+
+def _list(session: Session, chosen: Namespace) -> Json:
+    if chosen.store:
+        return {**stored_backups.describe(chosen.store, _in_store(chosen, reading.list_manifests))}
+    return _list_in_cluster(session)
+
+
+def _list_in_cluster(session: Session) -> Json:
+    found: Json = session.admin.call("GET", "/v1/backups")
+    return found
+
+
+def _names(found: Json) -> set[str]:
+    return {*found["unreadable"], *(one["name"] for one in found["backups"])}
+
+
+def _in_store(chosen: Namespace, use: Callable[[ObjectStore], Awaitable[_T]]) -> _T:
+    location = StoreLocation(
+        url=chosen.store if "://" in chosen.store else os.path.abspath(chosen.store),
+        endpoint=chosen.endpoint or "",
+        region=chosen.region or "",
+        account=chosen.account or "",
+        credentials_source=chosen.credentials_source or ("files" if chosen.credentials_dir else ""),
+        credentials_dir=chosen.credentials_dir or "",
+        ca_file=chosen.store_cacert or "",
+        timeout_ms=chosen.timeout * 1000,
+    )
+    for name, problem in location.problems().items():
+        raise CommandError(f"--{'store' if name == 'url' else name.replace('.', '-')} {problem}")
+    if location.scheme == "file" and not os.path.isdir(location.path):
+        raise CommandError(f"the directory {location.path} does not exist: check --store")
+
+    async def run() -> _T:
+        return await use(open_store(location, random.SystemRandom()))
+
+    try:
+        return asyncio.run(run())
+    except (StoreError, formats.BackupError) as error:
+        raise CommandError(str(error)) from None
+
+
+def _checked(name: str) -> str:
+    if not formats.NAME.fullmatch(name):
+        raise CommandError(f"{name!r} is not a valid name: use {formats.NAME_RULE}")
+    return name
+
+
+def _path(name: str) -> str:
+    return f"/v1/backups/{_checked(name)}"
+
+
+def _now() -> datetime.datetime:
+    return datetime.datetime.fromtimestamp(SystemClock().wall_ms() / 1000, datetime.UTC)
+
+
+def _age_s(backup: Json) -> float:
+    return max(0, (_now() - datetime.datetime.fromisoformat(backup["cut_at"])).total_seconds())
+
+
+def _format_age(seconds: float) -> str:
+    for unit, length in (("d", 86_400), ("h", 3_600), ("m", 60)):
+        if seconds >= 2 * length:
+            return f"{int(seconds // length)}{unit}"
+    return f"{int(seconds)}s"
