@@ -235,6 +235,19 @@ def test_a_search_stops_at_its_limit_and_can_be_continued(cluster: Cluster, shop
     assert len(row["value"]["base64"]) < 90_000
 
 
+def test_backups_are_listed_for_users_who_may_describe_the_cluster(
+    page: Page, cluster: Cluster
+) -> None:
+    url = f"{cluster.url(1)}/v1/backups/nightly"
+    eventually(lambda: httpx.put(url, timeout=60).json().get("state") == "completed", "a backup")
+    visit(page, "backups")
+    expect(cells(page, 1)).to_have_text(["nightly"])
+    expect(cells(page, 3)).to_have_text(["This cluster"])
+    expect(page.locator("main dd").first).to_contain_text("ago")
+    refused = httpx.get(f"{cluster.url(1)}/ui/api/views/backups", auth=READER, timeout=60)
+    assert refused.status_code == 403
+
+
 def test_transactions_are_marked_and_listed_while_open(page: Page, shop: Shop) -> None:
     producer = confluent_kafka.Producer(shop.config | {"transactional.id": MARKUP})
     producer.init_transactions(60)

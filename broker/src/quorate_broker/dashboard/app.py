@@ -35,6 +35,7 @@ from quorate_broker.dashboard.entry import PREFIX
 from quorate_broker.dashboard.survey import INTERVAL_S, Survey
 from quorate_broker.dashboard.user import User
 from quorate_broker.dashboard.views import (
+    backups,
     cluster,
     groups,
     processors,
@@ -86,6 +87,7 @@ VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "quotas": security.list_quotas,
     "transactions": transactions.list_open,
     "processors": processors.list_all,
+    "backups": backups.list_backups,
 }
 SURVEYED_LISTS = ("topics", "groups")
 """The views that are built only once for each survey, because they cover the whole cluster."""

@@ -13,7 +13,10 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Generic, NamedTuple, TypeVar
 
+from starlette.exceptions import HTTPException
+
 from quorate_broker.admin import processors
+from quorate_broker.admin.stored_backups import BackupList, StoredBackups
 from quorate_broker.dashboard import answers, questions
 from quorate_broker.dashboard.backend import Backend
 from quorate_broker.dashboard.pacing import paced
@@ -27,6 +30,8 @@ COUNTERS_TIMEOUT_MS = 700
 """This timeout is short, so that waiting for a frozen broker does not delay showing its failure."""
 TIMEOUT_MS = 3_000
 INTERVAL_S = 2.0
+BACKUPS_INTERVAL_S = 10.0
+"""Cloud providers charge for each listing."""
 ITEMS_PER_S = 1_000
 """Each further thousand partitions or committed offsets adds a second between two surveys."""
 MAX_SAMPLES = 90
@@ -93,6 +98,9 @@ class Survey:
         self.events = Shared(self._collect_events)
         self.contents = Shared(self._collect_contents)
         self.processors = Shared(lambda: processors.describe(backend.view))
+        self._stored_backups = StoredBackups(backend.view)
+        self.backups = Shared(self._collect_backups)
+        self.backups.max_age_s = BACKUPS_INTERVAL_S
         self.samples: deque[Sample] = deque(maxlen=MAX_SAMPLES)
         self.admin_ports: dict[int, int] = {}
         """The last known port of each broker's dashboard."""
@@ -123,6 +131,13 @@ class Survey:
             for node_id in self.reachable:
                 tasks.create_task(ask(node_id))
         return found
+
+    async def _collect_backups(self) -> BackupList | str:
+        """Return the backups, or the reason why they cannot be listed."""
+        try:
+            return await self._stored_backups.list_all()
+        except HTTPException as error:
+            return error.detail
 
     async def _collect_counters(self) -> dict[int, Counters]:
         loop = asyncio.get_running_loop()

@@ -5,6 +5,7 @@ import { h, render } from "./dom.js";
 import { sentence } from "./format.js";
 import { header, lostBroker, signInForm } from "./frame.js";
 import * as route from "./route.js";
+import { backups } from "./views/backups.js";
 import { cluster } from "./views/cluster.js";
 import { group, groups } from "./views/groups.js";
 import { processors } from "./views/processors.js";
@@ -31,6 +32,7 @@ const VIEWS = {
   quotas,
   transactions,
   processors,
+  backups,
 };
 const RETRY_MS = 2000;
 const PERMANENT = [400, 403];
