@@ -87,7 +87,7 @@ generate: setup ## Write what is generated: crds/, the schema of a chart, deploy
 	@.venv/bin/python -m quorate_testbed.release.version
 	@testbed/setup
 	@.venv/bin/python -m quorate_operator.model.crds \
-		$(foreach kind,brokerclusters brokertopics brokerusers,crds/quorate.dev_$(kind).yaml \
+		$(foreach kind,brokerclusters brokertopics brokerusers brokerbackups,crds/quorate.dev_$(kind).yaml \
 		charts/quorate-crds/files/quorate.dev_$(kind).yaml)
 	@.venv/bin/python -m quorate_operator.model.values_schema charts/quorate-cluster/values.schema.json
 	@cp broker/src/quorate_broker/cli/shared.py operator/src/quorate_operator/cli/shared.py

@@ -4,5 +4,6 @@ resources:
   - quorate.dev_brokerclusters.yaml
   - quorate.dev_brokertopics.yaml
   - quorate.dev_brokerusers.yaml
+  - quorate.dev_brokerbackups.yaml
   - quorate-view.yaml
   - quorate-edit.yaml

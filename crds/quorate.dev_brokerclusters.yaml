@@ -64,6 +64,10 @@ spec:
       type: string
       jsonPath: .status.operator
       priority: 1
+    - name: LastBackup
+      type: date
+      jsonPath: .status.backup.lastBackupTime
+      priority: 1
     subresources:
       status: {}
       scale:
@@ -823,6 +827,209 @@ spec:
                 - message: 'storage.volumeAttributesClass has no effect with ephemeral storage: remove
                     it'
                   rule: '!has(self.type) || self.type != ''ephemeral'' || !has(self.volumeAttributesClass)'
+              objectStore:
+                description: Object store for backups. A change restarts the brokers one at a time.
+                type: object
+                properties:
+                  url:
+                    description: 'Location of the store: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`,
+                      or the path of a shared volume that `template` mounts in all brokers. The bucket
+                      must exist.'
+                    type: string
+                    maxLength: 400
+                    pattern: ^((s3|gs|az)://[a-z0-9][a-z0-9._-]*|/[A-Za-z0-9_=-][A-Za-z0-9_.=-]*)(/[A-Za-z0-9_=-][A-Za-z0-9_.=-]*)*/?$
+                  endpoint:
+                    description: URL of the store's server. Defaults to the cloud provider's endpoint.
+                    type: string
+                    maxLength: 400
+                    pattern: ^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9_./-]*)?$
+                  region:
+                    description: Region of the S3 bucket. Defaults to us-east-1.
+                    type: string
+                    maxLength: 63
+                    pattern: ^[A-Za-z0-9_-]+$
+                  account:
+                    description: Name of the Azure storage account.
+                    type: string
+                    maxLength: 63
+                    pattern: ^[A-Za-z0-9_-]+$
+                  credentials:
+                    description: Credentials for the store. Required unless the store is a directory.
+                    type: object
+                    properties:
+                      source:
+                        description: 'Where the credentials come from. `Secret`: keys in the Secret `secretName`.
+                          `WorkloadIdentity`: the cloud''s token or metadata service, for the ServiceAccount
+                          of the pods.'
+                        type: string
+                        enum:
+                        - Secret
+                        - WorkloadIdentity
+                      secretName:
+                        description: Name of a Secret in the same namespace. Its keys are AWS_ACCESS_KEY_ID
+                          and AWS_SECRET_ACCESS_KEY for S3, GOOGLE_SERVICE_ACCOUNT_KEY for Google Cloud
+                          Storage, and AZURE_STORAGE_ACCOUNT_KEY or AZURE_STORAGE_SAS_TOKEN for Azure.
+                          Changes to the Secret apply without a restart.
+                        type: string
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    required:
+                    - source
+                    x-kubernetes-validations:
+                    - message: 'secretName is required with source: Secret, and is not allowed with source:
+                        WorkloadIdentity'
+                      rule: has(self.secretName) == (self.source == 'Secret')
+                  caSecretName:
+                    description: Name of a Secret whose key `ca.crt` has additional CAs for the endpoint.
+                    type: string
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                required:
+                - url
+                x-kubernetes-validations:
+                - message: 'a bucket requires credentials: set credentials.source to Secret or WorkloadIdentity'
+                  rule: self.url.startsWith('/') || has(self.credentials)
+                - message: 'an Azure container requires the name of its storage account: set account'
+                  rule: '!self.url.startsWith(''az://'') || has(self.account)'
+              backup:
+                description: Scheduled backups to `objectStore`. The first backup starts immediately.
+                type: object
+                properties:
+                  schedule:
+                    description: Cron expression with five fields, in UTC, for example `0 3 * * *`; or
+                      one of @hourly, @daily, @weekly, @monthly. Missed times result in a single backup.
+                    type: string
+                    maxLength: 128
+                    pattern: ^(@hourly|@daily|@weekly|@monthly|[-0-9A-Za-z*,/]+( +[-0-9A-Za-z*,/]+){4})$
+                  suspend:
+                    description: Whether the schedule and the retention are suspended. Defaults to false.
+                    type: boolean
+                  retention:
+                    description: Which scheduled backups stay in the store. A backup stays if either field
+                      covers it. Without `retention`, no backup is deleted. Retention never deletes backups
+                      that you have requested, or those of other clusters.
+                    type: object
+                    properties:
+                      keepLast:
+                        description: Number of the newest completed backups to keep.
+                        type: integer
+                        format: int64
+                        minimum: 1
+                        maximum: 1000
+                      keepFor:
+                        description: How long to keep every backup, for example 30d.
+                        type: string
+                        maxLength: 7
+                        pattern: ^[1-9][0-9]{0,5}(s|m|h|d)$
+                    required:
+                    - keepLast
+                required:
+                - schedule
+              bootstrap:
+                description: Initial contents of a new cluster. Cannot be added to an existing cluster.
+                type: object
+                properties:
+                  recovery:
+                    description: Creates the cluster from a backup. By default, the newest backup in the
+                      store is restored.
+                    type: object
+                    properties:
+                      objectStore:
+                        description: Store that has the backup. Defaults to `spec.objectStore`.
+                        type: object
+                        properties:
+                          url:
+                            description: 'Location of the store: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`,
+                              `az://CONTAINER/PREFIX`, or the path of a shared volume that `template`
+                              mounts in all brokers. The bucket must exist.'
+                            type: string
+                            maxLength: 400
+                            pattern: ^((s3|gs|az)://[a-z0-9][a-z0-9._-]*|/[A-Za-z0-9_=-][A-Za-z0-9_.=-]*)(/[A-Za-z0-9_=-][A-Za-z0-9_.=-]*)*/?$
+                          endpoint:
+                            description: URL of the store's server. Defaults to the cloud provider's endpoint.
+                            type: string
+                            maxLength: 400
+                            pattern: ^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9_./-]*)?$
+                          region:
+                            description: Region of the S3 bucket. Defaults to us-east-1.
+                            type: string
+                            maxLength: 63
+                            pattern: ^[A-Za-z0-9_-]+$
+                          account:
+                            description: Name of the Azure storage account.
+                            type: string
+                            maxLength: 63
+                            pattern: ^[A-Za-z0-9_-]+$
+                          credentials:
+                            description: Credentials for the store. Required unless the store is a directory.
+                            type: object
+                            properties:
+                              source:
+                                description: 'Where the credentials come from. `Secret`: keys in the Secret
+                                  `secretName`. `WorkloadIdentity`: the cloud''s token or metadata service,
+                                  for the ServiceAccount of the pods.'
+                                type: string
+                                enum:
+                                - Secret
+                                - WorkloadIdentity
+                              secretName:
+                                description: Name of a Secret in the same namespace. Its keys are AWS_ACCESS_KEY_ID
+                                  and AWS_SECRET_ACCESS_KEY for S3, GOOGLE_SERVICE_ACCOUNT_KEY for Google
+                                  Cloud Storage, and AZURE_STORAGE_ACCOUNT_KEY or AZURE_STORAGE_SAS_TOKEN
+                                  for Azure. Changes to the Secret apply without a restart.
+                                type: string
+                                maxLength: 253
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            required:
+                            - source
+                            x-kubernetes-validations:
+                            - message: 'secretName is required with source: Secret, and is not allowed
+                                with source: WorkloadIdentity'
+                              rule: has(self.secretName) == (self.source == 'Secret')
+                          caSecretName:
+                            description: Name of a Secret whose key `ca.crt` has additional CAs for the
+                              endpoint.
+                            type: string
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        required:
+                        - url
+                        x-kubernetes-validations:
+                        - message: 'a bucket requires credentials: set credentials.source to Secret or
+                            WorkloadIdentity'
+                          rule: self.url.startsWith('/') || has(self.credentials)
+                        - message: 'an Azure container requires the name of its storage account: set account'
+                          rule: '!self.url.startsWith(''az://'') || has(self.account)'
+                      backup:
+                        description: 'Name of the backup in the store: the `status.backupName` of a BrokerBackup.'
+                        type: string
+                        maxLength: 190
+                        pattern: ^[A-Za-z0-9][A-Za-z0-9_.-]*$
+                      before:
+                        description: Restore the newest backup before this time, such as 2026-01-31T08:00:00Z.
+                        type: string
+                        format: date-time
+                        maxLength: 40
+                      clusterId:
+                        description: Consider only the backups of the cluster with this ID.
+                        type: string
+                        maxLength: 63
+                        pattern: ^[A-Za-z0-9_-]+$
+                      topics:
+                        description: Names of the topics to restore. Defaults to all topics.
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 249
+                          pattern: ^[a-zA-Z0-9._-]+$
+                        maxItems: 1000
+                        x-kubernetes-list-type: set
+                    x-kubernetes-validations:
+                    - message: 'backup cannot be combined with before or clusterId: remove one of the
+                        fields'
+                      rule: '!has(self.backup) || !(has(self.before) || has(self.clusterId))'
+                required:
+                - recovery
               listeners:
                 description: Listeners on which every broker serves the Kafka protocol. At least one must
                   be of type internal.
@@ -2022,6 +2229,13 @@ spec:
                 TLS could not connect to each other during the rolling restart. To serve plaintext clients,
                 add a listener without TLS, and set tls.httpProxy: Optional'
               rule: (has(self.tls) && self.tls.enabled) || !(has(oldSelf.tls) && oldSelf.tls.enabled)
+            - message: 'backup requires a place for the backups: set objectStore'
+              rule: '!has(self.backup) || has(self.objectStore)'
+            - message: 'bootstrap.recovery requires the store of the backup: set objectStore or bootstrap.recovery.objectStore'
+              rule: '!has(self.bootstrap) || has(self.objectStore) || has(self.bootstrap.recovery.objectStore)'
+            - message: 'bootstrap cannot be added to an existing cluster: restore the backup into a new
+                BrokerCluster'
+              rule: '!has(self.bootstrap) || has(oldSelf.bootstrap)'
           status:
             description: Most recently observed status of the cluster.
             type: object
@@ -2424,6 +2638,70 @@ spec:
                     type: string
                     maxLength: 32
                     pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
+              backup:
+                description: Backups of this cluster. Set only if the cluster has an object store.
+                type: object
+                properties:
+                  lastBackup:
+                    description: Name of the newest completed backup in the store.
+                    type: string
+                    maxLength: 253
+                    minLength: 1
+                  lastBackupTime:
+                    description: Moment that the newest completed backup restores.
+                    type: string
+                    format: date-time
+                    maxLength: 40
+                  stored:
+                    description: Number of backups in the store.
+                    type: integer
+                    format: int64
+                  lastScheduleTime:
+                    description: Last time that the schedule created a BrokerBackup.
+                    type: string
+                    format: date-time
+                    maxLength: 40
+                  nextScheduleTime:
+                    description: Next time of the schedule.
+                    type: string
+                    format: date-time
+                    maxLength: 40
+                  problem:
+                    description: Why the store cannot be used, or why the last backup failed.
+                    type: string
+                    maxLength: 1024
+              recovery:
+                description: Progress of `spec.bootstrap.recovery`.
+                type: object
+                properties:
+                  state:
+                    description: 'State of the restore. One of Restoring, Completed, Skipped. `Skipped`:
+                      the volumes already contained a cluster.'
+                    type: string
+                    enum:
+                    - Restoring
+                    - Completed
+                    - Skipped
+                  backup:
+                    description: Name of the chosen backup.
+                    type: string
+                    maxLength: 253
+                    minLength: 1
+                  backupTime:
+                    description: Moment that the backup restores.
+                    type: string
+                    format: date-time
+                    maxLength: 40
+                  percent:
+                    description: Percentage of the records that is downloaded.
+                    type: integer
+                    format: int64
+                  problem:
+                    description: Why a broker cannot continue. The broker keeps retrying.
+                    type: string
+                    maxLength: 1024
+                required:
+                - state
               blockedBy:
                 description: Reasons why operations are waiting.
                 type: array

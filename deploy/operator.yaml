@@ -67,6 +67,14 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [brokertopics/status, brokerusers/status]
     verbs: [patch]
+  # Backups. Create and delete: those of a schedule. Deleting the resource deletes no stored backup.
+  - apiGroups: [quorate.dev]
+    resources: [brokerbackups]
+    verbs: [list, watch, create, delete]
+  # The progress and the result of a backup.
+  - apiGroups: [quorate.dev]
+    resources: [brokerbackups/status]
+    verbs: [patch]
   # The objects that a cluster is made of: compared, made and changed by server-side apply (create is what
   # an apply of a new object needs). Never deleted: they go with their BrokerCluster, by owner references.
   - apiGroups: [""]

@@ -3,6 +3,23 @@ rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_operator_backup_age_seconds{broker_cluster="shop/daily"}', values: 86400+60x120}
+      - {series: 'quorate_operator_backup_overdue_seconds{broker_cluster="shop/daily"}', values: 0+60x120}
+      - {series: 'quorate_operator_backup_age_seconds{broker_cluster="shop/weekly"}', values: 86400+60x120}
+      - {series: 'quorate_operator_backup_overdue_seconds{broker_cluster="shop/weekly"}', values: 0x120}
+    alert_rule_test:
+      - {eval_time: 70m, alertname: QuorateBackupOverdue}
+      - eval_time: 120m
+        alertname: QuorateBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, broker_cluster: shop/daily}
+            exp_annotations:
+              summary: shop/daily has had no successful backup for 1d 2h 0m 0s
+              description: >-
+                A scheduled backup is more than an hour late. See status.backup of the BrokerCluster, and
+                kubectl get brokerbackups -A
   - name: nothing fires while all is well, for a standby operator, or for what people asked to wait
     interval: 1m
     input_series:

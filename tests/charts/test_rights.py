@@ -133,7 +133,9 @@ def used_seldom() -> set[Right]:
     applied = {(kube.KINDS[kind][1], verb) for kind in optional for verb in ("create", "patch")}
     lost = {("nodes", "list"), ("persistentvolumes", "get")}  # `test_holders.py`: is a disk lost?
     declared = {
-        (name, "patch") for plural in watch_events.DECLARED for name in (plural, f"{plural}/status")
+        *((f"{plural}/status", "patch") for plural in watch_events.DECLARED),
+        *((plural, "patch") for plural in (model.TOPIC_PLURAL, model.USER_PLURAL)),
+        *((model.BACKUP_PLURAL, verb) for verb in ("create", "delete")),  # `test_backups.py`
     }
     refused = {("events", "list")}  # where Kubernetes refuses pods
     hosts = {("routes/custom-host", verb) for verb in ("create", "update")}  # OpenShift asks for it
@@ -174,7 +176,7 @@ def test_only_listed_kinds_can_be_deleted():
         for resource, verb in granted(role)
         if verb == "delete"
     } == {"pods", "persistentvolumeclaims", "statefulsets", "controllerrevisions"} | {
-        kube.KINDS[one][1] for one in REMOVABLE
+        kube.KINDS[one][1] for one in (*REMOVABLE, model.BACKUP_KIND)
     }
 
 

@@ -9,6 +9,7 @@ from quorate_testbed.product import BrokerCluster, Json, Operator
 UP_S = 180
 COLUMNS = (
     "NAME READY REASON STATE BROKERS UPDATED LEADER VERSION AGE FLANKING EPOCH CLUSTERID LISTENERS"
+    " OPERATOR LASTBACKUP"
 )
 
 
@@ -74,7 +75,7 @@ def test_what_kubectl_get_shows_is_what_the_status_says(three: BrokerCluster) ->
     head, line = three.kubectl("get", "bc", three.name, "--output=wide").splitlines()
     assert head.split() == COLUMNS.split()
     status = three.status()
-    shown = dict(zip(head.split(), line.split(), strict=True))
+    shown = dict(zip(head.split()[:-1], line.split(), strict=True))  # it has no backup
     del shown["AGE"]
     assert shown == {
         "NAME": three.name,
@@ -89,4 +90,5 @@ def test_what_kubectl_get_shows_is_what_the_status_says(three: BrokerCluster) ->
         "EPOCH": str(status["leader"]["epoch"]),
         "CLUSTERID": status["clusterId"],
         "LISTENERS": status["listeners"][0]["bootstrapServers"],
+        "OPERATOR": status["operator"],
     }

@@ -1,4 +1,4 @@
-# Part of the roles `view`, `edit` and `admin`, by its labels: who may look into a namespace may see its clusters, topics and users.
+# Part of the roles `view`, `edit` and `admin`, by its labels: who may look into a namespace may see its clusters, topics, users and backups.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -19,4 +19,6 @@ rules:
       - brokertopics/status
       - brokerusers
       - brokerusers/status
+      - brokerbackups
+      - brokerbackups/status
     verbs: [get, list, watch]

@@ -161,6 +161,17 @@ groups:
           summary: '{{ $labels.reason }} has blocked changes to {{ $value }} clusters for half an hour'
           description: >-
             Find the clusters with kubectl get brokerclusters -A. To see what to do, run kubectl quorate explain NAME.
+      - alert: QuorateBackupOverdue
+        expr: >-
+          max by (broker_cluster) (quorate_operator_backup_age_seconds)
+          and max by (broker_cluster) (quorate_operator_backup_overdue_seconds) > 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.broker_cluster }} has had no successful backup for {{ $value | humanizeDuration }}'
+          description: >-
+            A scheduled backup is more than an hour late. See status.backup of the BrokerCluster, and
+            kubectl get brokerbackups -A
       - alert: QuorateReconcileFails
         expr: sum by (namespace) (increase(quorate_operator_reconciles_total{result="failed"}[15m])) > 3
         for: 15m

@@ -62,3 +62,4 @@ data:
     return report("Progressing", "Ready")
   resource.customizations.health.quorate.dev_BrokerTopic: *health
   resource.customizations.health.quorate.dev_BrokerUser: *health
+  resource.customizations.health.quorate.dev_BrokerBackup: *health

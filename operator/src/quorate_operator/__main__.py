@@ -37,6 +37,7 @@ from quorate_operator.clients.kube import Kube, KubeError
 from quorate_operator.clock import Clock, SystemClock
 from quorate_operator.metrics import ACTIVE
 from quorate_operator.runtime import health
+from quorate_operator.runtime.backups import PassesWithBackups
 from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.cluster.certificates import RANDOMNESS
 from quorate_operator.runtime.cluster.reconcile import Reconciler
@@ -187,7 +188,8 @@ async def _run_as_active(
         passes = PassesWithDeclared(reconciler, kinds, health_monitor, clock)
         claims = Claims(passes, kube, leases.name, clock, budget)
         health_monitor.describe = claims.describe
-        workers = Workers(group, claims, brokers, clock)
+        with_backups = PassesWithBackups(claims, kube, admin, health_monitor, clock)
+        workers = Workers(group, with_backups, brokers, clock)
         workers.namespaces = settings.namespaces
         listed = asyncio.Event()
         resync = group.create_task(

@@ -11,6 +11,8 @@ import datetime
 from collections.abc import Mapping
 from typing import Any, Final, Generic, Literal, TypeVar
 
+from quorate_operator.model.backup import BrokerBackupSpec, BrokerBackupStatus
+from quorate_operator.model.backup_reports import RestoreProgress
 from quorate_operator.model.base import Model
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.status import DeclaredStatus
@@ -400,8 +402,7 @@ class Secret:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Declared(Generic[SpecT, StatusT]):
-    """A resource that refers to its cluster by `spec.clusterRef`: a `BrokerTopic` or a
-    `BrokerUser`."""
+    """A resource that refers to its cluster by `spec.clusterRef`, such as a `BrokerTopic`."""
 
     namespace: str
     name: str
@@ -444,6 +445,17 @@ class DeclaredTopic(Declared[BrokerTopicSpec, BrokerTopicStatus]):
     @property
     def is_managed(self) -> bool:
         return self.status.topic_id is not None
+
+
+class DeclaredBackup(Declared[BrokerBackupSpec, BrokerBackupStatus]):
+    """A `BrokerBackup` that belongs to the cluster."""
+
+    __slots__ = ()
+
+    @property
+    def declares(self) -> str:
+        """The name in the store, which outlives the resource and may be shared by clusters."""
+        return f"{self.name[:180]}-{self.uid[-8:]}"
 
 
 ESCAPED_PLUS: Final = "\\+"
@@ -557,6 +569,8 @@ class Observed:
     security: Mapping[str, SecurityStatus] | None = None
     """The security status of each responding broker, by pod. The value is None unless a planning
     step needs the status (`plan/network/peer_tls.py`)."""
+    restores: Mapping[str, RestoreProgress] = dataclasses.field(default_factory=dict)
+    """The progress of each responding broker by pod, while a backup is being restored."""
     unseen: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The kinds that could not be listed in this pass, with the API server's error messages."""
     is_outage: bool = False

@@ -1,5 +1,5 @@
-"""The operator's metrics. Each label has a fixed set of values. docs/reference/metrics.md lists all
-metrics."""
+"""The operator's metrics. Each label except `broker_cluster` has a fixed set of values.
+docs/reference/metrics.md lists all metrics."""
 
 from __future__ import annotations
 
@@ -62,6 +62,17 @@ UNSEEN_NAMESPACES: Final = Gauge(
     "quorate_operator_unseen_namespaces",
     "Number of watched namespaces whose resources the operator cannot list",
 )
+BACKUP_AGE: Final = Gauge(
+    "quorate_operator_backup_age_seconds",
+    "Age of the newest completed backup, or of the cluster if it has no backup",
+    ["broker_cluster"],
+)
+BACKUP_OVERDUE: Final = Gauge(
+    "quorate_operator_backup_overdue_seconds",
+    "How long a scheduled backup has been due without one completing",
+    ["broker_cluster"],
+)
+"""The label `broker_cluster` is the namespace and name of a cluster that has an object store."""
 BROKER_ANSWERS: Final = Counter(
     "quorate_operator_broker_answers_total", "Watch requests to brokers, by result", ["result"]
 )

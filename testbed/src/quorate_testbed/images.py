@@ -78,6 +78,7 @@ IMAGES = {
         Image("operator", "testbed/operator/Dockerfile", "quorate-operator", "quorate_operator"),
         Image("client", "testbed/client/Dockerfile", "quorate-testbed", ""),
         Image("gateway", "testbed/gateway/Dockerfile", "", "", program="traefik"),
+        Image("s3", "testbed/s3/Dockerfile", "", "", program="weed"),
     )
 }
 EVERY = tuple(name for name, image in IMAGES.items() if not image.program)

@@ -30,7 +30,10 @@ COLLECTIONS = {
     **dict.fromkeys(("pod", "pods"), f"{_CORE}/pods"),
     "pvc": f"{_CORE}/persistentvolumeclaims",
     **{kind: f"{_CORE}/{kind}s" for kind in ("configmap", "secret", "service", "serviceaccount")},
-    **{kind: f"{_OURS}/{kind}s" for kind in ("brokercluster", "brokertopic", "brokeruser")},
+    **{
+        kind: f"{_OURS}/{kind}s"
+        for kind in ("brokercluster", "brokertopic", "brokeruser", "brokerbackup")
+    },
     "hpa": "/apis/autoscaling/v2/namespaces/{}/horizontalpodautoscalers",
 }
 """The API paths of the kinds that tests poll: these are read without starting kubectl."""

@@ -40,6 +40,8 @@ GUIDES = (
 """The guides in the order in which a newcomer needs them. The last one replaces the installation of
 the first."""
 ON_THEIR_OWN = {
+    "backups": "tests/broker/cli/test_backup.py",
+    "disaster-recovery": "tests/kube/test_backups.py",
     "command-line": "tests/broker/cli/test_with_brokers.py",
     "dashboard": "tests/broker/dashboard/test_in_browser.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",
@@ -49,7 +51,7 @@ ON_THEIR_OWN = {
     "test-applications": "tests/plugin/test_guide.py",
     "without-kubernetes": "tests/docs/test_without_kubernetes.py",
 }
-"""Guides that need no Kubernetes, each with the test that follows it."""
+"""Guides that need no Kubernetes or their own setup, each with the test that follows it."""
 _BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 

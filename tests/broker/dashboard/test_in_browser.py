@@ -244,8 +244,8 @@ def test_backups_are_listed_for_users_who_may_describe_the_cluster(
     expect(cells(page, 1)).to_have_text(["nightly"])
     expect(cells(page, 3)).to_have_text(["This cluster"])
     expect(page.locator("main dd").first).to_contain_text("ago")
-    refused = httpx.get(f"{cluster.url(1)}/ui/api/views/backups", auth=READER, timeout=60)
-    assert refused.status_code == 403
+    check_accessibility(page)
+    assert api(cluster, "views/backups", auth=READER).status_code == 403
 
 
 def test_transactions_are_marked_and_listed_while_open(page: Page, shop: Shop) -> None:

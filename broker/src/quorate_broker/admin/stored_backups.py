@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from quorate_broker.object_store.store import ObjectStore, StoredObject
 
 LIST_TIMEOUT_S = 9
-"""Shorter than the operator's timeout. A repeated request continues with the unread manifests."""
+"""The time limit of a listing, which is shorter than the operator's timeout. A repeated request
+continues with the manifests that have not been read yet."""
 
 
 class StoredBackup(TypedDict):

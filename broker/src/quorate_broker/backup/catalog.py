@@ -20,7 +20,7 @@ from quorate_broker.object_store.store import ObjectStore, StoredObject, StoreEr
 
 CONCURRENT_REQUESTS = 4
 _DATA_KEY = re.compile(rf"{formats.DATA}[^/]+/[^/]+/(contents|[^/]+\.batches)")
-"""Other objects do not belong to a backup, and are never deleted."""
+"""Matches the keys that backups write. Objects with other keys are never deleted."""
 
 _T = TypeVar("_T")
 
@@ -88,7 +88,7 @@ async def delete(store: ObjectStore, name: str, source: random.Random) -> Deleti
 
 
 async def _find_needed(store: ObjectStore) -> set[str]:
-    """Raises BackupError if it is unknown which objects one of the backups needs."""
+    """Return the keys that the stored backups need. Raises BackupError if one is unreadable."""
     listing = await reading.list_manifests(store)
     for key, problem in listing.unreadable.items():
         raise BackupError(f"{problem}; repair or delete the backup {name_of(key)}")

@@ -31,7 +31,7 @@ COUNTERS_TIMEOUT_MS = 700
 TIMEOUT_MS = 3_000
 INTERVAL_S = 2.0
 BACKUPS_INTERVAL_S = 10.0
-"""Cloud providers charge for each listing."""
+"""How long the list of backups is cached, because cloud providers charge for each listing."""
 ITEMS_PER_S = 1_000
 """Each further thousand partitions or committed offsets adds a second between two surveys."""
 MAX_SAMPLES = 90

@@ -90,6 +90,8 @@ def status(cluster: Json) -> Json:
         "nodes",
         "rollout",
         "storage",
+        "backup",
+        "recovery",
         "blockedBy",
     )
     return {
@@ -124,7 +126,17 @@ def status_table(cluster: Json, troubles: Mapping[str, str] | None = None) -> Re
         verdicts.add_row(
             kind, Text(one["status"], _colour(kind, one)), one["reason"], one["message"]
         )
-    return Group(overview_table(overview([cluster])), nodes, _listeners(reported), verdicts)
+    head = overview_table(overview([cluster]))
+    return Group(head, nodes, _listeners(reported), *_backups(reported), verdicts)
+
+
+def _backups(reported: Json) -> list[Table]:
+    if "backup" not in reported:
+        return []
+    found = _table("LAST BACKUP", "TIME", "NEXT", "PROBLEM")
+    fields = ("lastBackup", "lastBackupTime", "nextScheduleTime", "problem")
+    found.add_row(*(Text(reported["backup"].get(name, "-")) for name in fields))
+    return [found]
 
 
 def _listeners(reported: Json) -> Table:

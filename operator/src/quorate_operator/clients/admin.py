@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeVar
 
 import aiohttp
 
@@ -33,6 +33,10 @@ from quorate_operator.facts import (
     User,
     UserChange,
 )
+from quorate_operator.model.backup_reports import Backup, Deletion, RestoreProgress, StoreListing
+from quorate_operator.model.base import Model
+
+M = TypeVar("M", bound=Model)
 
 TIMEOUT_S: Final = 2.0
 ACTION_TIMEOUT_S: Final = 10.0
@@ -58,6 +62,10 @@ class Unsupported(AdminError):
     """The broker's version does not have the required Admin API endpoint."""
 
 
+class Busy(AdminError):
+    """Another backup, restore or deletion is using the object store."""
+
+
 class Admin(Protocol):
     """The Admin API calls of a reconcile pass, implemented by `HttpAdmin` and by test doubles."""
 
@@ -66,6 +74,9 @@ class Admin(Protocol):
 
     async def survey(self, host: str) -> Survey | None:
         """Returns the survey of the broker at `host`, or None if a request fails or times out."""
+
+    async def restore_progress(self, host: str) -> RestoreProgress | None:
+        """Returns how much of a backup the broker has restored, or None without a response."""
 
     async def transfer(self, host: str, to: int) -> None:
         """Makes broker `to` the cluster leader (Kafka's controller). Raises AdminError."""
@@ -214,6 +225,25 @@ class HttpAdmin:
             await asyncio.sleep(0)
         return await self._change(host, "users", {"users": several})
 
+    async def restore_progress(self, host: str) -> RestoreProgress | None:
+        try:
+            return RestoreProgress.model_validate(await self._get(host, "/v1/restore"))
+        except (AdminError, OSError, aiohttp.ClientError, ValueError):
+            return None
+
+    async def backups(self, host: str) -> StoreListing:
+        return _parse(StoreListing, *await self._send("GET", host, "/v1/backups"))
+
+    async def ensure_backup(self, host: str, name: str, *, full: bool) -> Backup:
+        path = f"/v1/backups/{name}"
+        status, body = await self._send("GET", host, path)
+        if status == 404:  # a PUT alone would restart a backup that has failed
+            status, body = await self._send("PUT", host, f"{path}?full=true" if full else path)
+        return _parse(Backup, status, body)
+
+    async def delete_backup(self, host: str, name: str) -> Deletion:
+        return _parse(Deletion, *await self._send("DELETE", host, f"/v1/backups/{name}"))
+
     async def _list(self, host: str, what: str) -> list[Json]:
         """Lists all topics or all users of the cluster."""
         status, found = await self._send("GET", host, f"/v1/{what}")
@@ -266,6 +296,15 @@ class HttpAdmin:
                 return response.status, await read_limited(response.content, LIMIT)
         except (OSError, TimeoutError, aiohttp.ClientError) as error:
             raise AdminError(f"no answer from {host}: {error!r}") from error
+
+
+def _parse(kind: type[M], status: int, body: bytes) -> M:
+    if status >= 300:
+        raise (Busy if status == 409 else AdminError)(_message(status, body))
+    try:
+        return kind.model_validate_json(body)
+    except ValueError as error:
+        raise AdminError(f"invalid response from the Admin API: {error}") from error
 
 
 def _change_error(found: Json) -> ChangeError:

@@ -16,7 +16,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from quorate_operator.manifests import listeners, security
+from quorate_operator.manifests import listeners, object_stores, security
 from quorate_operator.model import ADMIN_PORT, METRICS_PORT, PROXY_PORT, RPC_PORT
 from quorate_operator.model.cluster import BrokerClusterSpec, Logging
 from quorate_operator.model.security import is_node_setting
@@ -67,6 +67,7 @@ def brokers(
         **_hosts(spec),
         **_logging(spec),
         **security.broker_settings(spec, rpc_ssl_mode),
+        **object_stores.broker_settings(spec),
     }
     lines = [*_lines(_merge_settings(ours, _user_settings(spec, ("",))))]
     for listener in spec.listeners:

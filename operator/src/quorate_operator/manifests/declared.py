@@ -1,4 +1,4 @@
-"""Parses `BrokerTopic` and `BrokerUser` resources from the API server into data classes.
+"""Parses `BrokerTopic`, `BrokerUser` and `BrokerBackup` resources into data classes.
 
 This module does no I/O.
 """
@@ -9,7 +9,8 @@ from typing import Final, TypeVar
 
 import pydantic
 
-from quorate_operator.facts import DeclaredTopic, DeclaredUser, Json, StatusT
+from quorate_operator.facts import DeclaredBackup, DeclaredTopic, DeclaredUser, Json, StatusT
+from quorate_operator.model.backup import BrokerBackupSpec, BrokerBackupStatus
 from quorate_operator.model.base import Model
 from quorate_operator.model.topic import BrokerTopicSpec, BrokerTopicStatus
 from quorate_operator.model.user import BrokerUserSpec, BrokerUserStatus
@@ -38,8 +39,14 @@ def declared_user(raw: Json) -> DeclaredUser:
     return DeclaredUser(**_metadata(raw), spec=spec, invalid=invalid, status=status)
 
 
+def declared_backup(raw: Json) -> DeclaredBackup:
+    spec, invalid = _spec(BrokerBackupSpec, raw)
+    status = _status(BrokerBackupStatus, raw)
+    return DeclaredBackup(**_metadata(raw), spec=spec, invalid=invalid, status=status)
+
+
 def _metadata(raw: Json) -> Json:
-    """Returns the metadata fields that both kinds have."""
+    """Returns the metadata fields that all kinds have."""
     metadata = raw["metadata"]
     return {
         "namespace": metadata["namespace"],

@@ -27,6 +27,7 @@ _NON_POD_FIELDS: Final[dict[str, Any]] = {
     "hibernate": True,
     "update_strategy": True,
     "disruption": True,
+    "backup": True,
     "metadata_version": True,
     "version": True,  # the digest contains the image instead
     "logging": True,  # logging and config are applied without a restart
@@ -46,7 +47,14 @@ _NON_POD_FIELDS: Final[dict[str, Any]] = {
     "flanking": {"replicas", "autoscaling"},
 }
 """The fields of the spec that do not affect the pod template."""
-_BROKER_FIELDS: Final = ("storage", "listeners", "resources", "scheduling")
+_BROKER_FIELDS: Final = (
+    "storage",
+    "listeners",
+    "resources",
+    "scheduling",
+    "object_store",
+    "bootstrap",
+)
 
 
 def build_annotations(subject: Subject, role: Role) -> dict[str, str]:

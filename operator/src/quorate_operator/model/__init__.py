@@ -1,8 +1,9 @@
 """The API of the operator: its custom resources, and the ports of its pods.
 
 This module defines the names that all other modules refer to. Read next: `cluster.py` and
-`status.py` define the `BrokerCluster` resource, `topic.py` defines `BrokerTopic`, and `user.py`
-defines `BrokerUser`. `crds.py` generates the CRDs from these models.
+`status.py` define the `BrokerCluster` resource, `topic.py` defines `BrokerTopic`, `user.py` defines
+`BrokerUser`, and `backup.py` defines `BrokerBackup`. `crds.py` generates the CRDs from these
+models.
 """
 
 from __future__ import annotations
@@ -17,6 +18,8 @@ TOPIC_KIND: Final = "BrokerTopic"
 TOPIC_PLURAL: Final = "brokertopics"
 USER_KIND: Final = "BrokerUser"
 USER_PLURAL: Final = "brokerusers"
+BACKUP_KIND: Final = "BrokerBackup"
+BACKUP_PLURAL: Final = "brokerbackups"
 
 FIRST_FLANKING_ID: Final = 101
 """The lowest ID of a flanking node, which is a stateless node that serves the HTTP Proxy. Brokers

@@ -19,6 +19,12 @@ from typing import Annotated, Final, Literal
 from pydantic import ConfigDict, Field
 
 from quorate_operator.model import METRICS_PORT
+from quorate_operator.model.backup_fields import (
+    BACKUP_RULES,
+    BackupSchedule,
+    ClusterBootstrap,
+    ObjectStore,
+)
 from quorate_operator.model.base import BY_NAME, Model, Name, Resources, list_map, rule, rules
 from quorate_operator.model.config import Config, declare, has_none
 from quorate_operator.model.declarations import Declaration
@@ -295,6 +301,9 @@ class BrokerClusterSpec(Model):
         json_schema_extra=_CONFIG_SCHEMA,
     )
     storage: Storage
+    object_store: ObjectStore | None = None
+    backup: BackupSchedule | None = None
+    bootstrap: ClusterBootstrap | None = None
     listeners: list[Listener] = Field(
         min_length=1,
         max_length=8,
@@ -397,6 +406,7 @@ class BrokerClusterSpec(Model):
                 "with the pods",
             ),
             *SECURITY_RULES,
+            *BACKUP_RULES,
         )
     )
 

@@ -22,6 +22,7 @@ import yaml
 
 from quorate_operator import model
 from quorate_operator.model import status
+from quorate_operator.model.backup import SPEC_RULE, BrokerBackupSpec, BrokerBackupStatus
 from quorate_operator.model.base import Model
 from quorate_operator.model.cluster import NAME_RULES, SIZE_RULE, BrokerClusterSpec
 from quorate_operator.model.topic import TOPIC_RULES, BrokerTopicSpec, BrokerTopicStatus
@@ -54,6 +55,7 @@ PRINTER_COLUMNS: Final[Columns] = (
     ("ClusterID", "string", ".status.clusterId", 1),
     ("Listeners", "string", ".status.listeners[*].bootstrapServers", 1),
     ("Operator", "string", ".status.operator", 1),
+    ("LastBackup", "date", ".status.backup.lastBackupTime", 1),
 )
 
 TOPIC_COLUMNS: Final[Columns] = (
@@ -76,6 +78,16 @@ USER_COLUMNS: Final[Columns] = (
     ("Ready", "string", f"{_CONDITION}.status", 0),
     ("Reason", "string", f"{_CONDITION}.reason", 0),
     ("Age", "date", ".metadata.creationTimestamp", 0),
+)
+
+BACKUP_COLUMNS: Final[Columns] = (
+    ("Cluster", "string", ".spec.clusterRef.name", 0),
+    ("Ready", "string", f"{_CONDITION}.status", 0),
+    ("Reason", "string", f"{_CONDITION}.reason", 0),
+    ("Backup", "string", ".status.backupName", 0),
+    ("Age", "date", ".metadata.creationTimestamp", 0),
+    ("Bytes", "integer", ".status.sizeBytes", 1),
+    ("Uploaded", "integer", ".status.uploadedBytes", 1),
 )
 
 
@@ -237,7 +249,17 @@ USERS: Final = Resource(
     columns=USER_COLUMNS,
     rules=USER_RULES,
 )
-RESOURCES: Final = {one.file: one for one in (CLUSTERS, TOPICS, USERS)}
+BACKUPS: Final = Resource(
+    kind=model.BACKUP_KIND,
+    plural=model.BACKUP_PLURAL,
+    short="bb",
+    description="A backup of a BrokerCluster.",
+    spec=BrokerBackupSpec,
+    status=BrokerBackupStatus,
+    columns=BACKUP_COLUMNS,
+    rules=(SPEC_RULE,),
+)
+RESOURCES: Final = {one.file: one for one in (CLUSTERS, TOPICS, USERS, BACKUPS)}
 """The resources by the name of their generated file."""
 
 

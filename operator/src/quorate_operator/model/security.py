@@ -144,7 +144,11 @@ SECURITY_SETTINGS: Final = (
 )  # fmt: skip
 """The broker settings that are derived from `tls`, `authorization` and `listeners`."""
 
-_NODE_SETTINGS: Final = ("allow.everyone.if.no.acl.found", "ssl.enabled.protocols")
+_NODE_SETTINGS: Final = (
+    "allow.everyone.if.no.acl.found",
+    "ssl.enabled.protocols",
+    "object.store.timeout.ms",
+)
 
 
 def is_node_setting(name: str) -> bool:

@@ -15,6 +15,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
+from quorate_operator.model.backup_fields import BackupSummary, RecoveryStatus
 from quorate_operator.model.base import QUANTITY_PATTERN, Model, list_map
 
 Text = Annotated[str, Field(max_length=253)]
@@ -40,7 +41,7 @@ class Condition(Model):
 
 
 class DeclaredStatus(Model):
-    """The status fields that `BrokerTopic` and `BrokerUser` have in common."""
+    """The status fields that `BrokerTopic`, `BrokerUser` and `BrokerBackup` have in common."""
 
     observed_generation: int | None = Field(
         default=None, description="The `metadata.generation` that the status is based on."
@@ -401,6 +402,8 @@ class BrokerClusterStatus(Model):
     )
     rollout: RolloutStatus | None = None
     storage: StorageStatus | None = None
+    backup: BackupSummary | None = Field(default=None, exclude=True)  # see `runtime/backups.py`
+    recovery: RecoveryStatus | None = None
     blocked_by: list[Blocker] = Field(
         default=[], max_length=32, description="Reasons why operations are waiting."
     )

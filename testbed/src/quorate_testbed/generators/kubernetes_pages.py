@@ -20,6 +20,7 @@ GUIDES = {
     " the [HTTP Proxy](http-proxy.md), and the *cluster leader* is the broker that acts as Kafka's"
     " controller.",
     "BrokerTopic": "[Manage topics](../guides/topics.md) shows how to use the resource.",
+    "BrokerBackup": "[Back up and restore](../guides/backups.md) shows how to use the resource.",
     "BrokerUser": "[Manage users](../guides/users.md) shows how to use the resource.",
 }
 CHARTS = """

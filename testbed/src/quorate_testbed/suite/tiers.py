@@ -45,7 +45,7 @@ _FOLDERS = {
 _BESIDE = {
     f"tests/kube/test_{name}.py"
     for name in (
-        *("access", "admission", "data_path", "full_disk", "goes_on"),
+        *("access", "admission", "backups", "data_path", "full_disk", "goes_on"),
         *("names_taken", "refused_pods", "secure", "tokens"),
     )
 }

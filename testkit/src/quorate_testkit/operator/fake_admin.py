@@ -18,6 +18,7 @@ from quorate_operator.facts import (
     User,
     UserChange,
 )
+from quorate_operator.model.backup_reports import RestoreProgress
 from quorate_testkit.operator.topic_store import TopicStore
 from quorate_testkit.operator.user_store import UserStore
 
@@ -38,6 +39,7 @@ def survey(leader: int = 2, term: int = 5, brokers: int = 3) -> Survey:
 class FakeAdmin:
     says: Survey | None = None
     refuses: str = ""
+    restores: dict[str, RestoreProgress] = dataclasses.field(default_factory=dict, kw_only=True)
     """When set, calls fail with this message."""
     bad: dict[str, str] = dataclasses.field(default_factory=dict)
     """Settings that are rejected, each with its error message."""
@@ -73,6 +75,9 @@ class FakeAdmin:
 
     async def raise_level(self, host: str, level: int) -> None:
         self._note(f"raise the level to {level}")
+
+    async def restore_progress(self, host: str) -> RestoreProgress | None:
+        return self.restores.get(host.partition(".")[0])
 
     async def security_status(self, host: str) -> SecurityStatus | None:
         pod = host.partition(".")[0]

@@ -79,7 +79,9 @@ def list_all(session: Session, chosen: Namespace) -> None:
         for one in found["backups"]
     ]
     output.show(chosen, found, output.table(rows, f"There are no backups in {found['store']}."))
-    output.note(*(f"Backup {name} is unreadable: {why}" for name, why in found["unreadable"].items()))
+    output.note(
+        *(f"Backup {name} is unreadable: {why}" for name, why in found["unreadable"].items())
+    )
     if chosen.max_age is not None:
         own = "" if chosen.store else session.admin.health()["cluster_id"]
         ages = [_age_s(one) for one in found["backups"] if own in ("", one["cluster_id"])]

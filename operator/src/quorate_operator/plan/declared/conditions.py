@@ -59,7 +59,7 @@ def with_problem(one: D, problem: Problem, now: datetime.datetime) -> DeclaredSt
     resource that was Ready stays Ready, because nothing has happened to its topic or user.
     """
     before: DeclaredStatus = one.status
-    found = list(_build_conditions(one, problem, problem.message, now))
+    found = list(build_for(one, problem, problem.message, now))
     ready = before.condition("Ready")
     if ready and ready.status == "True" and ready.observed_generation == one.generation:
         found = [ready if each.type == "Ready" else each for each in found]
@@ -70,13 +70,18 @@ def build_conditions(
     context: DeclaredContext[D], one: D, problem: Problem | None
 ) -> Iterator[Condition]:
     message = problem.message if problem else f"The {context.NOUN} is as specified."
-    return _build_conditions(one, problem, message, context.now)
+    return build_for(one, problem, message, context.now)
 
 
-def _build_conditions(
-    one: D, problem: Problem | None, message: str, when: datetime.datetime
+def build_for(
+    one: D,
+    problem: Problem | None,
+    message: str,
+    when: datetime.datetime,
+    success: str = "UpToDate",
 ) -> Iterator[Condition]:
-    reason = problem.reason if problem else "UpToDate"
+    """Yields the three conditions. Their reason is `success` if there is no problem."""
+    reason = problem.reason if problem else success
     goes_on = problem is not None and not problem.needs_user and reason not in IDLE
     states: dict[str, bool] = {
         "Ready": problem is None,

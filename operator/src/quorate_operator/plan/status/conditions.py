@@ -21,6 +21,7 @@ from typing import Final
 
 from quorate_operator.model.status import Node
 from quorate_operator.plan import consents
+from quorate_operator.plan.backups import recovery
 from quorate_operator.plan.blocked import Blocked, Reason, describe_blockers
 from quorate_operator.plan.certificates import report
 from quorate_operator.plan.cluster_state import ClusterState
@@ -107,6 +108,8 @@ def _explain_missing_leader(context: ReconcileContext, cluster: ClusterState) ->
     """Returns the most helpful reason and message for why there is no leader."""
     if context.spec.hibernate:
         return "Hibernated", "spec.hibernate is true: no pod runs, and the volumes are kept."
+    if restoring := recovery.describe(context):
+        return restoring
     answering = set(context.observed.views)
     wanted = [context.names.broker_pod(node_id) for node_id in range(1, cluster.brokers + 1)]
     unreachable = [pod for pod in wanted if pod not in answering]

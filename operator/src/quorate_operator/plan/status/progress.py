@@ -28,6 +28,7 @@ from quorate_operator.model.base import seconds
 from quorate_operator.model.lifecycle import DEFAULT_DRAIN_TIMEOUT
 from quorate_operator.model.status import BrokerClusterStatus, Condition, ConditionState
 from quorate_operator.plan import cluster_state
+from quorate_operator.plan.backups import recovery
 from quorate_operator.plan.blocked import NEEDS_MANUAL_ACTION, Blocked, Reason, describe_blockers
 from quorate_operator.plan.certificates import report
 from quorate_operator.plan.cluster_state import ClusterState
@@ -56,6 +57,8 @@ IN_PROGRESS: Final = frozenset(
         "Scaling",
         "WaitingForPods",
         "Forming",
+        recovery.RESTORING,
+        recovery.FAILING,
         "Filling",
         "Growing",
         "Configuring",
@@ -86,7 +89,8 @@ def build_verdicts(
 def may_restart(status: BrokerClusterStatus) -> bool:
     """Whether the change in progress may lead to restarts, even if it is stalled."""
     found = status.condition("Reconciling")
-    return found is not None and found.reason in IN_PROGRESS - {"Filling", "Growing"}
+    harmless = {"Filling", "Growing", recovery.RESTORING, recovery.FAILING}
+    return found is not None and found.reason in IN_PROGRESS - harmless
 
 
 def find_last_progress(
@@ -159,6 +163,8 @@ def _limit(context: ReconcileContext, reason: str) -> datetime.timedelta | None:
     """Returns the progress deadline, or None if the activity has its own timeout."""
     if reason == "Rolling" or (reason == "Scaling" and scaling.find_leaving_brokers(context)):
         return None
+    if reason == recovery.RESTORING:
+        return datetime.timedelta(hours=1)  # for each percent
     if reason == "Filling":
         timeout = seconds(context.spec.scaling.timeout or DEFAULT_DRAIN_TIMEOUT)
         return max(PROGRESS_DEADLINE, datetime.timedelta(seconds=timeout))
@@ -186,17 +192,22 @@ def _describe_activity(
         return "Rolling", "Restarting brokers one at a time."
     if cluster.brokers != context.spec.replicas:
         return "Scaling", "Brokers are being added or removed."
-    awaited = nodes.describe_pending_pods(context, cluster)
-    if awaited:
-        return "WaitingForPods", f"Waiting for pods: {awaited}."
-    if not cluster.cluster_id and not context.spec.hibernate:
-        return "Forming", "The brokers are forming the cluster."
+    if starting := recovery.describe(context) or _describe_start(context, cluster):
+        return starting
     securing = None if is_held else _describe_security_change(context)
     return (
         securing
         or _describe_pending_work(context, cluster)
         or _describe_steady_state(restarts.blocked if is_held else ())
     )
+
+
+def _describe_start(context: ReconcileContext, cluster: ClusterState) -> tuple[str, str] | None:
+    if awaited := nodes.describe_pending_pods(context, cluster):
+        return "WaitingForPods", f"Waiting for pods: {awaited}."
+    if not cluster.cluster_id and not context.spec.hibernate:
+        return "Forming", "The brokers are forming the cluster."
+    return None
 
 
 def _describe_security_change(context: ReconcileContext) -> tuple[str, str] | None:

@@ -30,6 +30,7 @@ from quorate_operator.model.status import (
 )
 from quorate_operator.names import selector_text
 from quorate_operator.plan import cluster_state
+from quorate_operator.plan.backups import recovery
 from quorate_operator.plan.blocked import Blocked, Reason, describe_blockers
 from quorate_operator.plan.cluster_state import ClusterState
 from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT, ExecutionResult, Verdict
@@ -86,6 +87,7 @@ def build_status(
         updated_text=f"{updated}/{context.spec.replicas}",
         rollout=_rollout(context, cluster, restarts),
         storage=_storage(context),
+        recovery=recovery.build_status(context),
         blocked_by=_as_status(blockers.find_blockers(context, cluster, passed.config_refused)),
         listeners=_listeners(context),
     )

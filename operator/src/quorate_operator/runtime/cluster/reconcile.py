@@ -30,6 +30,7 @@ from quorate_operator.model.status import BrokerClusterStatus, ListenerStatus
 from quorate_operator.names import STATUS_MANAGER, Key, selector_text
 from quorate_operator.plan import cluster_state, last_valid_spec
 from quorate_operator.plan.actions import Action, TakePermit, Transfer
+from quorate_operator.plan.backups import recovery, schedule
 from quorate_operator.plan.blocked import Reason
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import loss, scaling
@@ -159,6 +160,8 @@ class Result:
     """The input for reconciling topics and users. None if the cluster is gone, or if the pass ended
     before planning.
     """
+    backups: schedule.BackupTarget | None = None
+    """The input for reconciling backups. It is None whenever `managed` is."""
     again: bool = False
     """Whether to reconcile again immediately."""
     is_outage: bool = False
@@ -241,6 +244,7 @@ class Reconciler:
             # Issue certificates first, because the pods and the operator's Admin API calls need
             # them.
             context = await self._certificates.update(context)
+            context = await self._with_restores(context)
             context = await self._with_refused_pods(
                 await self._with_volume_nodes(await self._with_node_labels(context))
             )
@@ -260,6 +264,18 @@ class Reconciler:
         if not pod:
             return context
         return with_survey(context, await self._admin.survey(context.names.pod_host(pod)))
+
+    async def _with_restores(self, context: ReconcileContext) -> ReconcileContext:
+        """Adds the progress of each broker while a backup is being restored."""
+        if not recovery.is_pending(context):
+            return context
+        pods = sorted(context.observed.views)
+        reports = await asyncio.gather(
+            *(self._admin.restore_progress(context.names.pod_host(pod)) for pod in pods)
+        )
+        found = {pod: one for pod, one in zip(pods, reports, strict=True) if one is not None}
+        observed = dataclasses.replace(context.observed, restores=found)
+        return dataclasses.replace(context, observed=observed)
 
     async def _with_node_labels(self, context: ReconcileContext) -> ReconcileContext:
         """Adds the labels of Kubernetes nodes, which are needed only while a pod lacks its rack."""
@@ -369,6 +385,7 @@ class Reconciler:
             or routes.find_unaccepted_routes(context)
             or peer_tls.is_changing(context)
             or authorizer.is_changing(context)
+            or recovery.is_pending(context)
         )
         on_purpose = rollout.INTENTIONAL_WAITS & reasons
         certificates = context.observed.certificates
@@ -385,6 +402,7 @@ class Reconciler:
             unready=not context.spec.hibernate and not (ready and ready.status == "True"),
             due_in_s=_due_in_s(context, reasons),
             managed=_build_managed_state(context, status),
+            backups=schedule.build_target(context, status),
             again=certificates is not None and certificates.written,
             is_outage=context.observed.is_outage,
             outcome="invalid" if context.unreadable else outcome,

@@ -24,6 +24,7 @@ from quorate_operator.facts import (
     UserChange,
     View,
 )
+from quorate_operator.model.backup_reports import RestoreProgress
 from quorate_testkit.operator.simulation.api import Life
 from quorate_testkit.operator.simulation.brokers import NOBODY, Brokers
 
@@ -111,6 +112,9 @@ class ModelAdmin:
 
     async def raise_level(self, host: str, level: int) -> None:
         raise AssertionError("the simulated brokers have no feature levels")
+
+    async def restore_progress(self, host: str) -> RestoreProgress | None:
+        raise AssertionError("the operator asks about a restore that no spec has requested")
 
     async def security_status(self, host: str) -> SecurityStatus | None:
         is_reached = await self._reached(host)

@@ -122,6 +122,7 @@ class Watches:
         self._every = {
             (plural, namespace): Watch(plural, namespace, cluster, api, news)
             for plural in (*PLURALS, *(DECLARED if api.declares else ()))
+            if plural != model.BACKUP_PLURAL
             for namespace in namespaces or ("",)
         }
         cluster.store.watchers.append(self._happened)

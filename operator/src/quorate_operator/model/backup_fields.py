@@ -1,0 +1,228 @@
+"""The fields of a `BrokerCluster` for its object store, its backups and its restore.
+
+Read next: `backup.py`, the `BrokerBackup` resource; `manifests/object_stores.py`; `plan/backups/`.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal
+
+from pydantic import ConfigDict, Field, field_validator
+
+from quorate_operator.model import cron
+from quorate_operator.model.base import Duration, Model, Name, rule, rules
+
+Time = Annotated[str, Field(max_length=40, json_schema_extra={"format": "date-time"})]
+Message = Annotated[str, Field(max_length=1024)]
+_Word = Annotated[str, Field(max_length=63, pattern=r"^[A-Za-z0-9_-]+$")]
+_SecretName = Annotated[str, Field(max_length=253, pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$")]
+_FOLDER: Final = r"/[A-Za-z0-9_=-][A-Za-z0-9_.=-]*"
+_URL: Final = rf"^((s3|gs|az)://[a-z0-9][a-z0-9._-]*|{_FOLDER})({_FOLDER})*/?$"
+_ENDPOINT: Final = (
+    r"^https?://([A-Za-z0-9._-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?(/[A-Za-z0-9_./-]*)?$"
+)
+
+
+class StoreCredentials(Model):
+    """Credentials for the store. Required unless the store is a directory."""
+
+    source: Literal["Secret", "WorkloadIdentity"] = Field(
+        description=(
+            "Where the credentials come from. `Secret`: keys in the Secret `secretName`."
+            " `WorkloadIdentity`: the cloud's token or metadata service, for the ServiceAccount of"
+            " the pods."
+        )
+    )
+    secret_name: _SecretName | None = Field(
+        default=None,
+        description=(
+            "Name of a Secret in the same namespace. Its keys are AWS_ACCESS_KEY_ID and"
+            " AWS_SECRET_ACCESS_KEY for S3, GOOGLE_SERVICE_ACCOUNT_KEY for Google Cloud Storage,"
+            " and AZURE_STORAGE_ACCOUNT_KEY or AZURE_STORAGE_SAS_TOKEN for Azure. Changes to the"
+            " Secret apply without a restart."
+        ),
+    )
+
+    model_config = ConfigDict(
+        json_schema_extra=rules(
+            rule(
+                "has(self.secretName) == (self.source == 'Secret')",
+                "secretName is required with source: Secret, and is not allowed with source:"
+                " WorkloadIdentity",
+            )
+        )
+    )
+
+
+class ObjectStore(Model):
+    """Object store for backups. A change restarts the brokers one at a time."""
+
+    url: str = Field(
+        max_length=400,
+        pattern=_URL,
+        description=(
+            "Location of the store: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`,"
+            " `az://CONTAINER/PREFIX`, or the path of a shared volume that `template` mounts in"
+            " all brokers. The bucket must exist."
+        ),
+    )
+    endpoint: Annotated[str, Field(max_length=400, pattern=_ENDPOINT)] | None = Field(
+        default=None,
+        description="URL of the store's server. Defaults to the cloud provider's endpoint.",
+    )
+    region: _Word | None = Field(
+        default=None, description="Region of the S3 bucket. Defaults to us-east-1."
+    )
+    account: _Word | None = Field(default=None, description="Name of the Azure storage account.")
+    credentials: StoreCredentials | None = None
+    ca_secret_name: _SecretName | None = Field(
+        default=None,
+        description="Name of a Secret whose key `ca.crt` has additional CAs for the endpoint.",
+    )
+
+    model_config = ConfigDict(
+        json_schema_extra=rules(
+            rule(
+                "self.url.startsWith('/') || has(self.credentials)",
+                "a bucket requires credentials: set credentials.source to Secret or"
+                " WorkloadIdentity",
+            ),
+            rule(
+                "!self.url.startsWith('az://') || has(self.account)",
+                "an Azure container requires the name of its storage account: set account",
+            ),
+        )
+    )
+
+
+class BackupRetention(Model):
+    """Which scheduled backups stay in the store. A backup stays if either field covers it. Without
+    `retention`, no backup is deleted. Retention never deletes backups that you have requested, or
+    those of other clusters."""
+
+    keep_last: int = Field(
+        ge=1, le=1000, description="Number of the newest completed backups to keep."
+    )
+    keep_for: Duration | None = Field(
+        default=None, description="How long to keep every backup, for example 30d."
+    )
+
+
+class BackupSchedule(Model):
+    """Scheduled backups to `objectStore`. The first backup starts immediately."""
+
+    schedule: str = Field(
+        max_length=128,
+        pattern=cron.PATTERN,
+        description=(
+            "Cron expression with five fields, in UTC, for example `0 3 * * *`; or one of @hourly,"
+            " @daily, @weekly, @monthly. Missed times result in a single backup."
+        ),
+    )
+    suspend: bool = Field(
+        default=False,
+        description="Whether the schedule and the retention are suspended. Defaults to false.",
+    )
+    retention: BackupRetention | None = None
+
+    @field_validator("schedule")
+    @classmethod
+    def _check(cls, schedule: str) -> str:
+        cron.parse(schedule)
+        return schedule
+
+
+class Recovery(Model):
+    """Creates the cluster from a backup. By default, the newest backup in the store is restored."""
+
+    object_store: ObjectStore | None = Field(
+        default=None, description="Store that has the backup. Defaults to `spec.objectStore`."
+    )
+    backup: (
+        Annotated[str, Field(max_length=190, pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]*$")] | None
+    ) = Field(
+        default=None,
+        description="Name of the backup in the store: the `status.backupName` of a BrokerBackup.",
+    )
+    before: Time | None = Field(
+        default=None,
+        description="Restore the newest backup before this time, such as 2026-01-31T08:00:00Z.",
+    )
+    cluster_id: _Word | None = Field(
+        default=None, description="Consider only the backups of the cluster with this ID."
+    )
+    topics: list[Annotated[str, Field(max_length=249, pattern=r"^[a-zA-Z0-9._-]+$")]] = Field(
+        default=[],
+        max_length=1000,
+        description="Names of the topics to restore. Defaults to all topics.",
+        json_schema_extra={"x-kubernetes-list-type": "set"},
+    )
+
+    model_config = ConfigDict(
+        json_schema_extra=rules(
+            rule(
+                "!has(self.backup) || !(has(self.before) || has(self.clusterId))",
+                "backup cannot be combined with before or clusterId: remove one of the fields",
+            )
+        )
+    )
+
+
+class ClusterBootstrap(Model):
+    """Initial contents of a new cluster. Cannot be added to an existing cluster."""
+
+    recovery: Recovery
+
+
+BACKUP_RULES: Final = (
+    rule(
+        "!has(self.backup) || has(self.objectStore)",
+        "backup requires a place for the backups: set objectStore",
+    ),
+    rule(
+        "!has(self.bootstrap) || has(self.objectStore) || has(self.bootstrap.recovery.objectStore)",
+        "bootstrap.recovery requires the store of the backup: set objectStore or"
+        " bootstrap.recovery.objectStore",
+    ),
+    rule(
+        "!has(self.bootstrap) || has(oldSelf.bootstrap)",
+        "bootstrap cannot be added to an existing cluster: restore the backup into a new"
+        " BrokerCluster",
+    ),
+)
+
+
+class BackupSummary(Model):
+    """Backups of this cluster. Set only if the cluster has an object store."""
+
+    last_backup: Name | None = Field(
+        default=None, description="Name of the newest completed backup in the store."
+    )
+    last_backup_time: Time | None = Field(
+        default=None, description="Moment that the newest completed backup restores."
+    )
+    stored: int | None = Field(default=None, description="Number of backups in the store.")
+    last_schedule_time: Time | None = Field(
+        default=None, description="Last time that the schedule created a BrokerBackup."
+    )
+    next_schedule_time: Time | None = Field(default=None, description="Next time of the schedule.")
+    problem: Message | None = Field(
+        default=None, description="Why the store cannot be used, or why the last backup failed."
+    )
+
+
+class RecoveryStatus(Model):
+    """Progress of `spec.bootstrap.recovery`."""
+
+    state: Literal["Restoring", "Completed", "Skipped"] = Field(
+        description=(
+            "State of the restore. One of Restoring, Completed, Skipped. `Skipped`: the volumes"
+            " already contained a cluster."
+        )
+    )
+    backup: Name | None = Field(default=None, description="Name of the chosen backup.")
+    backup_time: Time | None = Field(default=None, description="Moment that the backup restores.")
+    percent: int = Field(default=0, description="Percentage of the records that is downloaded.")
+    problem: Message | None = Field(
+        default=None, description="Why a broker cannot continue. The broker keeps retrying."
+    )

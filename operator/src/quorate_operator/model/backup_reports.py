@@ -1,0 +1,41 @@
+"""The responses of the brokers' Admin API about backups and restores."""
+
+from __future__ import annotations
+
+from quorate_operator.model.backup_fields import Time
+from quorate_operator.model.base import Model, Name
+
+
+class Backup(Model):
+    """A backup that is running, has failed, or is complete in the store."""
+
+    name: Name
+    cluster_id: str
+    state: str = "completed"
+    error: str = ""
+    cut_at: Time | None = None
+    completed_at: Time | None = None
+    topics: int = 0
+    size_bytes: int = 0
+    uploaded_bytes: int = 0
+
+
+class StoreListing(Model):
+    backups: list[Backup]
+    """The complete backups of all clusters that use the store, oldest first."""
+    unreadable: dict[str, str]
+
+
+class Deletion(Model):
+    warning: str = ""
+
+
+class RestoreProgress(Model):
+    """The progress of one broker."""
+
+    state: str
+    backup: str = ""
+    cut_at: Time | None = None
+    total_bytes: int = 0
+    restored_bytes: int = 0
+    error: str = ""

@@ -1,0 +1,1 @@
+"""Decides about backups and restores: `requests`, `schedule` and `recovery`."""

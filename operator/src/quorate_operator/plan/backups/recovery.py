@@ -1,0 +1,73 @@
+"""Reports the progress of `spec.bootstrap.recovery`. The brokers restore without the operator.
+
+The status has a percentage instead of bytes, because each change of the status triggers another
+reconciliation.
+
+This module does no I/O.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate_operator.model.backup_fields import RecoveryStatus
+from quorate_operator.model.backup_reports import RestoreProgress
+from quorate_operator.plan import cluster_state
+from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT
+from quorate_operator.plan.context import ReconcileContext, memoize
+
+RESTORING: Final = "Restoring"
+FAILING: Final = "RestoreFailing"
+
+
+def is_pending(context: ReconcileContext) -> bool:
+    """Whether the brokers have to be asked for their progress."""
+    before = context.previous.recovery
+    is_over = before is not None and before.state != RESTORING
+    return context.spec.bootstrap is not None and not context.spec.hibernate and not is_over
+
+
+@memoize
+def build_status(context: ReconcileContext) -> RecoveryStatus | None:
+    if not is_pending(context):
+        return context.previous.recovery if context.spec.bootstrap else None
+    cluster, reports = cluster_state.derive(context), context.observed.restores
+    before = context.previous.recovery or RecoveryStatus(state=RESTORING)
+    backup, time = next(
+        ((one.backup, one.cut_at) for one in reports.values() if one.backup and one.cut_at),
+        (before.backup, before.backup_time),
+    )
+    states = {one.state for one in reports.values()}
+    is_formed = cluster.leader and context.names.broker_pod(cluster.leader.node_id) in reports
+    if is_formed and states == {"none"} and not backup:
+        return RecoveryStatus(state="Skipped")
+    if is_formed and states <= {"none", "completed"}:
+        return RecoveryStatus(state="Completed", backup=backup, backup_time=time, percent=100)
+    percent = sum(map(_percent, reports.values())) // max(cluster.brokers, len(reports), 1)
+    problems = (f"{pod}: {one.error}" for pod, one in sorted(reports.items()) if one.error)
+    return RecoveryStatus(
+        state=RESTORING,
+        backup=backup,
+        backup_time=time,
+        percent=percent if len(reports) >= cluster.brokers else max(percent, before.percent),
+        problem=next(problems, "")[:MESSAGE_LIMIT] or None,
+    )
+
+
+def _percent(report: RestoreProgress) -> int:
+    if report.state in ("waiting", "completed"):
+        return 100
+    return min(100, 100 * report.restored_bytes // max(report.total_bytes, 1))
+
+
+def describe(context: ReconcileContext) -> tuple[str, str] | None:
+    """Returns the reason and message of the conditions during a restore. Returns None if a broker
+    does not respond, because the usual conditions then say what is wrong with its pod."""
+    status = build_status(context)
+    if status is None or status.state != RESTORING or not is_pending(context):
+        return None
+    if status.problem:
+        return FAILING, f"The restore cannot continue, and is retried: {status.problem}."
+    if not status.backup or len(context.observed.restores) < cluster_state.derive(context).brokers:
+        return None
+    return RESTORING, f"Restoring the backup {status.backup}: {status.percent}%."

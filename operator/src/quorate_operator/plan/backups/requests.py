@@ -1,0 +1,82 @@
+"""Derives the status of a `BrokerBackup`.
+
+    Pending -> Running -> Completed <-> NotInStore
+                       -> Failed
+
+The backups of a cluster run one at a time, oldest first. A backup that has completed or failed is
+never taken again, because it would then hold another moment.
+
+This module does no I/O. Read next: `schedule.py`.
+"""
+
+from __future__ import annotations
+
+import datetime
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from quorate_operator.facts import DeclaredBackup
+from quorate_operator.model.backup import BrokerBackupStatus
+from quorate_operator.model.backup_reports import Backup
+from quorate_operator.plan.declared import conditions
+from quorate_operator.plan.declared.owners import Problem
+from quorate_operator.plan.status.events import Event
+
+COMPLETED, FAILED, RUNNING = "Completed", "Failed", "Running"
+NOT_IN_STORE: Final = Problem("NotInStore", "The cluster's object store does not have this backup.")
+
+
+def pending(message: str) -> Problem:
+    return Problem("Pending", message, needs_user=False)
+
+
+def state(one: DeclaredBackup) -> str:
+    ready = one.status.condition("Ready")
+    return ready.reason if ready else ""
+
+
+def is_finished(one: DeclaredBackup) -> bool:
+    return state(one) in (COMPLETED, FAILED, NOT_IN_STORE.reason)
+
+
+def choose_next(several: Iterable[DeclaredBackup]) -> DeclaredBackup | None:
+    """Returns the backup that is running, or else the oldest one that is waiting."""
+    waiting = (one for one in several if one.spec and not one.deleted and not is_finished(one))
+    return min(
+        waiting, key=lambda one: (state(one) != RUNNING, one.created, one.name), default=None
+    )
+
+
+def build_status(
+    one: DeclaredBackup, found: Backup | Problem, now: datetime.datetime
+) -> BrokerBackupStatus:
+    """Builds the status. `found` is the brokers' report, or the reason why there is none."""
+    status, problem = one.status, found if isinstance(found, Problem) else _find_problem(found)
+    if isinstance(found, Backup):
+        status = BrokerBackupStatus(
+            backup_name=found.name,
+            cluster_id=found.cluster_id,
+            backup_time=found.cut_at,
+            completion_time=found.completed_at,
+            topics=found.topics,
+            size_bytes=found.size_bytes,
+            uploaded_bytes=found.uploaded_bytes,
+        )
+    message = problem.message if problem else "The backup is complete."
+    several = list(conditions.build_for(one, problem, message, now, success=COMPLETED))
+    return status.model_copy(update={"observed_generation": one.generation, "conditions": several})
+
+
+def _find_problem(backup: Backup) -> Problem | None:
+    if backup.state == "completed":
+        return None
+    if backup.state == "failed":
+        return Problem(FAILED, f"The backup has failed: {backup.error}.")
+    message = f"Retrying: {backup.error}." if backup.error else "The brokers are taking the backup."
+    return Problem(RUNNING, message, needs_user=False)
+
+
+def find_events(before: BrokerBackupStatus, after: BrokerBackupStatus) -> Iterator[Event]:
+    yield from conditions.find_warning(before, after)
+    if after.completion_time and not before.completion_time:
+        yield Event("Normal", COMPLETED, "Backup", f"Stored the backup {after.backup_name}.")

@@ -1,0 +1,280 @@
+"""Reconciles the backups of a cluster, after the cluster itself and in the same worker task.
+
+    list the store -> create the scheduled BrokerBackup -> delete one expired backup
+    -> start or poll one backup -> write the statuses
+
+The brokers do all work on the store, so the operator needs no credentials for it. A step waits for
+the store through a broker, which delays the worker; after an error, the next step therefore waits
+for `RETRY_S`. No request is sent for a cluster without a store and without a `BrokerBackup`.
+
+Read next: `plan/backups/requests.py` and `plan/backups/schedule.py`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import datetime
+import logging
+from collections.abc import Mapping
+from typing import Final, Protocol
+
+from quorate_operator import model
+from quorate_operator.clients import kube
+from quorate_operator.clients.admin import AdminError, Busy
+from quorate_operator.clients.kube import KubeClient, KubeError, Preconditions
+from quorate_operator.clock import Clock
+from quorate_operator.facts import DeclaredBackup, Json, Pod, View
+from quorate_operator.manifests import declared
+from quorate_operator.metrics import BACKUP_AGE, BACKUP_OVERDUE, WRITES
+from quorate_operator.model.backup_fields import BackupSummary
+from quorate_operator.model.backup_reports import Backup, Deletion, StoreListing
+from quorate_operator.names import Key
+from quorate_operator.plan.backups import requests, schedule
+from quorate_operator.plan.backups.schedule import BackupTarget
+from quorate_operator.plan.declared.owners import Problem
+from quorate_operator.plan.status.events import Event
+from quorate_operator.runtime import event_objects
+from quorate_operator.runtime.cluster.reconcile import Result
+from quorate_operator.runtime.health import HealthMonitor
+from quorate_operator.runtime.workers import Passes
+
+LOGGER: Final = logging.getLogger(__name__)
+MANAGER: Final = "quorate-operator-backups"
+PROBLEM: Final = "BackupProblem"
+POLL_S: Final = 1.0
+RETRY_S: Final = 20.0
+IDLE_S: Final = 300.0
+"""The interval at which the store is listed, to find backups that others have taken or deleted."""
+MAX_WRITES: Final = 50
+"""The number of resources that one step updates or deletes."""
+
+
+class BackupAdmin(Protocol):
+    """The calls of `HttpAdmin` that this module uses. All raise AdminError."""
+
+    async def backups(self, host: str) -> StoreListing: ...
+
+    async def ensure_backup(self, host: str, name: str, *, full: bool) -> Backup:
+        """Returns the state of a backup, and starts it if the brokers do not know it."""
+
+    async def delete_backup(self, host: str, name: str) -> Deletion: ...
+
+
+class PassesWithBackups:
+    """Reconciles a cluster, and then its backups if a step is due or its inputs have changed."""
+
+    def __init__(
+        self,
+        passes: Passes,
+        kube_client: KubeClient,
+        admin: BackupAdmin,
+        health_monitor: HealthMonitor,
+        clock: Clock,
+    ) -> None:
+        self._passes = passes
+        self._kube = kube_client
+        self._admin = admin
+        self._health_monitor = health_monitor
+        self._clock = clock
+        self._next: dict[Key, tuple[object, float]] = {}
+        """The inputs of each cluster's last step, and the time of its next step."""
+
+    async def pods(self, key: Key) -> tuple[Pod, ...]:
+        return await self._passes.pods(key)
+
+    async def reconcile(self, key: Key, views: Mapping[str, View]) -> Result:
+        result = await self._passes.reconcile(key, views)
+        target, leader = result.backups, result.managed.leader if result.managed else ""
+        if target is None and result.outcome not in ("gone", "elsewhere"):
+            return result
+        self._publish(key, target)
+        versions = self._health_monitor.versions(model.BACKUP_PLURAL, key)
+        before, due_s = self._next.pop(key, (None, 0.0))
+        is_used = versions or (target and (target.spec.object_store or target.summary))
+        if not is_used or result.outcome == "elsewhere":
+            return result
+        step = _Step(self._kube, self._admin, key, self._clock.now())
+        if target is None:
+            await step.hold(Problem("ClusterNotFound", f"BrokerCluster {key} does not exist."))
+            return result
+        inputs = (versions, target.uid, target.spec, target.obstacle)
+        if inputs != before or self._clock.monotonic() >= due_s:
+            await step.run(target, leader)
+            due_s = self._clock.monotonic() + step.wait_s
+        self._next[key] = (inputs, due_s)
+        wait_s = max(0.0, due_s - self._clock.monotonic())
+        return dataclasses.replace(
+            result,
+            soon=result.soon or wait_s <= POLL_S,
+            due_in_s=wait_s if result.due_in_s is None else min(wait_s, result.due_in_s),
+        )
+
+    def _publish(self, key: Key, target: BackupTarget | None) -> None:
+        """Sets the metrics. They keep growing even if no later reconciliation succeeds."""
+        if target is None or target.spec.object_store is None:
+            BACKUP_AGE.remove(str(key))
+            BACKUP_OVERDUE.remove(str(key))
+            return
+        since, due = schedule.find_deadline(target, target.summary or BackupSummary())
+        now = self._clock.now
+        BACKUP_AGE.labels(str(key)).set_function(lambda: (now() - since).total_seconds())
+        BACKUP_OVERDUE.labels(str(key)).set_function(
+            lambda: max(0.0, (now() - due).total_seconds()) if due else 0.0
+        )
+
+
+class _Step:
+    """One step for the backups of one cluster."""
+
+    def __init__(
+        self, kube_client: KubeClient, admin: BackupAdmin, key: Key, now: datetime.datetime
+    ) -> None:
+        self._kube = kube_client
+        self._admin = admin
+        self._key = key
+        self._now = now
+        self._requests: dict[str, DeclaredBackup] = {}
+        """The cluster's resources by name, oldest first."""
+        self._writes = 0
+        self.wait_s = IDLE_S
+        """The time until the next step."""
+
+    async def run(self, target: BackupTarget, leader: str) -> None:
+        """Runs the step. An error is logged, and does not fail the cluster's reconciliation."""
+        try:
+            if target.obstacle is None:
+                await self._summarize(target, await self._advance(target, leader))
+                return
+            await self.hold(target.obstacle)
+            if target.spec.object_store is None:
+                await self._summarize(target, None)
+        except KubeError as error:
+            LOGGER.warning("%s: cannot reconcile the backups: %s", self._key, error.message)
+            self.wait_s = POLL_S if error.status == kube.CONFLICT else RETRY_S
+
+    async def hold(self, obstacle: Problem) -> None:
+        """Reports why the unfinished backups cannot go on."""
+        await self._read()
+        for one in list(self._requests.values()):
+            if not requests.is_finished(one):
+                await self._report(one, obstacle)
+
+    async def _read(self) -> None:
+        def take(raw: Json) -> DeclaredBackup | None:
+            return declared.declared_backup(raw) if declared.cluster_of(raw) == self._key else None
+
+        found = await self._kube.each(model.BACKUP_KIND, self._key.namespace, take)
+        self._requests = {one.name: one for one in sorted(found, key=lambda one: one.created)}
+
+    async def _advance(self, target: BackupTarget, leader: str) -> BackupSummary:
+        listing, problem = None, ""
+        try:
+            listing = await self._admin.backups(leader)
+            await self._read()
+            await self._compare(target, listing)
+            if schedule.is_due(target, [*self._requests.values()], self._now):
+                WRITES.labels("child").inc()
+                made = await self._kube.create(schedule.build_request(target, self._now))
+                self._requests[made["metadata"]["name"]] = declared.declared_backup(made)
+            one = requests.choose_next(self._requests.values())
+            expired = schedule.find_expired(target, listing, self._now)
+            if expired and not (one and requests.state(one) == requests.RUNNING):
+                problem = await self._expire(target, expired[0], leader)
+            if one:
+                await self._take(one, leader)
+        except AdminError as error:
+            await self.hold(requests.pending(f"Retrying: {error}."))
+            problem = "" if isinstance(error, Busy) and listing else str(error)
+            self.wait_s = RETRY_S
+        return schedule.summarize(target, [*self._requests.values()], listing, problem, self._now)
+
+    async def _compare(self, target: BackupTarget, listing: StoreListing) -> None:
+        """Updates the resources to what the store contains."""
+        for one in schedule.find_obsolete(target, [*self._requests.values()], listing):
+            del self._requests[one.name]
+            if self._may_write("child"):
+                only = Preconditions(one.uid, one.resource_version)
+                await self._kube.delete(model.BACKUP_KIND, one.namespace, one.name, only=only)
+        stored = {one.name: one for one in listing.backups}
+        for one in list(self._requests.values()):
+            if one.declares in stored:
+                await self._report(one, stored[one.declares])
+            elif requests.state(one) == requests.COMPLETED:
+                await self._report(one, requests.NOT_IN_STORE)
+            elif one.spec is None:
+                await self._report(one, Problem("InvalidSpec", one.invalid))
+
+    async def _expire(self, target: BackupTarget, name: str, leader: str) -> str:
+        """Deletes a stored backup. A problem is only returned, so that it stops no new backup."""
+        try:
+            done = await self._admin.delete_backup(leader, name)
+        except AdminError as error:
+            self.wait_s = RETRY_S
+            return "" if isinstance(error, Busy) else f"cannot delete the backup {name}: {error}"
+        LOGGER.info("%s: deleted the expired backup %s", self._key, name)
+        if done.warning:
+            metadata = {"name": self._key.name, "namespace": self._key.namespace, "uid": target.uid}
+            event = Event("Warning", PROBLEM, "Backup", f"Deleted {name}, but {done.warning}.")
+            await self._emit(model.KIND, {"metadata": metadata}, event)
+        self.wait_s = POLL_S
+        return ""
+
+    async def _take(self, one: DeclaredBackup, leader: str) -> None:
+        assert one.spec is not None
+        found = await self._admin.ensure_backup(leader, one.declares, full=one.spec.full)
+        age = self._now - datetime.datetime.fromisoformat(one.created)
+        is_long = found.state == "running" and age > datetime.timedelta(minutes=1)
+        self.wait_s = RETRY_S if is_long else POLL_S
+        await self._report(one, found)
+        for other in list(self._requests.values()):
+            if other.name != one.name and other.spec and not requests.is_finished(other):
+                await self._report(other, requests.pending("Waiting for an earlier backup."))
+
+    def _may_write(self, what: str) -> bool:
+        self._writes += 1
+        if self._writes > MAX_WRITES:
+            self.wait_s = POLL_S
+            return False
+        WRITES.labels(what).inc()
+        return True
+
+    async def _report(self, one: DeclaredBackup, found: Backup | Problem) -> None:
+        after = requests.build_status(one, found, self._now)
+        if after.dump() == one.status.dump() or not self._may_write("status"):
+            return
+        metadata = {"name": one.name, "resourceVersion": one.resource_version}
+        written = await self._write(model.BACKUP_KIND, metadata, after.dump())
+        self._requests[one.name] = declared.declared_backup(written)
+        for event in requests.find_events(one.status, after):
+            await self._emit(model.BACKUP_KIND, written, event)
+
+    async def _summarize(self, target: BackupTarget, after: BackupSummary | None) -> None:
+        if after and after.next_schedule_time:
+            upcoming = datetime.datetime.fromisoformat(after.next_schedule_time)
+            self.wait_s = min(self.wait_s, (upcoming - self._now).total_seconds())
+        before = target.summary
+        if (after and after.written()) == (before and before.written()):
+            return
+        WRITES.labels("status").inc()
+        status = {"backup": after.written()} if after else {}
+        written = await self._write(model.KIND, {"name": self._key.name}, status)
+        if after and after.problem and not (before and before.problem):
+            event = Event("Warning", PROBLEM, "Backup", after.problem)
+            await self._emit(model.KIND, written, event)
+
+    async def _write(self, kind: str, metadata: Json, status: Json) -> Json:
+        manifest = {
+            "apiVersion": kube.KINDS[kind][0],
+            "kind": kind,
+            "metadata": {**metadata, "namespace": self._key.namespace},
+            "status": status,
+        }
+        return await self._kube.apply(manifest, MANAGER, force=True, part="/status")
+
+    async def _emit(self, kind: str, resource: Json, event: Event) -> None:
+        WRITES.labels("event").inc()
+        with contextlib.suppress(KubeError):  # the status has the same information
+            await self._kube.create(
+                event_objects.build(kind, resource["metadata"], event, self._now)
+            )

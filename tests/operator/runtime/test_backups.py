@@ -1,0 +1,281 @@
+"""Backups and restores in whole reconciliations, with a fake API server and fake brokers."""
+
+import asyncio
+import datetime
+import functools
+
+from prometheus_client import REGISTRY
+
+from quorate_broker import config
+from quorate_operator.clients.admin import AdminError
+from quorate_operator.clock import stamp
+from quorate_operator.model.backup_reports import Backup, Deletion, RestoreProgress, StoreListing
+from quorate_operator.runtime.backups import PassesWithBackups
+from quorate_operator.runtime.health import HealthMonitor
+from quorate_operator.runtime.watches import watch_events
+from quorate_testkit.operator.reconcile_harness import BC, running_reconciler
+from quorate_testkit.operator.scene import Scene
+
+PLURAL = "brokerbackups"
+STORE = {"url": "s3://backups/a", "credentials": {"source": "Secret", "secretName": "keys"}}
+
+
+class World:
+    """The brokers' backups, and an operator that is restarted before every pass."""
+
+    def __init__(self, harness):
+        self.harness, self.inner = harness, harness.reconciler
+        self.known, self.outcome, self.errors, self.listings = {}, "completed", {}, 0
+        put = harness.fake.store.put
+
+        def put_with_time(plural, manifest):
+            manifest["metadata"] |= {"creationTimestamp": self.now, "generation": 1}
+            return put(plural, manifest)
+
+        harness.fake.store.put = put_with_time
+
+    @property
+    def now(self):
+        return stamp(self.harness.clock.now())
+
+    @property
+    def stored(self):
+        return [name for name, one in self.known.items() if one.state == "completed"]
+
+    @property
+    def states(self):
+        found = self.harness.fake.store.some(PLURAL, "shop", "")
+        return {one["metadata"]["name"]: one["status"]["conditions"][0]["reason"] for one in found}
+
+    async def backups(self, host):
+        self.listings += 1
+        if "list" in self.errors:
+            raise AdminError(self.errors["list"])
+        return StoreListing(backups=[self.known[name] for name in self.stored], unreadable={})
+
+    async def ensure_backup(self, host, name, *, full):
+        state = self.outcome if name in self.known else "running"
+        error = "disk error" if state == "failed" else ""
+        self.known[name] = Backup(
+            name=name, cluster_id="id-1", state=state, cut_at=self.now, error=error
+        )
+        return self.known[name]
+
+    async def delete_backup(self, host, name):
+        if "delete" in self.errors:
+            raise AdminError(self.errors["delete"])
+        del self.known[name]
+        return Deletion()
+
+    def request(self, name):
+        metadata = {"name": name, "namespace": "shop"}
+        spec = {"clusterRef": {"name": "orders"}}
+        self.harness.fake.put(PLURAL, {"metadata": metadata, "spec": spec})
+
+    async def run(self, passes=4, **later):
+        harness = self.harness
+        harness.clock.moment += datetime.timedelta(**later)
+        for _ in range(passes):
+            monitor = HealthMonitor(harness.clock)
+            for one in harness.fake.store.some(PLURAL, "shop", ""):
+                summary = watch_events.summary(PLURAL, one)
+                monitor.record_event(watch_events.object_ref(PLURAL, summary), "1")
+            harness.reconciler = PassesWithBackups(
+                self.inner, harness.kube, self, monitor, harness.clock
+            )
+            await harness.run()
+
+
+def with_cluster(*, formed=True, **spec):
+    def decorate(scenario):
+        async def run():
+            noon = datetime.datetime(2026, 1, 14, 12, tzinfo=datetime.UTC)
+            async with running_reconciler(Scene(now=noon)) as harness:
+                harness.edit(**spec)
+                await (harness.converge() if formed else harness.run())
+                harness.fake.run_controllers()
+                await scenario(World(harness), harness)
+
+        return lambda: asyncio.run(run())
+
+    return decorate
+
+
+def hours(metric):
+    labels = {"broker_cluster": "shop/orders"}
+    value = REGISTRY.get_sample_value(f"quorate_operator_backup_{metric}_seconds", labels)
+    return value and value / 3600
+
+
+def daily(**retention):
+    return {"schedule": "@daily", "retention": retention}
+
+
+@with_cluster(objectStore=STORE)
+async def test_backups_run_one_at_a_time_and_outlive_their_resources(world, harness):
+    world.request("a")
+    world.request("b")
+    await world.run(1)
+    assert world.states == {"a": "Running", "b": "Pending"}
+    await world.run()
+    first, second = world.stored
+    assert harness.status["backup"] == {
+        "lastBackup": second,
+        "lastBackupTime": world.now,
+        "stored": 2,
+    }
+    del world.known[first]
+    harness.fake.store.delete((PLURAL, "shop", "b"))
+    await world.run(2, hours=5)
+    assert (world.states, hours("age"), hours("overdue")) == ({"a": "NotInStore"}, 5, 0)
+    harness.fake.store.delete(BC)
+    world.request("c")
+    await world.run(1)
+    assert (world.states["c"], world.stored, hours("age")) == ("ClusterNotFound", [second], None)
+
+
+@with_cluster(objectStore=STORE, backup=daily(keepLast=2))
+async def test_retention_counts_only_completed_scheduled_backups_of_this_cluster(world, harness):
+    spared = {"orders-scheduled-20200101-000000-a": "predecessor", "manual": "id-1"}
+    for name, cluster_id in spared.items():
+        world.known[name] = Backup(name=name, cluster_id=cluster_id, cut_at=world.now)
+    for days in (0, 1, 5):
+        await world.run(days=days)
+    assert list(world.states) == [f"orders-scheduled-202601{day}-120000" for day in (15, 20)]
+    good = world.stored
+    assert (good[:2], len(good)) == (list(spared), 4)
+    world.outcome = "failed"
+    for _ in range(4):
+        await world.run(3, days=1)
+    assert world.stored == good
+    assert list(world.states.values()) == ["Completed"] * 2 + ["Failed"] * 3
+    assert "disk error" in harness.status["backup"]["problem"]
+    assert (hours("age"), hours("overdue")) == (96, 84)
+    world.outcome = "completed"
+    await world.run(minutes=15)
+    assert "problem" not in harness.status["backup"]
+    assert (hours("age"), hours("overdue")) == (0, 0)
+
+
+@with_cluster(objectStore=STORE, backup=daily(keepLast=1, keepFor="36h"))
+async def test_a_refused_deletion_stops_no_backup_and_young_backups_stay(world, harness):
+    world.errors = {"delete": "denied"}
+    for _ in range(3):
+        await world.run(3, days=1)
+    taken = world.stored
+    assert harness.status["backup"]["problem"] == f"cannot delete the backup {taken[0]}: denied"
+    world.errors = {}
+    await world.run(2)
+    assert world.stored == taken[1:] != taken[2:] != []
+    for idle in (
+        {"paused": True},
+        {"paused": False, "backup": daily(keepLast=1) | {"suspend": True}},
+    ):
+        harness.edit(**idle)
+        await world.run(2, days=9)
+        assert list(world.known) == taken[1:]
+
+
+@with_cluster(objectStore=STORE, backup=daily(keepLast=1))
+async def test_an_outage_of_the_store_is_reported_and_not_retried_in_every_pass(world, harness):
+    await world.run()
+    before, world.errors = harness.status["backup"].copy(), {"list": "no response"}
+    await world.run(1)
+    assert harness.status["backup"] == before | {"problem": "no response"}
+    listings = world.listings
+    harness.fake.writes.clear()
+    result = await harness.run()
+    assert (world.listings, harness.fake.writes, result.failed) == (listings, [], False)
+    assert result.due_in_s == 20
+
+
+@with_cluster()
+async def test_a_cluster_without_a_store_is_not_touched(world, harness):
+    await world.run(1)
+    assert harness.fake.writes == []
+    world.request("a")
+    await world.run(1)
+    assert (world.states, world.listings) == ({"a": "NoObjectStore"}, 0)
+
+
+@with_cluster()
+async def test_a_store_changes_only_the_broker_pods_and_a_schedule_changes_none(world, harness):
+    async def changed_by(**fields):
+        sets = functools.partial(harness.fake.store.some, "statefulsets", "shop", "")
+        before = [str(one["spec"]["template"]) for one in sets()]
+        harness.edit(**fields)
+        await harness.run()
+        return [
+            one["metadata"]["name"] for one in sets() if str(one["spec"]["template"]) not in before
+        ]
+
+    assert await changed_by(objectStore=STORE) == ["orders-broker"]
+    assert await changed_by(backup=daily(keepLast=1)) == []
+
+
+def test_brokers_accept_the_settings_of_both_stores(tmp_path):
+    source = {"url": "az://old", "account": "123", "credentials": {"source": "WorkloadIdentity"}}
+    recovery = {
+        "objectStore": source,
+        "before": "2026-01-31T08:00:00Z",
+        "topics": ["a"],
+        "clusterId": "c",
+    }
+
+    @with_cluster(
+        formed=False, objectStore=STORE | {"caSecretName": "ca"}, bootstrap={"recovery": recovery}
+    )
+    async def check(world, harness):
+        objects, file = harness.fake.objects, tmp_path / "quorate.toml"
+        file.write_text(objects["configmaps", "shop", "orders-config"]["data"][file.name])
+        settings = config.load(file, {"QUORATE_POD_NAME": "orders-broker-0"})
+        assert settings.restore_store.credentials_source == "workload-identity"
+        assert (settings.restore_topics, settings.restore_cluster_id) == (("a",), "c")
+        pod = objects["statefulsets", "shop", "orders-broker"]["spec"]["template"]["spec"]
+        paths = {one["name"]: one["mountPath"] for one in pod["containers"][0]["volumeMounts"]}
+        mounted = {
+            one["secret"]["secretName"]: paths[one["name"]]
+            for one in pod["volumes"]
+            if "secret" in one
+        }
+        assert settings.object_store.credentials_dir == mounted["keys"]
+        assert settings.object_store.ca_file == f"{mounted['ca']}/ca.crt"
+
+    check()
+
+
+def report(harness, **fields):
+    harness.admin.restores = {f"orders-broker-{n}": RestoreProgress(**fields) for n in range(3)}
+
+
+@with_cluster(formed=False, objectStore=STORE, bootstrap={"recovery": {}})
+async def test_a_restore_shows_its_problem_and_its_progress(world, harness):
+    harness.says = [harness.scene.view(None, cluster_id="", members=())] * 3
+    report(harness, state="preparing", error="the object a is missing")
+    await world.run(2)
+    await world.run(1, minutes=11)
+    assert harness.condition("Stalled")["reason"] == "RestoreFailing"
+    assert "orders-broker-0: the object a is missing" in harness.condition("Ready")["message"]
+    chosen = {"backup": "nightly", "cut_at": world.now}
+    report(harness, state="downloading", total_bytes=400, restored_bytes=100, **chosen)
+    await world.run(1)
+    await world.run(1, minutes=30)
+    assert harness.condition("Ready")["message"] == "Restoring the backup nightly: 25%."
+    assert harness.condition("Reconciling")["status"] == "True"
+    harness.says = [harness.scene.view(2, 5)] * 3
+    for state in ("completed", "none"):
+        report(harness, state=state)
+        await world.run(1)
+        assert harness.status["recovery"] == {
+            "state": "Completed",
+            "backup": "nightly",
+            "backupTime": chosen["cut_at"],
+            "percent": 100,
+        }
+
+
+@with_cluster(objectStore=STORE, bootstrap={"recovery": {}})
+async def test_a_restore_onto_volumes_that_hold_a_cluster_is_reported_as_skipped(world, harness):
+    report(harness, state="none")
+    await world.run(1)
+    assert harness.status["recovery"]["state"] == "Skipped"
