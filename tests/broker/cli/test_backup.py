@@ -16,7 +16,8 @@ pytestmark = pytest.mark.process
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with processes.cluster(tmp_path_factory.mktemp("cluster"), nodes=1) as made:
+    folder = tmp_path_factory.mktemp("cluster")
+    with processes.cluster(folder, nodes=1, settings=[f"object.store.url={folder}/store"]) as made:
         yield made
 
 

@@ -49,6 +49,7 @@ def cluster(
         f"bootstrap.users.location={users_file}",
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users=User:ANONYMOUS",
+        f"object.store.url={tmp_path_factory.mktemp('store')}",
         "offsets.topic.num.partitions=3",
         "transaction.state.log.num.partitions=1",
         "auto.leader.rebalance.enable=false",
