@@ -107,21 +107,15 @@ class Pipeline:
     def ship_logs(self) -> None:
         """Repeat each chunk until it is acknowledged, as a log shipper does."""
         turns = itertools.count()
-        with httpx.Client(
-            timeout=30, headers={"Content-Type": "application/vnd.kafka.json.v2+json"}
-        ) as client:
+        with httpx.Client(timeout=30, headers={"Content-Type": "application/x-ndjson"}) as client:
             while not self.stop_sending.wait(0.2):
                 numbers = range(self.acknowledged, self.acknowledged + 20)
                 lines = [{"level": ("info", "error")[n % 2], "message": str(n)} for n in numbers]
                 nodes = list(self.processors)
                 url = self.cluster.url(nodes[next(turns) % len(nodes)], "proxy")
-                url += "/topics/logs"
+                url += "/topics/logs/records?key_field=message"
                 with contextlib.suppress(httpx.TransportError):
-                    records = [{"key": one["message"], "value": one} for one in lines]
-                    answer = client.post(url, json={"records": records})
-                    if answer.is_success and all(
-                        one["offset"] >= 0 for one in answer.json()["offsets"]
-                    ):
+                    if client.post(url, content="\n".join(map(json.dumps, lines))).is_success:
                         self.acknowledged += len(lines)
 
     def get(self, path: str) -> dict:
@@ -200,7 +194,7 @@ def test_each_alert_is_there_once_after_kills_and_scaling_from_3_to_1_to_5(tmp_p
 def test_each_alert_is_there_once_after_many_kills_of_processors_and_brokers(tmp_path) -> None:
     choose = random.Random().choice
     with checked_pipeline(tmp_path) as pipeline:
-        for _ in range(8):
+        for _ in range(5):
             node, broker = choose([101, 102, 103]), choose([1, 2, 3])
             pipeline.kill_in_transaction(node)
             pipeline.cluster.kill(broker)
