@@ -16,7 +16,7 @@ from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.gateway import Partition, Positions
 
 MAX_PARTITIONS = 1_000
-"""A cursor must fit into a request's header."""
+"""The maximum number of partitions in a cursor, which must fit into a request header."""
 _FORMAT = re.compile(r"[0-9a-f]{8}((\.[0-9]{1,18})+|(\.[0-9]{1,9}-[0-9]{1,18})+)")
 
 
@@ -52,7 +52,7 @@ def tag_of(topic_id: uuid.UUID) -> str:
 
 
 def decode(text: str, topic: str) -> Cursor:
-    """Raises Refusal if the text is not a cursor."""
+    """Parse a cursor for this topic. Raises Refusal if the text is not a cursor."""
     if text.count(".") > MAX_PARTITIONS or not _FORMAT.fullmatch(text):
         raise Refusal(
             40002, f"{text[:60]!r} is not a cursor: send the cursor of a response unchanged"

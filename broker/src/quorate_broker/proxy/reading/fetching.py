@@ -38,7 +38,8 @@ log = logging.getLogger(__name__)
 
 FETCHES_PER_BROKER = 4
 MAX_WATCHES = 256
-"""Half of the requests that may be in flight between two brokers. Further readers poll."""
+"""The maximum number of watches on a node, which is half of the requests that may be in flight
+between two brokers. Further readers poll."""
 WATCH_MS = 5_000
 POLL_S = 0.5
 EXPANSION = 8
@@ -168,6 +169,9 @@ class Fetcher:
     async def _fetch(self, gateway: Gateway, leader: int, led: list[Partition], page: Page) -> None:
         if wait_ms := gateway.throttle_ms(leader):
             raise _Throttled(wait_ms)
+        # The queue for a broker that hangs must not wait for one timeout per reader.
+        if leader not in await gateway.by_leader(led[:1]):
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self.budget.check()
         wanted = page.wanted
         size = min(page.max_bytes // EXPANSION + 1, wanted.max_records * TYPICAL_RECORD_BYTES)
@@ -214,7 +218,7 @@ class Fetcher:
         return False
 
     async def _watch(self, watch: _Watch) -> bool:
-        """Return whether there is a new record or an error. The reader's own fetch gets either."""
+        """Wait at the leader. Return True after a new record or an error, so that readers fetch."""
         positions, is_stable = dict(watch.positions), watch.read_committed
         try:
             request, names = await _build_request(watch.gateway, positions, 1, is_stable)

@@ -25,7 +25,8 @@ MAX_PAGE_BYTES = 4 << 20
 MIN_PAGE_BYTES = 16 << 10
 SHARED_BYTES = 32 << 20
 MAX_HELD_BYTES = 48 << 20
-"""Pages can exceed `SHARED_BYTES`, because each page may have at least one record."""
+"""The total size of pages at which reads are refused. It is above `SHARED_BYTES`, because each
+page has room for at least one record."""
 MAX_BATCH_BYTES = 32 << 20
 """The maximum size of a batch after decompression."""
 MAX_RECORDS = 1_000_000

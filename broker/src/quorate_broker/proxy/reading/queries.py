@@ -138,7 +138,10 @@ def _negotiate(accept: str, offered: tuple[str, ...]) -> str:
 
     best = max(offered, key=rank)
     if not rank(best)[0]:
-        raise Refusal(406, f"Accept: {accept[:200]} allows none of {', '.join(offered)}")
+        raise Refusal(
+            406,
+            f"the Accept header must allow one of {', '.join(offered)}, but is {accept[:200]!r}",
+        )
     return best
 
 

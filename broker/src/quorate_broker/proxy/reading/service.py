@@ -23,7 +23,7 @@ from quorate_broker.security.principal import ANONYMOUS
 from quorate_broker.web import other_sites, switches
 
 MAX_READERS = 500
-"""Half of the requests that the port serves at once, so that readers cannot lock out producers."""
+"""The maximum number of open reads. The other half of the port's capacity is left to producers."""
 
 
 class Backend(Protocol):

@@ -27,7 +27,10 @@ _HAS_MEMBERS = (
 
 
 class TopicReader:
-    """Call `start` first. All methods raise Refusal, KafkaError and AuthenticationFailed."""
+    """Reads the pages of one request. Call `start` first.
+
+    The methods raise Refusal, KafkaError and AuthenticationFailed.
+    """
 
     def __init__(self, fetcher: Fetcher, access: Access, query: Query) -> None:
         self.query = query
