@@ -23,7 +23,7 @@ help: ## What can be made
 setup: ## uv, the Python environment, the native extension (every target does this by itself)
 	@testbed/setup
 
-demo: ## A cluster on a real Kubernetes: produce, consume, kill the leader
+demo: ## A cluster on a real Kubernetes: produce, consume, raise alerts from logs, kill the leader
 	@echo "Quorate on a Kubernetes of its own: about three minutes the first time on two cores, one later on."
 	@since=$$(date +%s) && testbed/setup --without-extension && $(BED) demo --since $$since
 

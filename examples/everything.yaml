@@ -31,6 +31,7 @@ spec:
       limits: {memory: 512Mi}
     scheduling:
       nodeSelector: {kubernetes.io/os: linux}
+    # For the field `processors`, see processors.yaml.
     # Clients beside the proxy. The operator sets QUORATE_BOOTSTRAP_SERVERS and QUORATE_PROXY_URL.
     containers:
       - name: client

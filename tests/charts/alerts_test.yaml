@@ -20,6 +20,38 @@ tests:
               description: >-
                 A scheduled backup is more than an hour late. See status.backup of the BrokerCluster, and
                 kubectl get brokerbackups -A
+  - name: one of two processors fails
+    interval: 1m
+    input_series:
+      - series: 'quorate_processor_up{namespace="shop", quorate_dev_cluster="orders", pod="a", processor="alerts"}'
+        values: 1x4 0x30
+      - series: 'quorate_processor_up{namespace="shop", quorate_dev_cluster="orders", pod="b", processor="alerts"}'
+        values: 1x35
+      - series: 'quorate_processor_up{namespace="shop", quorate_dev_cluster="orders", pod="a", processor="enrich"}'
+        values: 1x35
+      - series: 'quorate_processor_dead_letters_total{namespace="shop", quorate_dev_cluster="orders", pod="b", processor="alerts"}'
+        values: 0x4 2x30
+    alert_rule_test:
+      - {eval_time: 8m, alertname: QuorateProcessorDown}
+      - eval_time: 11m
+        alertname: QuorateProcessorDown
+        exp_alerts:
+          - exp_labels: &processor {severity: warning, namespace: shop, quorate_dev_cluster: orders, processor: alerts}
+            exp_annotations:
+              summary: Processor alerts of shop/orders is down
+              description: >-
+                The processor does not run on at least one flanking node. To see why, run
+                kubectl quorate status orders -n shop
+      - eval_time: 6m
+        alertname: QuorateProcessorDeadLetters
+        exp_alerts:
+          - exp_labels: *processor
+            exp_annotations:
+              summary: Processor alerts of shop/orders skips records
+              description: >-
+                The processor has sent records to its dead-letter topic. To see the last error, run
+                kubectl quorate status orders -n shop
+      - {eval_time: 25m, alertname: QuorateProcessorDeadLetters}
   - name: nothing fires while all is well, for a standby operator, or for what people asked to wait
     interval: 1m
     input_series:

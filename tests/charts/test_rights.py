@@ -128,7 +128,7 @@ def used_by_watches() -> set[Right]:
 def used_seldom() -> set[Right]:
     """Permissions that the simulation seldom uses; `test_leftovers.py` does, and
     `test_topic_passes.py` and `test_user_passes.py` those for declared resources."""
-    optional = ("HorizontalPodAutoscaler", "PodMonitor", "TLSRoute", "Route")
+    optional = ("HorizontalPodAutoscaler", "PodMonitor", "TLSRoute", "Route", "BrokerUser")
     deleted = {(kube.KINDS[kind][1], "delete") for kind in REMOVABLE}
     applied = {(kube.KINDS[kind][1], verb) for kind in optional for verb in ("create", "patch")}
     lost = {("nodes", "list"), ("persistentvolumes", "get")}  # `test_holders.py`: is a disk lost?

@@ -509,6 +509,178 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             maxItems: 16
                             x-kubernetes-list-type: atomic
+                  processors:
+                    description: Python functions that process the records of topics. Each processor runs
+                      in its own container on every flanking node, and the nodes share the input partitions.
+                    type: array
+                    items:
+                      description: A Python function that turns each input record into any number of output
+                        records.
+                      type: object
+                      properties:
+                        name:
+                          description: Name of the processor. Its container is `processor-NAME`, and its
+                            consumer group is `quorate-processor.NAME`.
+                          type: string
+                          maxLength: 40
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        function:
+                          description: Function to call, as `MODULE:FUNCTION`.
+                          type: string
+                          maxLength: 200
+                          x-kubernetes-validations:
+                          - message: function must have the form MODULE:FUNCTION, for example rules:alert
+                              for the function alert in rules.py
+                            rule: self.matches('^([A-Za-z_][A-Za-z0-9_]*[.])*[A-Za-z_][A-Za-z0-9_]*:[A-Za-z_][A-Za-z0-9_]*$')
+                        source:
+                          description: Location of the processor's code. If both fields are set, the code
+                            in the ConfigMap runs in the image.
+                          type: object
+                          properties:
+                            configMap:
+                              description: Name of a ConfigMap in the same namespace whose keys are Python
+                                files, for example rules.py. Changes take effect within about a minute,
+                                without a restart of the pods.
+                              type: string
+                              maxLength: 253
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            image:
+                              description: Container image with the code or its dependencies, built from
+                                the brokers' image. Defaults to the brokers' image.
+                              type: string
+                              maxLength: 512
+                              pattern: ^\S+$
+                          x-kubernetes-validations:
+                          - message: 'a processor needs code: set source.configMap, source.image or both'
+                            rule: has(self.configMap) || has(self.image)
+                        input:
+                          description: Topics to read.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 249
+                            minLength: 1
+                            pattern: ^[a-zA-Z0-9._-]+$
+                          maxItems: 16
+                          minItems: 1
+                          x-kubernetes-list-type: atomic
+                        output:
+                          description: Topics that the function may write to. The first topic is the default.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 249
+                            minLength: 1
+                            pattern: ^[a-zA-Z0-9._-]+$
+                          maxItems: 16
+                          x-kubernetes-list-type: atomic
+                        exactlyOnce:
+                          description: Whether output records and input offsets are committed in one transaction.
+                            Defaults to false, which processes each record at least once.
+                          type: boolean
+                        startFrom:
+                          description: Where to start in a partition without a committed offset. Defaults
+                            to earliest.
+                          type: string
+                          enum:
+                          - earliest
+                          - latest
+                        retries:
+                          description: Retries before a record goes to the dead-letter topic. Defaults
+                            to 3.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                          maximum: 100
+                        retryBackoffMs:
+                          description: Delay before the first retry. It doubles with each retry. Defaults
+                            to 100.
+                          type: integer
+                          format: int64
+                          minimum: 0
+                          maximum: 60000
+                        timeoutMs:
+                          description: Time limit of one call of the function. Defaults to 30000.
+                          type: integer
+                          format: int64
+                          minimum: 100
+                          maximum: 240000
+                        deadLetterTopic:
+                          description: Topic for records that could not be processed. The processor creates
+                            it if it is missing. Defaults to `NAME-dead-letters`.
+                          type: string
+                          maxLength: 249
+                          minLength: 1
+                          pattern: ^[a-zA-Z0-9._-]+$
+                        resources:
+                          description: Compute resources of the processor's container. Defaults to requests
+                            of 10m CPU and 96Mi of memory, and limits of 1 CPU and 256Mi of memory.
+                          type: object
+                          properties:
+                            requests:
+                              description: 'Minimum amount of each compute resource reserved for the container,
+                                for example `cpu: 500m`.'
+                              type: object
+                              maxProperties: 16
+                              additionalProperties:
+                                anyOf:
+                                - type: integer
+                                - type: string
+                                pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
+                                x-kubernetes-int-or-string: true
+                            limits:
+                              description: 'Maximum amount of each compute resource the container may
+                                use, for example `memory: 1Gi`.'
+                              type: object
+                              maxProperties: 16
+                              additionalProperties:
+                                anyOf:
+                                - type: integer
+                                - type: string
+                                pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
+                                x-kubernetes-int-or-string: true
+                        env:
+                          description: Environment variables of the function. A variable stays unset if
+                            the Secret or ConfigMap that it refers to is missing.
+                          type: array
+                          items:
+                            description: An environment variable, with either value or valueFrom.
+                            type: object
+                            properties:
+                              name:
+                                description: Name of the environment variable. Names that begin with QUORATE_
+                                  are reserved.
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                            required:
+                            - name
+                            x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-validations:
+                            - message: 'environment variables that begin with QUORATE_ are reserved for
+                                broker settings: set the value in spec.config instead'
+                              rule: '!self.name.startsWith(''QUORATE_'')'
+                          maxItems: 32
+                          x-kubernetes-list-map-keys:
+                          - name
+                          x-kubernetes-list-type: map
+                      required:
+                      - name
+                      - function
+                      - source
+                      - input
+                      x-kubernetes-validations:
+                      - message: 'a processor cannot write to a topic that it reads, because it would
+                          process its own records forever: remove the topic from input or output'
+                        rule: '!has(self.output) || self.input.all(topic, !(topic in self.output))'
+                      - message: 'a processor cannot read its own dead-letter topic: set deadLetterTopic
+                          to a topic that is not in input'
+                        rule: '!((has(self.deadLetterTopic) ? self.deadLetterTopic : self.name + ''-dead-letters'')
+                          in self.input)'
+                    maxItems: 16
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   containers:
                     description: Additional containers to run in each flanking node's pod, for example
                       Kafka clients. The operator sets the environment variables QUORATE_BOOTSTRAP_SERVERS
@@ -2455,7 +2627,7 @@ spec:
                       maxLength: 253
                     role:
                       description: 'Role of the node. `broker`: it stores data, votes and can be elected
-                        leader. `flanking`: it only serves the HTTP Proxy.'
+                        leader. `flanking`: it serves the HTTP Proxy and runs processors.'
                       type: string
                       enum:
                       - broker
@@ -2733,7 +2905,7 @@ spec:
                 type: string
                 maxLength: 253
               flanking:
-                description: Number of flanking nodes.
+                description: Status of the flanking nodes.
                 type: object
                 properties:
                   replicas:
@@ -2744,6 +2916,89 @@ spec:
                     description: Number of ready pods.
                     type: integer
                     format: int64
+                  processors:
+                    description: Status of each processor. The figures are updated about every 30 seconds.
+                    type: array
+                    items:
+                      description: Status of a processor on all flanking nodes.
+                      type: object
+                      properties:
+                        name:
+                          description: Name of the processor.
+                          type: string
+                          maxLength: 63
+                        state:
+                          description: 'State of the processor. `Degraded`: it has a problem, but runs
+                            on at least one node. `Failed`: it has a problem, and runs on no node. `Stopped`:
+                            the cluster has no flanking nodes. `Removing`: its Kafka user is being deleted.'
+                          type: string
+                          enum:
+                          - Starting
+                          - Running
+                          - Degraded
+                          - Failed
+                          - Stopped
+                          - Removing
+                        ready:
+                          description: Number of nodes on which the processor runs.
+                          type: integer
+                          format: int64
+                        reason:
+                          description: Current problem, in one CamelCase word.
+                          type: string
+                          maxLength: 63
+                        message:
+                          description: Explanation of the current problem.
+                          type: string
+                          maxLength: 1024
+                        lag:
+                          description: Input records that are not processed yet.
+                          type: integer
+                          format: int64
+                        processed:
+                          description: Input records processed since the containers started.
+                          type: integer
+                          format: int64
+                        errors:
+                          description: Errors since the containers started.
+                          type: integer
+                          format: int64
+                        deadLetters:
+                          description: Records sent to the dead-letter topic since the containers started.
+                          type: integer
+                          format: int64
+                        lastError:
+                          description: Most recent error of the processor. It remains after the processor
+                            has recovered.
+                          type: object
+                          properties:
+                            reason:
+                              description: Kind of the error, in one CamelCase word.
+                              type: string
+                              maxLength: 63
+                            message:
+                              description: Text of the error.
+                              type: string
+                              maxLength: 1024
+                            time:
+                              description: Time of the error.
+                              type: string
+                              format: date-time
+                          required:
+                          - reason
+                          - message
+                          - time
+                        updatedAt:
+                          description: Time at which this entry last changed.
+                          type: string
+                          format: date-time
+                      required:
+                      - name
+                      - state
+                    maxItems: 32
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
               listeners:
                 description: Addresses of each listener.
                 type: array

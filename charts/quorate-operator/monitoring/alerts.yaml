@@ -106,6 +106,25 @@ groups:
           description: >-
             Connections fail when a broker's certificate or a trusted CA expires. GET /v1/security/status of the Admin API
             lists the certificates. Renew the certificate, or find out why its renewal fails.
+  - name: quorate-processors
+    rules:
+      - alert: QuorateProcessorDown
+        expr: min by (namespace, quorate_dev_cluster, processor) (quorate_processor_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Processor {{ $labels.processor }} of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} is down'
+          description: >-
+            The processor does not run on at least one flanking node. To see why, run
+            kubectl quorate status {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
+      - alert: QuorateProcessorDeadLetters
+        expr: sum by (namespace, quorate_dev_cluster, processor) (increase(quorate_processor_dead_letters_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Processor {{ $labels.processor }} of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} skips records'
+          description: >-
+            The processor has sent records to its dead-letter topic. To see the last error, run
+            kubectl quorate status {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
   - name: quorate-operator
     rules:
       - alert: QuorateOperatorAway

@@ -92,6 +92,10 @@ them out, since no Role can be created there. `helm template` and GitOps tools l
 - apiGroups: [quorate.dev]
   resources: [brokertopics, brokerusers]
   verbs: [list, watch, patch]
+# In a cluster with authentication, the operator declares one user for each processor.
+- apiGroups: [quorate.dev]
+  resources: [brokerusers]
+  verbs: [create, delete]
 # What people read about them.
 - apiGroups: [quorate.dev]
   resources: [brokertopics/status, brokerusers/status]

@@ -19,6 +19,7 @@ from quorate_operator.model.status import DeclaredStatus
 from quorate_operator.model.topic import BrokerTopicSpec, BrokerTopicStatus
 from quorate_operator.model.user import BrokerUserSpec, BrokerUserStatus
 from quorate_operator.names import Key, Names, Role
+from quorate_operator.processor_facts import ProcessorContainer, ProcessorFacts
 
 Json = dict[str, Any]
 SpecT = TypeVar("SpecT", bound=Model)
@@ -192,6 +193,7 @@ class Pod:
     """Whether the pod's Admin API uses HTTPS."""
     has_run: bool = True
     """False if, according to Kubernetes, the pod's broker has never started."""
+    processors: tuple[ProcessorContainer, ...] = ()
 
     @property
     def steady_trouble(self) -> str:
@@ -585,6 +587,7 @@ class Observed:
     """
     certificates: Certificates | None = None
     """The state of the certificates, or None without `spec.tls`."""
+    processors: ProcessorFacts = dataclasses.field(default_factory=ProcessorFacts)
 
     @property
     def generation(self) -> int:

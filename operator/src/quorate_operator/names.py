@@ -97,6 +97,10 @@ CLUSTER_REF_ANNOTATION: Final = "quorate.dev/cluster-ref"
 """Names the cluster for which the credentials in a user's Secret are valid."""
 STORES_ANNOTATION: Final = "quorate.dev/stores"
 """Records the digest of the PKCS #12 stores in a user's Secret, and of the stores' inputs."""
+PROCESSOR_CONTAINER_PREFIX: Final = "processor-"
+SUSPENDED_ANNOTATION_PREFIX: Final = "suspended.quorate.dev/"
+"""Followed by the name of a processor, this pod annotation keeps that processor idle
+(`plan/processors/suspension.py`)."""
 MANAGER: Final = "quorate-operator"
 SCALING_MANAGER: Final = "quorate-operator-scaling"
 """The field manager that owns `replicas` of the flanking StatefulSet until an autoscaler takes
@@ -185,6 +189,10 @@ class Names:
     def managed_users(self) -> str:
         """The ConfigMap that records which users the operator manages."""
         return f"{self.key.name}-managed-users"
+
+    def processor_user(self, processor: str) -> str:
+        """Returns the name of the `BrokerUser` of a processor, and of its Secret."""
+        return f"{self.key.name}-processor-{processor}"
 
     def listener_certificate(self, listener: str) -> str:
         """Returns the name of a cert-manager Certificate and of the Secret that it writes."""

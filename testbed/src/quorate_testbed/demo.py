@@ -9,16 +9,30 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+import yaml
 from rich.table import Table
 
-from quorate_testbed import binaries, demo_page, images, install, kube, native, paths, terminal
+from quorate_testbed import (
+    binaries,
+    demo_page,
+    images,
+    install,
+    kube,
+    native,
+    paths,
+    product,
+    terminal,
+)
 from quorate_testbed.polling import NotYet, eventually
 from quorate_testbed.progress import BedError, console, heading, step
 
 EXAMPLE = paths.REPOSITORY / "examples" / "quickstart.yaml"
+LOG_ALERTS = EXAMPLE.parent / "log-alerts"
 RESOURCE = "quickstart"
 NAMESPACE = "default"
 BOOTSTRAP = f"{RESOURCE}-bootstrap:9092"
+PROXY = f"http://{RESOURCE}-proxy:8082"
+ERROR_LINE = '{"level":"error","service":"checkout","message":"payment declined"}'
 TOPIC = "demo"
 RECORDS = 1000
 IMAGES = ("broker", "operator")
@@ -46,6 +60,7 @@ def show(name: str, since: float | None = None) -> None:
             pod.result()
         run = f"run-{time.time_ns()}"  # the topic may have records of another demo
         records = _round_trip(client, run, 0)
+        _raise_alerts(client, run)
         _fail_over(kubectl)
         _round_trip(client, run, records)
         with step(f"kubectl quorate dashboard {RESOURCE}, in the background"):
@@ -67,8 +82,14 @@ def _start(client: kube.ClientPod) -> None:
 
 def _form(kubectl: kube.Kubectl) -> None:
     with step(f"kubectl apply -f {EXAMPLE.relative_to(paths.REPOSITORY)}, wait for Ready") as shown:
-        kubectl.apply_text(EXAMPLE.read_text())
-        kubectl.patch("brokercluster", RESOURCE, {"spec": {"config": PAGE_SETTINGS}})
+        cluster = yaml.safe_load(EXAMPLE.read_text())
+        # The patch adds the flanking nodes with their processor, so that they start only once.
+        del cluster["spec"]["flanking"]
+        patch = yaml.safe_load((LOG_ALERTS / "cluster-patch.yaml").read_text())
+        patch["spec"]["config"] |= PAGE_SETTINGS
+        kubectl("apply", "--kustomize", str(EXAMPLE.parent / "processors"))
+        kubectl.apply(cluster, *yaml.safe_load_all((LOG_ALERTS / "topics.yaml").read_text()))
+        kubectl.patch("brokercluster", RESOURCE, patch)
         status = eventually(lambda: _ready(kubectl), deadline_s=READY_S, what="BrokerCluster Ready")
         leader = status["leader"]
         shown.note = f"{leader['pod']} leads, epoch {leader['epoch']}"
@@ -87,6 +108,24 @@ def _round_trip(client: kube.ClientPod, run: str, first: int) -> int:
         if read["different"] != total:
             raise BedError(f"{total} records were acknowledged, {read['different']} were read")
     return total
+
+
+def _raise_alerts(client: kube.ClientPod, run: str) -> None:
+    def is_running() -> bool:
+        status = _status(client.kubectl)
+        (processor,) = status["flanking"]["processors"]
+        assert processor["state"] == "Running", processor
+        settings = product.condition(status, "ConfigInSync")
+        assert settings["status"] == "True", settings["message"]
+        return True
+
+    with step("Three flanking nodes run the processor examples/processors/rules.py"):
+        eventually(is_running, deadline_s=READY_S, what="the processor")
+    with step(f"HTTP: {RECORDS} log lines in, alerts out as server-sent events") as shown:
+        found = client.python(kube.script("log_alerts.py"), PROXY, str(RECORDS), run, timeout_s=300)
+        shown.note = "{errors} errors raised {alerts} alerts in {took_s} s".format_map(found)
+        if found["alerts"] != found["errors"]:
+            raise BedError(shown.note)
 
 
 def _fail_over(kubectl: kube.Kubectl) -> None:
@@ -174,6 +213,12 @@ def _goodbye(exports: str, page: str, took_s: float) -> None:
     )
     heading("Open the cluster's web page, which is available until make demo-down:")
     console.print(f"  {page}", markup=False)
+    heading("Follow the alerts live in that page, and raise one:")
+    console.print(
+        f"""  {page}#/records?name=alerts&start=live
+  kubectl exec client -- curl -s {PROXY}/topics/logs/records --json '{ERROR_LINE}'""",
+        markup=False,
+    )
 
 
 def _explain(kubectl: kube.Kubectl) -> None:
@@ -182,7 +227,14 @@ def _explain(kubectl: kube.Kubectl) -> None:
     for words in (
         ("get", "brokerclusters,statefulsets,pods,pvc", "-o", "wide"),
         ("get", "events", "--sort-by=.lastTimestamp"),
-        ("logs", "-l", f"quorate.dev/cluster={RESOURCE}", "--tail=15", "--prefix"),
+        (
+            "logs",
+            "-l",
+            f"quorate.dev/cluster={RESOURCE}",
+            "--tail=15",
+            "--prefix",
+            "--all-containers",
+        ),
         ("logs", "-n", install.NAMESPACE, "deploy/quorate-operator", "--tail=25"),
     ):
         console.print(f"[dim]$ kubectl {' '.join(words)}[/]")

@@ -19,6 +19,8 @@ GUIDES = (
     "external-access",
     "topics",
     "deleted-topics",
+    "log-alerts",
+    "processors-on-kubernetes",
     "broker-security",
     "tokens",
     "quotas",

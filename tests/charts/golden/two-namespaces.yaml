@@ -152,6 +152,10 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [brokertopics, brokerusers]
     verbs: [list, watch, patch]
+  # In a cluster with authentication, the operator declares one user for each processor.
+  - apiGroups: [quorate.dev]
+    resources: [brokerusers]
+    verbs: [create, delete]
   # What people read about them.
   - apiGroups: [quorate.dev]
     resources: [brokertopics/status, brokerusers/status]
@@ -258,6 +262,10 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [brokertopics, brokerusers]
     verbs: [list, watch, patch]
+  # In a cluster with authentication, the operator declares one user for each processor.
+  - apiGroups: [quorate.dev]
+    resources: [brokerusers]
+    verbs: [create, delete]
   # What people read about them.
   - apiGroups: [quorate.dev]
     resources: [brokertopics/status, brokerusers/status]

@@ -126,3 +126,20 @@ def test_a_change_that_needs_a_higher_feature_level_is_tried_again(error):
             assert found["app"].retriable == (error == "UNSUPPORTED_VERSION")
 
     asyncio.run(story())
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "is_supported"),
+    [
+        (200, {"is_complete": True, "processors": []}, True),
+        (200, {"processors": [{}]}, None),
+        (404, {}, False),
+        (503, {}, None),
+    ],
+)
+def test_only_a_missing_route_means_that_processors_are_unsupported(status, body, is_supported):
+    async def story() -> None:
+        async with asking(**{"GET /v1/processors": (status, body)}) as (_, admin):
+            assert (await admin.processors(HOST)).is_supported is is_supported
+
+    asyncio.run(story())

@@ -95,6 +95,8 @@ def test_lists_merge_by_key():
     assert keyed == {
         ".spec.declarations": ["namespace"],
         ".spec.flanking.containers": ["name"],
+        ".spec.flanking.processors": ["name"],
+        ".spec.flanking.processors[].env": ["name"],
         ".spec.flanking.template.container.env": ["name"],
         ".spec.flanking.template.pod.spec.containers": ["name"],
         ".spec.flanking.template.pod.spec.initContainers": ["name"],
@@ -107,6 +109,7 @@ def test_lists_merge_by_key():
         ".spec.template.pod.spec.initContainers": ["name"],
         ".spec.template.pod.spec.volumes": ["name"],
         ".status.conditions": ["type"],
+        ".status.flanking.processors": ["name"],
         ".status.images": ["image"],
         ".status.listeners": ["name"],
         ".status.nodes": ["nodeId"],

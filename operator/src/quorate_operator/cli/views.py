@@ -88,6 +88,7 @@ def status(cluster: Json) -> Json:
         "readyText",
         "updatedText",
         "nodes",
+        "flanking",
         "rollout",
         "storage",
         "backup",
@@ -124,10 +125,12 @@ def status_table(cluster: Json, troubles: Mapping[str, str] | None = None) -> Re
     verdicts = _table("CONDITION", "STATUS", "REASON", "MESSAGE")
     for kind, one in conditions(cluster).items():
         verdicts.add_row(
-            kind, Text(one["status"], _colour(kind, one)), one["reason"], one["message"]
+            kind, Text(one["status"], _colour(kind, one)), one["reason"], Text(one["message"])
         )
     head = overview_table(overview([cluster]))
-    return Group(head, nodes, _listeners(reported), *_backups(reported), verdicts)
+    return Group(
+        head, nodes, *_processors(reported), _listeners(reported), *_backups(reported), verdicts
+    )
 
 
 def _backups(reported: Json) -> list[Table]:
@@ -137,6 +140,27 @@ def _backups(reported: Json) -> list[Table]:
     fields = ("lastBackup", "lastBackupTime", "nextScheduleTime", "problem")
     found.add_row(*(Text(reported["backup"].get(name, "-")) for name in fields))
     return [found]
+
+
+def _processors(reported: Json) -> list[RenderableType]:
+    """Builds the table of processors, followed by the problem or the last error of each."""
+    flanking = reported.get("flanking") or {}
+    table = _table("PROCESSOR", "STATE", "NODES", "LAG", "PROCESSED", "ERRORS", "DEAD LETTERS")
+    notes = []
+    for one in flanking.get("processors") or ():
+        name, state = one["name"], one["state"]
+        table.add_row(
+            name,
+            Text(state, {"Running": "green", "Failed": "red"}.get(state, "yellow")),
+            f"{one['ready']}/{flanking['replicas']}",
+            *(str(one.get(field, "")) for field in ("lag", "processed", "errors", "deadLetters")),
+        )
+        if "reason" in one:
+            notes.append(Text("  {name}: {reason}: {message}".format_map(one), "red"))
+        elif error := one.get("lastError"):
+            text = "last error at {time}: {reason}: {message}".format_map(error)
+            notes.append(Text(f"  {name}: {text}", "yellow"))
+    return [table, *notes] if table.row_count else []
 
 
 def _listeners(reported: Json) -> Table:

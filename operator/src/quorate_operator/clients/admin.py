@@ -18,7 +18,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 import aiohttp
 
-from quorate_operator.clients import users
+from quorate_operator.clients import processors, users
 from quorate_operator.clients.brokers import Brokers, read_limited
 from quorate_operator.facts import (
     ChangeError,
@@ -35,6 +35,7 @@ from quorate_operator.facts import (
 )
 from quorate_operator.model.backup_reports import Backup, Deletion, RestoreProgress, StoreListing
 from quorate_operator.model.base import Model
+from quorate_operator.processor_facts import ProcessorFacts
 
 M = TypeVar("M", bound=Model)
 
@@ -98,6 +99,9 @@ class Admin(Protocol):
         """Returns the security status of the broker at `host`, or None if the broker does not
         respond or is too old.
         """
+
+    async def processors(self, host: str) -> ProcessorFacts:
+        """Returns the reports of all processors. The result is empty if the request fails."""
 
     async def topics(self, host: str) -> Mapping[str, Topic]:
         """Returns all topics by name. Raises AdminError or Unsupported."""
@@ -192,6 +196,16 @@ class HttpAdmin:
             return SecurityStatus(str(found["rpc_ssl_mode"]), str(found["authorizer"]), files)
         except (AdminError, OSError, aiohttp.ClientError, ValueError, KeyError, TypeError):
             return None
+
+    async def processors(self, host: str) -> ProcessorFacts:
+        try:
+            async with asyncio.timeout(TIMEOUT_S):
+                status, body = await self._send("GET", host, "/v1/processors")
+            if status == 404:
+                return ProcessorFacts(is_supported=False)
+            return processors.parse(json.loads(body)) if status == 200 else ProcessorFacts()
+        except (AdminError, TimeoutError, ValueError, KeyError, TypeError):
+            return ProcessorFacts()
 
     async def topics(self, host: str) -> Mapping[str, Topic]:
         found = await self._list(host, "topics")

@@ -5,11 +5,12 @@ This module does no I/O.
 
 from __future__ import annotations
 
+import contextlib
 import datetime
 import json
 from typing import Any
 
-from quorate_operator.facts import Json, Pod, StoredSpec, Template, VolumeClaim
+from quorate_operator.facts import BACK_OFF, Json, Pod, StoredSpec, Template, VolumeClaim
 from quorate_operator.manifests import managed_fields
 from quorate_operator.names import (
     ADMIN_PROTOCOL_ANNOTATION,
@@ -21,14 +22,17 @@ from quorate_operator.names import (
     IMAGE_ANNOTATION,
     LEADER_LABEL,
     NODE_GONE_ANNOTATION,
+    PROCESSOR_CONTAINER_PREFIX,
     RACK_ANNOTATION,
     RACK_FROM_ANNOTATION,
     RESTART_ANNOTATION,
     ROLE_LABEL,
     SPARED_ANNOTATION,
+    SUSPENDED_ANNOTATION_PREFIX,
     TEMPLATE_INPUTS_ANNOTATION,
     Role,
 )
+from quorate_operator.processor_facts import ProcessorContainer
 
 
 def pod(raw: Json) -> Pod | None:
@@ -82,6 +86,43 @@ def pod(raw: Json) -> Pod | None:
         is_new=_is_new(status),
         has_run=_has_run(status, known),
         uses_https=annotations.get(ADMIN_PROTOCOL_ANNOTATION) == "HTTPS",
+        processors=tuple(
+            _parse_processor(one, annotations, status)
+            for one in containers.values()
+            if _is_processor(one)
+        ),
+    )
+
+
+def _is_processor(container: Json) -> bool:
+    """Whether the operator added this container for a processor. A sidecar can have such a name
+    too, but does not have the volume."""
+    name = str(container.get("name"))
+    mounts = (one.get("name") for one in container.get("volumeMounts") or ())
+    return name.startswith(PROCESSOR_CONTAINER_PREFIX) and f"{name}-pod" in mounts
+
+
+def _parse_processor(container: Json, annotations: Json, status: Json) -> ProcessorContainer:
+    name = container["name"].removeprefix(PROCESSOR_CONTAINER_PREFIX)
+    with contextlib.suppress(KeyError, TypeError, ValueError):
+        note = json.loads(annotations[SUSPENDED_ANNOTATION_PREFIX + name])
+        since = datetime.datetime.fromisoformat(note["since"]).astimezone(datetime.UTC)
+        return ProcessorContainer(name, str(note["image"]), str(note["reason"]), since)
+    statuses = {one.get("name"): one for one in status.get("containerStatuses", [])}
+    trouble = _find_lasting_problem(statuses.get(container["name"], {}))
+    return ProcessorContainer(name, container.get("image", ""), trouble)
+
+
+def _find_lasting_problem(status: Json) -> str:
+    """Returns why a container cannot start or has failed repeatedly, or "" if neither applies."""
+    state = status.get("state") or {}
+    ended = state.get("terminated") or (status.get("lastState") or {}).get("terminated") or {}
+    reason = str((state.get("waiting") or {}).get("reason", ""))
+    has_failed_again = "terminated" in state and ended.get("exitCode") and status["restartCount"]
+    if reason == "CrashLoopBackOff" or has_failed_again:
+        return "OOMKilled" if ended.get("reason") == "OOMKilled" else "CrashLoopBackOff"
+    return (
+        "" if reason in ("ContainerCreating", "PodInitializing") else BACK_OFF.get(reason, reason)
     )
 
 

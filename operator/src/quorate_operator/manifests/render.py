@@ -29,6 +29,7 @@ from quorate_operator.manifests import (
     object_stores,
     ownership,
     pods,
+    processors,
     routes,
     security,
     template_origin,
@@ -62,6 +63,7 @@ TEMPLATES: Final = (
     "config_map",
     "config_map_ca",
     "certificate",
+    "processor_user",
     "service_brokers",
     "service_bootstrap",
     "service_admin",
@@ -171,6 +173,15 @@ def _list_template_variables(name: str, subject: Subject) -> list[Json]:
     match name:
         case "certificate":
             return [_request(subject, *one) for one in subject.requested_hosts]
+        case "processor_user":
+            return [
+                {
+                    "name": names.processor_user(one.name),
+                    "user": processors.build_user_spec(one, spec, names),
+                }
+                for one in spec.flanking.processors
+                if processors.needs_users(spec)
+            ]
         case "config_map_ca":
             return [{}] if subject.trusted_ca else []
         case "service_listener":
@@ -188,14 +199,13 @@ def _list_template_variables(name: str, subject: Subject) -> list[Json]:
                 for route in routes.build(listener, names, subject.brokers)
             ]
         case "network_policy":
-            if spec.network_policy == "None":
-                return []
             return [
                 {
                     "role": role,
                     "policy": network_policies.spec_of(spec, names, role, subject.operator),
                 }
                 for role in ROLES
+                if spec.network_policy != "None"
             ]
         case "pod_disruption_budget":
             return [] if spec.disruption.pdb == "None" else [{}]
@@ -286,6 +296,8 @@ def _complete(manifest: Json, subject: Subject) -> None:
         proxy = f"{security.proxy_scheme(spec, mode)}://127.0.0.1:{model.PROXY_PORT}"
         pod["containers"] += pods.clients(spec.flanking.containers, inside, proxy)
     pods.complete(pod, spec, role, selector(subject.names.key, role))
+    if role == "flanking":
+        processors.add_containers(pod, subject)
 
 
 def _context(subject: Subject) -> Json:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from quorate_operator import VERSION
 from quorate_operator.facts import Subject
-from quorate_operator.manifests import config_file, security
+from quorate_operator.manifests import config_file, processors, security
 from quorate_operator.names import (
     IMAGE_ANNOTATION,
     RENDERED_BY_ANNOTATION,
@@ -73,6 +73,8 @@ def build_annotations(subject: Subject, role: Role) -> dict[str, str]:
             spec, subject.names, subject.rpc_ssl_mode
         )
         asked["file"] = config_file.flanking_settings(spec.config)
+        if spec.flanking.processors and (listener := processors.find_listener(spec)):
+            asked["processors"] = [listener.port, listener.tls, processors.needs_users(spec)]
     else:
         asked.pop("flanking", None)
         if spec.storage.type == "persistent":

@@ -37,6 +37,7 @@ from quorate_operator.model.pods import (
     Scheduling,
     Template,
 )
+from quorate_operator.model.processors import MAX_PROCESSORS, Processor
 from quorate_operator.model.security import (
     SECURITY_RULES,
     SECURITY_SETTINGS,
@@ -106,6 +107,15 @@ class Flanking(Model):
         ),
     )
     template: NodeTemplate = NodeTemplate()
+    processors: list[Processor] = Field(
+        default=[],
+        max_length=MAX_PROCESSORS,
+        description=(
+            "Python functions that process the records of topics. Each processor runs in its own"
+            " container on every flanking node, and the nodes share the input partitions."
+        ),
+        json_schema_extra=BY_NAME,
+    )
     containers: list[AddedContainer] = Field(
         default=[],
         max_length=8,

@@ -17,6 +17,7 @@ from pydantic import Field
 
 from quorate_operator.model.backup_fields import BackupSummary, RecoveryStatus
 from quorate_operator.model.base import QUANTITY_PATTERN, Model, list_map
+from quorate_operator.model.processors import MAX_PROCESSORS, ProcessorStatus
 
 Text = Annotated[str, Field(max_length=253)]
 ConditionState = Literal["True", "False", "Unknown"]
@@ -86,7 +87,7 @@ class Node(Model):
     role: Literal["broker", "flanking"] = Field(
         description=(
             "Role of the node. `broker`: it stores data, votes and can be elected"
-            " leader. `flanking`: it only serves the HTTP Proxy."
+            " leader. `flanking`: it serves the HTTP Proxy and runs processors."
         )
     )
     state: Literal["active", "starting", "down", "filling", "draining", "decommissioned"] = Field(
@@ -275,10 +276,16 @@ class StorageStatus(Model):
 
 
 class FlankingStatus(Model):
-    """Number of flanking nodes."""
+    """Status of the flanking nodes."""
 
     replicas: int = Field(default=0, description="Number of pods.")
     ready: int = Field(default=0, description="Number of ready pods.")
+    processors: list[ProcessorStatus] | None = Field(
+        default=None,
+        max_length=2 * MAX_PROCESSORS,
+        description="Status of each processor. The figures are updated about every 30 seconds.",
+        json_schema_extra=list_map("name"),
+    )
 
 
 AuthorizationMode = Literal["LogOnly", "Enforce"]

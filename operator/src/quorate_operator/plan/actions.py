@@ -64,6 +64,22 @@ class AnnotatePod:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class SetSuspension:
+    """Suspend or resume a processor in one pod (`plan/processors/suspension.py`)."""
+
+    pod: str
+    uid: str
+    processor: str
+    image: str
+    annotation: str
+    """The record of the suspension; empty to resume the processor."""
+
+    def __str__(self) -> str:
+        verb = "suspend" if self.annotation else "resume"
+        return f"{verb} processor {self.processor} in pod {self.pod}"
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class MarkLeader:
     """Add the leader label to a pod, or remove it."""
 
@@ -364,6 +380,7 @@ Action = (
     | Remove
     | HandOverReplicasField
     | AnnotatePod
+    | SetSuspension
     | MarkLeader
     | MarkVolume
     | MarkNodeMissing

@@ -20,6 +20,7 @@ from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import forming, scaling
 from quorate_operator.plan.network import pod_annotations
 from quorate_operator.plan.objects import children, name_conflicts
+from quorate_operator.plan.processors import suspension
 from quorate_operator.plan.rollout import config, levels, outdated, permit, pod_template, rollout
 from quorate_operator.plan.volumes import unbound_claims, volume_owners, volume_requests, volumes
 
@@ -90,6 +91,7 @@ def _plan_all(context: ReconcileContext, desired: tuple[Json, ...]) -> Iterator[
             yield one
     yield from children.plan_removals(desired, live, context.observed.cluster["metadata"]["uid"])
     yield from pod_annotations.plan_annotations(context)
+    yield from suspension.plan_changes(context)
     yield from _plan_leader_labels(context)
     yield from unbound_claims.plan_removals(context)
     yield from volume_requests.plan_smaller_requests(context)

@@ -46,7 +46,7 @@ _BESIDE = {
     f"tests/kube/test_{name}.py"
     for name in (
         *("access", "admission", "backups", "data_path", "full_disk", "goes_on"),
-        *("names_taken", "refused_pods", "secure", "tokens"),
+        *("names_taken", "processors", "refused_pods", "secure", "tokens"),
     )
 }
 """The second shard on Kubernetes: tests that mostly wait, and stay in their own namespaces."""

@@ -19,6 +19,7 @@ from quorate_operator.facts import (
     UserChange,
 )
 from quorate_operator.model.backup_reports import RestoreProgress
+from quorate_operator.processor_facts import ProcessorFacts
 from quorate_testkit.operator.topic_store import TopicStore
 from quorate_testkit.operator.user_store import UserStore
 
@@ -51,6 +52,7 @@ class FakeAdmin:
     asked_security: list[str] = dataclasses.field(default_factory=list)
     """The pod of each request for the security status, in order."""
     credentials: dict[str, Credentials] = dataclasses.field(default_factory=dict)
+    processor_facts: ProcessorFacts = dataclasses.field(default_factory=ProcessorFacts)
 
     def sign_in(self, domain: str, credentials: Credentials) -> None:
         self.credentials[domain] = credentials
@@ -78,6 +80,10 @@ class FakeAdmin:
 
     async def restore_progress(self, host: str) -> RestoreProgress | None:
         return self.restores.get(host.partition(".")[0])
+
+    async def processors(self, host: str) -> ProcessorFacts:
+        self.asked.append("processors")
+        return self.processor_facts
 
     async def security_status(self, host: str) -> SecurityStatus | None:
         pod = host.partition(".")[0]

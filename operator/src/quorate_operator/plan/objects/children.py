@@ -44,6 +44,7 @@ REMOVABLE: Final = (
     "Certificate",
     "TLSRoute",
     "Route",
+    "BrokerUser",
 )
 
 

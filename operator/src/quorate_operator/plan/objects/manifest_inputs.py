@@ -12,6 +12,7 @@ from quorate_operator.plan import cluster_state, quantity
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.network import addresses, peer_tls
 from quorate_operator.plan.objects import unix_ids
+from quorate_operator.plan.processors import prerequisites
 from quorate_operator.plan.rollout import images, restart_safety
 
 
@@ -50,6 +51,7 @@ def _find_requested_hosts(context: ReconcileContext) -> tuple[tuple[str, tuple[s
 def _effective_spec(context: ReconcileContext) -> BrokerClusterSpec:
     """Returns the spec to render. Listeners are sorted, so their order in the spec has no effect.
     The storage class is taken from the existing volume claim template, which is immutable.
+    Processors are omitted if the cluster cannot run them.
     """
     spec, live = context.spec, _claim_template(context)
     listeners = sorted(spec.listeners, key=lambda listener: listener.port)
@@ -57,6 +59,9 @@ def _effective_spec(context: ReconcileContext) -> BrokerClusterSpec:
     if live:
         kept = {"storage_class": live.get("storageClassName")}
         storage = storage.model_copy(update=kept)
+    if spec.flanking.processors and prerequisites.find_problem(context):
+        flanking = spec.flanking.model_copy(update={"processors": []})
+        spec = spec.model_copy(update={"flanking": flanking})
     return spec.model_copy(update={"listeners": listeners, "storage": storage})
 
 

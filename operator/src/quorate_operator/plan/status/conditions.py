@@ -6,6 +6,7 @@
 - QuorumAvailable, FullyReplicated, UpToDate, ConfigInSync, StorageReady and ListenersReady give
   details.
 - RacksKnown is present only with rack awareness, and CertificatesReady only with TLS.
+- ProcessorsReady is present only with processors.
 - Scaled=False and the warnings Drift, Insecure, DroppingRecords, EvenBrokers, Mutated, NameTaken,
   Paused and ConsentGiven are present only while they apply.
 
@@ -35,6 +36,7 @@ from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import loss, scaling
 from quorate_operator.plan.network import addresses, pod_annotations, routes
 from quorate_operator.plan.objects import name_conflicts
+from quorate_operator.plan.processors import status as processor_status
 from quorate_operator.plan.rollout import config, images, rollout
 from quorate_operator.plan.rollout.rollout import Rollout
 from quorate_operator.plan.status import blockers, disks, insecure, nodes, progress
@@ -66,6 +68,7 @@ def build_verdicts(
         _check_listeners(context),
         *_check_racks(context),
         *report.find_verdicts(context),
+        *processor_status.find_verdicts(context),
         _check_config(context, cluster, passed),
         *_check_drift(context, cluster),
         *_find_warnings(context, passed),

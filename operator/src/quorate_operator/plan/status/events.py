@@ -55,6 +55,9 @@ def find_events(before: BrokerClusterStatus, after: BrokerClusterStatus) -> Iter
         now, was = after.condition(name), before.condition(name)
         if now and now.status == "True" and (not was or was.message != now.message):
             yield Event("Warning", now.reason, action, now.message)
+    now, was = after.condition("ProcessorsReady"), before.condition("ProcessorsReady")
+    if now and now.status == "False" and (not was or was.message != now.message):
+        yield Event("Warning", now.reason, "Observe", now.message)
 
 
 def _reasons(status: BrokerClusterStatus) -> dict[str, str]:

@@ -134,7 +134,7 @@ def _identity(member: Member | None, before: Node | None) -> _Identity:
     return {"incarnation": None, "version": None, "rack": None}
 
 
-def _count_desired_flanking(context: ReconcileContext) -> int:
+def count_desired_flanking(context: ReconcileContext) -> int:
     """Returns the number of flanking nodes that the spec or the autoscaler requests."""
     if context.spec.flanking.autoscaling is None:
         return context.spec.flanking.replicas
@@ -155,7 +155,7 @@ def describe_pending_pods(context: ReconcileContext, cluster: ClusterState) -> s
     asleep = context.spec.hibernate
     wanted: tuple[tuple[Role, int], ...] = (
         ("broker", 0 if asleep else cluster.brokers),
-        ("flanking", 0 if asleep else _count_desired_flanking(context)),
+        ("flanking", 0 if asleep else count_desired_flanking(context)),
     )
     missing = [
         context.names.workload(role)

@@ -37,6 +37,7 @@ from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT, ExecutionResul
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.declared.conditions import FAILED
 from quorate_operator.plan.network import addresses
+from quorate_operator.plan.processors import status as processor_status
 from quorate_operator.plan.rollout import levels, rollout
 from quorate_operator.plan.rollout.rollout import Rollout
 from quorate_operator.plan.status import authorizer, blockers, conditions, nodes, progress, summary
@@ -82,7 +83,11 @@ def build_status(
         ready_replicas=ready,
         ready_text=f"{ready}/{context.spec.replicas}",
         selector=selector_text(context.observed.key, "broker"),
-        flanking=FlankingStatus(replicas=len(flanking), ready=sum(node.ready for node in flanking)),
+        flanking=FlankingStatus(
+            replicas=len(flanking),
+            ready=sum(node.ready for node in flanking),
+            processors=processor_status.list_processors(context) or None,
+        ),
         updated_replicas=updated,
         updated_text=f"{updated}/{context.spec.replicas}",
         rollout=_rollout(context, cluster, restarts),

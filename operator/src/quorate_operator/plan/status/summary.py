@@ -34,5 +34,5 @@ def find_causes(states: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def _find_false_conditions(states: Mapping[str, str]) -> tuple[str, ...]:
-    kinds = ("FullyReplicated", "UpToDate", "StorageReady")
+    kinds = ("FullyReplicated", "UpToDate", "StorageReady", "ProcessorsReady")
     return tuple(kind for kind in kinds if states.get(kind) == "False")

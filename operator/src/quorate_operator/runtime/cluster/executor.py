@@ -23,8 +23,10 @@ from quorate_operator.names import (
     MANAGER,
     NODE_GONE_ANNOTATION,
     PERMIT_ANNOTATION,
+    PROCESSOR_CONTAINER_PREFIX,
     SCALING_MANAGER,
     SPARED_ANNOTATION,
+    SUSPENDED_ANNOTATION_PREFIX,
 )
 from quorate_operator.plan.actions import (
     Action,
@@ -52,6 +54,7 @@ from quorate_operator.plan.actions import (
     Reseed,
     Restart,
     RevokePermit,
+    SetSuspension,
     TakePermit,
     Transfer,
 )
@@ -133,9 +136,9 @@ class PlanExecutor:
             case Apply(manifest, _, onto):
                 WRITES.labels("child").inc()
                 await self._apply(observed, _require_version(manifest, onto))
-            case MarkLeader() | AnnotatePod():
+            case MarkLeader() | AnnotatePod() | SetSuspension():
                 WRITES.labels("label").inc()
-                await self._label(observed, action)
+                await self._change_pod(observed, action)
             case HandOverReplicasField():
                 WRITES.labels("child").inc()
                 await self._hand_over_replicas(observed, action)
@@ -170,7 +173,9 @@ class PlanExecutor:
         found = await self._kube.merge(model.KIND, namespace, name, {"metadata": metadata})
         return str(found["metadata"]["resourceVersion"])
 
-    async def _label(self, observed: Observed, action: MarkLeader | AnnotatePod) -> None:
+    async def _change_pod(
+        self, observed: Observed, action: MarkLeader | AnnotatePod | SetSuspension
+    ) -> None:
         match action:
             case MarkLeader(pod, uid, leads):
                 labels = {LEADER_LABEL: "true" if leads else None}
@@ -178,6 +183,24 @@ class PlanExecutor:
             case AnnotatePod(pod, uid, annotations):
                 metadata = {"uid": uid, "annotations": dict(annotations)}
                 await self._merge(observed, "Pod", pod, metadata)
+            case SetSuspension():
+                await self._set_suspension(observed, action)
+
+    async def _set_suspension(self, observed: Observed, action: SetSuspension) -> None:
+        """Each processor has its own field manager, so that one apply does not undo another."""
+        container = PROCESSOR_CONTAINER_PREFIX + action.processor
+        body: Json = {
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": action.pod,
+                "namespace": observed.key.namespace,
+                "uid": action.uid,
+                "annotations": {SUSPENDED_ANNOTATION_PREFIX + action.processor: action.annotation},
+            },
+            "spec": {"containers": [{"name": container, "image": action.image}]},
+        }
+        await self._kube.apply(body, f"{MANAGER}-{container}", force=True)
 
     async def _reseed(self, context: ReconcileContext, action: Reseed) -> None:
         """Changes the list of the cluster's initial members (the seed brokers). The StatefulSet is

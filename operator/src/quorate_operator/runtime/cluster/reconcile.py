@@ -44,6 +44,7 @@ from quorate_operator.plan.planner import (
     survey_target,
     with_survey,
 )
+from quorate_operator.plan.processors import status as processor_status
 from quorate_operator.plan.rollout import images, revisions, rollout, windows
 from quorate_operator.plan.status import authorizer, events, progress
 from quorate_operator.plan.status import status as status_plan
@@ -52,6 +53,7 @@ from quorate_operator.runtime import failures
 from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.cluster import (
     name_conflicts,
+    processors,
     refused_pods,
     security_statuses,
     volume_nodes,
@@ -249,6 +251,7 @@ class Reconciler:
                 await self._with_volume_nodes(await self._with_node_labels(context))
             )
             context = await self._with_old_templates(await self._with_security(context))
+            context = await processors.observe(self._kube, self._admin, context)
             return await self._pass(await self._with_leader_survey(context))
         except KubeError as error:
             if not error.leaving:
@@ -386,8 +389,10 @@ class Reconciler:
             or peer_tls.is_changing(context)
             or authorizer.is_changing(context)
             or recovery.is_pending(context)
+            or processor_status.needs_polling(status)
         )
         on_purpose = rollout.INTENTIONAL_WAITS & reasons
+        may_act = not on_purpose or scaling.may_remove_broker(context)
         certificates = context.observed.certificates
         outcome = "refused" if passed.refused else "failed" if passed.failed else "done"
         return Result(
@@ -396,8 +401,8 @@ class Reconciler:
             busy=status.unchanged_since is not None
             or bool(actions or reasons - on_purpose or needs_polling),
             failed=bool(passed.failed or passed.refused or context.observed.unseen),
-            soon=bool(survey_target(context))
-            and (not on_purpose or scaling.may_remove_broker(context)),
+            soon=(bool(survey_target(context)) and may_act)
+            or processor_status.expects_change(status, context.observed.now),
             blocked=reasons,
             unready=not context.spec.hibernate and not (ready and ready.status == "True"),
             due_in_s=_due_in_s(context, reasons),

@@ -25,6 +25,7 @@ from quorate_operator.facts import (
     View,
 )
 from quorate_operator.model.backup_reports import RestoreProgress
+from quorate_operator.processor_facts import ProcessorFacts
 from quorate_testkit.operator.simulation.api import Life
 from quorate_testkit.operator.simulation.brokers import NOBODY, Brokers
 
@@ -115,6 +116,9 @@ class ModelAdmin:
 
     async def restore_progress(self, host: str) -> RestoreProgress | None:
         raise AssertionError("the operator asks about a restore that no spec has requested")
+
+    async def processors(self, host: str) -> ProcessorFacts:
+        raise AssertionError("no simulated cluster has processors, so the operator must not ask")
 
     async def security_status(self, host: str) -> SecurityStatus | None:
         is_reached = await self._reached(host)

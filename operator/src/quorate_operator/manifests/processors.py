@@ -1,0 +1,177 @@
+"""Builds each processor's container in the flanking nodes' pods, and its `BrokerUser`.
+
+A pod leaves the HTTP Proxy's Service as soon as one of its containers is not ready. A processor's
+container therefore has no probes, and every object that it refers to is optional. Its writable
+volumes are in memory, where a write beyond the size limit fails. On a disk, the same write would
+make the kubelet evict the pod.
+
+This module does no I/O. Read next: `plan/processors/suspension.py`, for containers that cannot run.
+"""
+
+from __future__ import annotations
+
+import copy
+from typing import Any, Final
+
+from quorate_operator.facts import Subject
+from quorate_operator.manifests import listeners, pods, security
+from quorate_operator.model.cluster import BrokerClusterSpec
+from quorate_operator.model.listeners import Listener
+from quorate_operator.model.processors import Processor
+from quorate_operator.names import PROCESSOR_CONTAINER_PREFIX, SUSPENDED_ANNOTATION_PREFIX, Names
+
+Json = dict[str, Any]
+
+DIR: Final = "/run/quorate-processor"
+NODE_STATUS_DIR: Final = "/run/quorate-processors"
+"""The directory in which the flanking node finds the status file of each processor."""
+DEFAULT_RESOURCES: Final[Json] = {
+    "requests": {"cpu": "10m", "memory": "96Mi"},
+    "limits": {"cpu": "1", "memory": "256Mi"},
+}
+_MECHANISMS: Final = {"scram": "scram-sha-512", "tls": "tls"}
+
+
+def find_listener(spec: BrokerClusterSpec) -> Listener | None:
+    """Returns an internal listener that processors can use, or None.
+
+    Without authorization, an open listener is preferred. A user would restrict nothing there, and
+    the operator may lack the permission to write the user's Secret.
+    """
+    internal = [one for one in spec.listeners if not listeners.is_external(one)]
+    internal.sort(key=lambda one: one.port)
+    for_users = [one for one in internal if _find_mechanism(one)]
+    for_all = [one for one in internal if not security.authenticates(one) and not one.certificate]
+    return next(iter(for_users + for_all if spec.authorization else for_all + for_users), None)
+
+
+def _find_mechanism(listener: Listener | None) -> str:
+    if listener is None or listener.authentication is None:
+        return ""
+    return _MECHANISMS.get(listener.authentication.type, "")
+
+
+def needs_users(spec: BrokerClusterSpec) -> bool:
+    """Whether the cluster's processors authenticate, each as its own user."""
+    return bool(_find_mechanism(find_listener(spec)))
+
+
+def build_user_spec(one: Processor, spec: BrokerClusterSpec, names: Names) -> Json:
+    """Returns the spec of the processor's `BrokerUser`, with only the ACLs that it needs."""
+    group = f"quorate-processor.{one.name}"
+    dead_letters = one.dead_letter_topic or f"{one.name}-dead-letters"
+    acls = [
+        _allow({"type": "group", "name": group}, "Read"),
+        *(_allow({"type": "topic", "name": topic}, "Read") for topic in one.input),
+        *(_allow({"type": "topic", "name": topic}, "Write") for topic in one.output),
+        _allow({"type": "topic", "name": dead_letters}, "Create", "Write"),
+    ]
+    if one.exactly_once:
+        ids = {"type": "transactionalId", "name": f"{group}.", "patternType": "prefix"}
+        acls.append(_allow(ids, "Write"))
+    return {
+        "clusterRef": {"name": names.key.name},
+        "userName": group,
+        "authentication": {"type": _find_mechanism(find_listener(spec))},
+        "acls": acls,
+    }
+
+
+def _allow(resource: Json, *operations: str) -> Json:
+    return {"resource": resource, "operations": list(operations)}
+
+
+def add_containers(pod: Json, subject: Subject) -> None:
+    """Adds the processors to the pod spec of the flanking nodes, in place."""
+    wanted, node = subject.spec.flanking.processors, pod["containers"][0]
+    if wanted:
+        node["args"].append(f"--set=processor.status.dir={NODE_STATUS_DIR}")
+    # The kubelet starts containers in order, so those that may wait for a download come last.
+    for one in sorted(wanted, key=lambda one: (one.source.image is not None, one.name)):
+        name = PROCESSOR_CONTAINER_PREFIX + one.name
+        connection, credentials = _build_connection(one, subject)
+        volumes = _build_volumes(one) | credentials
+        pod["volumes"] += [{"name": f"{name}-{use}", **source} for use, source in volumes.items()]
+        pod["containers"].append(
+            {
+                "name": name,
+                "image": one.source.image or subject.image,
+                "imagePullPolicy": subject.spec.image.pull_policy,
+                "command": ["quorate-broker", "processor"],
+                "args": [*_build_arguments(one), *connection],
+                "env": [_make_optional(variable.written()) for variable in one.env],
+                "resources": _build_resources(one),
+                "securityContext": copy.deepcopy(pods.CONTAINER_SECURITY),
+                "volumeMounts": [
+                    {
+                        "name": f"{name}-{use}",
+                        "mountPath": "/tmp" if use == "tmp" else f"{DIR}/{use}",
+                    }
+                    for use in volumes
+                ],
+            }
+        )
+        path = f"{NODE_STATUS_DIR}/{one.name}"
+        node["volumeMounts"].append({"name": f"{name}-status", "mountPath": path, "readOnly": True})
+
+
+def _build_arguments(one: Processor) -> list[str]:
+    options = {
+        "name": one.name,
+        "source": f"{DIR}/source" if one.source.config_map else None,
+        "start-from": one.start_from,
+        "retries": one.retries,
+        "retry-backoff-ms": one.retry_backoff_ms,
+        "timeout-ms": one.timeout_ms,
+        "dead-letter-topic": one.dead_letter_topic,
+        "status-dir": f"{DIR}/status",
+        "suspend-file": f"{DIR}/pod/suspended",
+    }
+    return [
+        one.function,
+        *(f"--input={topic}" for topic in dict.fromkeys(one.input)),
+        *(f"--output={topic}" for topic in dict.fromkeys(one.output)),
+        *(["--exactly-once"] if one.exactly_once else []),
+        *(f"--{name}={value}" for name, value in options.items() if value is not None),
+    ]
+
+
+def _build_connection(one: Processor, subject: Subject) -> tuple[list[str], dict[str, Json]]:
+    """Returns the arguments and the volumes with which the processor connects to the brokers."""
+    names, listener = subject.names, find_listener(subject.spec)
+    assert listener is not None, "processors are not rendered without a suitable listener"
+    if _find_mechanism(listener):
+        secret = {"secretName": names.processor_user(one.name), "optional": True}
+        volume = {"secret": secret | {"defaultMode": 0o440}}
+        return [f"--credentials-dir={DIR}/credentials"], {"credentials": volume}
+    servers = f"--bootstrap-servers={names.host(names.bootstrap)}:{listener.port}"
+    if not listener.tls:
+        return [servers], {}
+    trusted = {"configMap": {"name": names.trusted_ca, "optional": True}}
+    return [servers, f"--ca-file={DIR}/ca/ca.crt"], {"ca": trusted}
+
+
+def _build_volumes(one: Processor) -> dict[str, Json]:
+    annotation = f"metadata.annotations['{SUSPENDED_ANNOTATION_PREFIX}{one.name}']"
+    suspended = {"path": "suspended", "fieldRef": {"apiVersion": "v1", "fieldPath": annotation}}
+    found: dict[str, Json] = {
+        "tmp": {"emptyDir": {"medium": "Memory", "sizeLimit": "32Mi"}},
+        "status": {"emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}},
+        "pod": {"downwardAPI": {"items": [suspended]}},
+    }
+    if one.source.config_map:
+        found["source"] = {"configMap": {"name": one.source.config_map, "optional": True}}
+    return found
+
+
+def _build_resources(one: Processor) -> Json:
+    if one.resources is None:
+        return copy.deepcopy(DEFAULT_RESOURCES)
+    return one.resources.model_dump(exclude_defaults=True)
+
+
+def _make_optional(variable: Json) -> Json:
+    match variable.get("valueFrom"):
+        case {"secretKeyRef": dict(reference)} | {"configMapKeyRef": dict(reference)}:
+            reference["optional"] = True
+    return variable
