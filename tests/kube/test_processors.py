@@ -112,6 +112,12 @@ def shop(cluster: clusters.Cluster, api: product.Api) -> Iterator[BrokerCluster]
         yield made
 
 
+@pytest.fixture(autouse=True)
+def kubectl(shop: BrokerCluster) -> kube.Kubectl:
+    """Adds the state of the shared namespace to the report of a failed test."""
+    return shop.kubectl
+
+
 def wait_for(shop: BrokerCluster, name: str, **fields: object) -> Json:
     def matches() -> Json:
         entries: list[Json] = shop.status()["flanking"]["processors"]
@@ -196,7 +202,9 @@ def test_a_crash_and_an_endless_loop_are_named_and_stop_nothing_else(shop: Broke
 def test_a_suspended_processor_runs_in_the_same_pod_once_its_image_exists(
     shop: BrokerCluster,
 ) -> None:
-    shop.kubectl.cluster.tag_image(images.IMAGES["broker"].reference, OWN_IMAGE)
+    shop.kubectl.cluster.tag_image(
+        images.IMAGES["broker"].reference, f"{images.REGISTRY}/{OWN_IMAGE}"
+    )
     before, key = shop.pod(FIRST_FLANKING_ID)["metadata"], "suspended.quorate.dev/own"
     overdue = json.loads(before["annotations"][key]) | {"since": "2020-01-01T00:00:00Z"}
     shop.kubectl("annotate", "pod", before["name"], "--overwrite", f"{key}={json.dumps(overdue)}")
@@ -208,11 +216,13 @@ def test_a_suspended_processor_runs_in_the_same_pod_once_its_image_exists(
 
 
 @pytest.mark.full
-def test_an_unsuitable_image_is_suspended_and_a_removed_processor_loses_its_user(
+def test_containers_that_exit_are_suspended_and_a_removed_processor_loses_its_user(
     shop: BrokerCluster,
 ) -> None:
     broker = shop.pod(1)["metadata"]["uid"]
-    apply(shop, ALERTS, OWN | {"source": {"image": kube.CLIENT_IMAGE}})
+    small = ALERTS | {"name": "small", "resources": {"limits": {"memory": "16Mi"}}}
+    apply(shop, ALERTS, small, OWN | {"source": {"image": kube.CLIENT_IMAGE}})
+    wait_for(shop, "small", state="Failed", reason="OOMKilled")
     eventually(
         lambda: kube.CLIENT_IMAGE in wait_for(shop, "own", state="Failed")["message"],
         deadline_s=SOON_S,

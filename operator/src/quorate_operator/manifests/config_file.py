@@ -38,6 +38,8 @@ _FLANKING_SETTINGS: Final = ("proxy.", "ssl.enabled.protocols", "dashboard.allow
 """The settings that flanking nodes read. Their file omits the rest of `spec.config`, so changing a
 broker setting does not restart flanking nodes.
 """
+_FROM_BROKERS: Final = ("proxy.records.enable", "proxy.allowed.origins")
+"""Flanking nodes receive these settings from the brokers at run time."""
 
 
 def brokers(
@@ -69,7 +71,7 @@ def brokers(
         **security.broker_settings(spec, rpc_ssl_mode),
         **object_stores.broker_settings(spec),
     }
-    lines = [*_lines(_merge_settings(ours, _user_settings(spec, ("",))))]
+    lines = [*_lines(_merge_settings(ours, _parse_settings(spec.shared_config)))]
     for listener in spec.listeners:
         table: Values = {
             "name": listener.name,
@@ -108,7 +110,7 @@ def flanking(spec: BrokerClusterSpec, names: Names, rpc_ssl_mode: str = "") -> s
         **_logging(spec),
         **security.flanking_settings(spec, rpc_ssl_mode),
     }
-    lines = _lines(_merge_settings(ours, _user_settings(spec, _FLANKING_SETTINGS)))
+    lines = _lines(_merge_settings(ours, _parse_settings(flanking_settings(spec.config))))
     return HEAD + "\n".join(lines) + "\n"
 
 
@@ -136,7 +138,11 @@ def node_settings(spec: BrokerClusterSpec) -> dict[str, str]:
 
 def flanking_settings(config: Mapping[str, str]) -> dict[str, str]:
     """Returns the settings that flanking nodes read."""
-    return {key: value for key, value in config.items() if key.startswith(_FLANKING_SETTINGS)}
+    return {
+        key: value
+        for key, value in config.items()
+        if key.startswith(_FLANKING_SETTINGS) and key not in _FROM_BROKERS
+    }
 
 
 def internal_bootstrap(spec: BrokerClusterSpec, names: Names, rpc_ssl_mode: str = "") -> str:
@@ -176,11 +182,10 @@ def _merge_settings(ours: Values, users: Values) -> Values:
     return {**ours, **users, **ours}
 
 
-def _user_settings(spec: BrokerClusterSpec, prefixes: tuple[str, ...]) -> Values:
+def _parse_settings(config: Mapping[str, str]) -> Values:
     return {
         key: value.split(",") if key in _LISTS else _parse_value(value)
-        for key, value in sorted(spec.shared_config.items())
-        if key.startswith(prefixes)
+        for key, value in sorted(config.items())
     }
 
 

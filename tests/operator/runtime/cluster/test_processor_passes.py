@@ -79,6 +79,16 @@ def test_adding_a_processor_to_an_open_cluster_changes_only_the_flanking_nodes()
     run(story)
 
 
+def test_enabling_reading_over_http_restarts_no_pod():
+    async def story(harness: ReconcileHarness) -> None:
+        harness.edit(config={"proxy.records.enable": True, "proxy.allowed.origins": "http://a"})
+        await harness.run()
+        assert "apply configmaps/orders-config" in harness.fake.writes
+        assert [one for one in harness.fake.writes if "statefulsets" in one] == []
+
+    run(story, ALERTS)
+
+
 def test_a_container_mounts_only_its_own_volumes_and_no_missing_object_holds_up_the_pod():
     async def story(harness: ReconcileHarness) -> None:
         pod = pod_spec(harness)
