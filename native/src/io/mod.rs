@@ -20,4 +20,5 @@ mod test_reads;
 mod test_socket;
 #[cfg(test)]
 mod test_turns;
+mod writeback;
 mod writers;

@@ -11,6 +11,7 @@ use rustix::io::{Errno, retry_on_intr};
 
 use super::appends::write_all;
 use super::buffers::PAGE_BYTES;
+use super::writeback;
 use crate::lending::writes::{Failure, Write};
 
 /// ext4 and XFS, which keep the page cache coherent with direct writes.
@@ -87,6 +88,7 @@ impl SegmentFile {
     /// For a write that the append journal makes durable.
     pub fn write_to_cache(&mut self, write: &Write) -> Option<Failure> {
         let result = (self.reserve(write)).and_then(|()| self.write_buffered(write));
+        writeback::start(self.handle.as_fd(), write.position..write.padding.start);
         result.err().map(|it| Failure::Write(it.raw_os_error()))
     }
 
