@@ -89,6 +89,8 @@ class Host:
         """Whether the log was lost or never existed, and is not durably restored yet."""
         self._misreads = 0
         self._has_corrupt_journal = False
+        self._is_removing_corrupt_journal = False
+        """After an interrupted removal, the next start may or may not find the corruption."""
 
     @property
     def is_up(self) -> bool:
@@ -180,14 +182,18 @@ class Host:
         must(is_found or not self._has_corrupt_journal, f"H: node {self.node} trusts its journal")
         if contents.damage is not None:
             must(
-                self._has_corrupt_journal or self._misreads > 0,
+                self._has_corrupt_journal
+                or self._is_removing_corrupt_journal
+                or self._misreads > 0,
                 f"H: node {self.node} takes a sound journal for corrupt: {contents.damage}",
             )
             self._world.seen["corrupt journal found"] += 1
+            self._is_removing_corrupt_journal |= self._has_corrupt_journal
             self._set_aside()
         self._world.seen["journal replayed"] += bool(contents.segments)
         self._has_corrupt_journal = False
         journal_writer.restore(self.disk, contents)
+        self._is_removing_corrupt_journal = False
         self.appends = AppendJournal(self.disk, journal_writer.ROOT, self._append_journal_failed)
         return self.appends
 
@@ -422,9 +428,12 @@ class Host:
             self.give(lambda process: process.receive(sender, message))
 
     def produce(self, content: bytes, answer: Answer) -> None:
-        """Delivers a client's batch."""
-        if not ((running := self._native_threads) and running.take_request(content, answer)):
-            self.give(lambda process: process.produce(content, answer))
+        """Delivers a client's batch. Requests keep their order even if two pauses overlap."""
+        if (running := self._native_threads) and running.take_request(content, answer):
+            return
+        if self.process is not None:
+            self.process.requests.append((content, answer))
+            self.give(lambda process: process.produce(*process.requests.pop(0)))
 
     @property
     def _native_threads(self) -> Process | None:

@@ -69,6 +69,8 @@ class Process:
         self._world = world
         self._host = host
         self._node = host.node
+        self.requests: list[tuple[bytes, Answer]] = []
+        """The clients' batches that have arrived, but are not handled yet."""
         self._waiters: list[tuple[int, ProposeResult, Answer]] = []
         self._wake_us = -1
         log.observer, log.appended = self._appended, {}

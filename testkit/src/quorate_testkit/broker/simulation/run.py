@@ -178,10 +178,13 @@ class Simulation:
     def _be_idle(self) -> None:
         """Checks that an idle cluster sends only heartbeats."""
         followers = len(self.controller.target) - 1
-        self._until(self.scheduler.now_us + _LEAVING_US)
+        begin_us = self.scheduler.now_us + _LEAVING_US
+        self._until(begin_us - self.options.delay_high_us)  # a request may still be in flight
+        others = self._sent_by_others()
+        self._until(begin_us)
         beats = IDLE_US // 150_000 + 1
         lately = 4 * followers  # the last commit, and late responses
-        before, others = self._sent_by_members(), self._sent_by_others()
+        before = self._sent_by_members()
         self._until(self.scheduler.now_us + IDLE_US)
         sent = self._sent_by_members() - before
         lately += self._sent_by_others() - others  # a removed member may ask, and gets an answer
