@@ -119,7 +119,8 @@ def test_no_setting_is_a_secret_itself() -> None:
     """Process lists, `/v1/node_config` and diagnostics bundles show them; secrets are in files."""
     names = [*config.SETTINGS, *listeners.FIELDS]
     about = re.compile(r"password|secret|token|credential|keystore|\.key\b|jaas|users")
-    found = {name for name in names if about.search(name) and not name.endswith(".location")}
+    places = (".location", ".credentials.dir", ".credentials.source")
+    found = {name for name in names if about.search(name) and not name.endswith(places)}
     assert found == {"super.users"}
 
 
