@@ -13,6 +13,7 @@ the `user` and `password` for SCRAM over TLS, and the `ca` as PEM.
 
 import asyncio
 import collections
+import contextlib
 import itertools
 import json
 import ssl
@@ -22,6 +23,7 @@ from typing import Any
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
+from aiokafka.errors import NodeNotReadyError
 
 PARTITIONS = 4
 REPLICAS = 3
@@ -157,8 +159,14 @@ async def create(options: Options, topic: str) -> None:
     admin = AIOKafkaAdminClient(**options)
     await admin.start()
     try:
-        brokers = (await admin.describe_cluster())["brokers"]
-        await admin.create_topics([NewTopic(topic, PARTITIONS, min(REPLICAS, len(brokers)))])
+        async with asyncio.timeout(GOES_ON_S):
+            while True:
+                # DNS may not know a new broker yet, and this client does not try another broker.
+                with contextlib.suppress(NodeNotReadyError):
+                    replicas = min(REPLICAS, len((await admin.describe_cluster())["brokers"]))
+                    await admin.create_topics([NewTopic(topic, PARTITIONS, replicas)])
+                    return
+                await asyncio.sleep(0.5)
     finally:
         await admin.close()
 
