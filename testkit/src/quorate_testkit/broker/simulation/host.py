@@ -609,6 +609,9 @@ class Host:
         """Checks at the end of a run that the whole log matches the common history."""
         log, canon = self._log, self._world.checkers.canon
         assert log is not None
+        if self.process is not None and log.is_lent and log.last_index < canon[-1].last_index:
+            self.process.replica.refresh()  # the extension has not reported its last entries yet
+            self.process.drive()
         wanted = [entry for entry in canon if entry.first_index >= log.first_index]
         found = list(entries(log, log.first_index))
         must(found == wanted, f"B: node {self.node} has another history")
