@@ -572,7 +572,7 @@ class Observed:
     """The security status of each responding broker, by pod. The value is None unless a planning
     step needs the status (`plan/network/peer_tls.py`)."""
     restores: Mapping[str, RestoreProgress] = dataclasses.field(default_factory=dict)
-    """The progress of each responding broker by pod, while a backup is being restored."""
+    """During a restore, maps the pod name of each responding broker to its progress."""
     unseen: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The kinds that could not be listed in this pass, with the API server's error messages."""
     is_outage: bool = False

@@ -90,7 +90,8 @@ VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "backups": backups.list_backups,
 }
 SURVEYED_LISTS = ("topics", "groups")
-"""The views that are built only once for each survey, because they cover the whole cluster."""
+"""These views are expensive, so a stream rebuilds them only when their cached figures expire, or
+when the state of the cluster changes."""
 ACTIONS: Mapping[str, tuple[type, Callable[[User, Any], Awaitable[Plan]]]] = {
     "create-topic": (topic_actions.NewTopic, topic_actions.create),
     "change-setting": (topic_actions.SettingChange, topic_actions.change_setting),

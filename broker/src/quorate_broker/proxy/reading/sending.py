@@ -30,7 +30,7 @@ class Output:
 
     @property
     def has_hung_up(self) -> bool:
-        """Whether the client has closed its side, so that it may not get what is sent."""
+        """Whether the client has closed the connection, and might not receive the response."""
         return bool(self._has_hung_up())
 
     async def start(self, media_type: str, headers: Mapping[str, str] | None = None) -> None:

@@ -155,7 +155,7 @@ def summarize(
     problem: str,
     now: datetime.datetime,
 ) -> BackupSummary:
-    """Builds `status.backup`. Without a listing, the last known backup is kept."""
+    """Builds `status.backup`. If the store was not listed, the status keeps its last backup."""
     summary = target.summary or BackupSummary()
     if listing is not None:
         own = target.own(listing)
