@@ -23,6 +23,7 @@ PACKAGES = (
     *("python3", "kcat", "curl", "ca-certificates"),  # the last three are for the client's image
     *("base-files", "base-passwd", "bash", "coreutils", "dash", "debianutils", "findutils"),
     *("grep", "gzip", "hostname", "libc-bin", "mawk", "sed", "tar", "util-linux"),
+    "libstdc++6",  # Protobuf's libraries need it, and python:3.13-slim has it
 )
 CONFIGURED = {
     "usr/share/base-passwd/passwd.master": "etc/passwd",

@@ -1,0 +1,1 @@
+"""Apache Avro. Read next: `schema`."""

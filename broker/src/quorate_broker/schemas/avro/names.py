@@ -1,0 +1,139 @@
+"""Replaces the names in an Avro schema with full names, before the library parses it.
+
+Most schemas were written for Avro's Java library. Python's library resolves names differently: it
+ignores an empty namespace, and rejects a reference of the form `{"type": "Name"}`. It also does not
+check the names of fields. With full names, the two libraries agree.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from avro.constants import NAMED_TYPES, PRIMITIVE_TYPES
+from avro.schema import Schema
+
+from quorate_broker.schemas.json_text import quote
+from quorate_broker.schemas.model import InvalidSchemaError
+
+MAX_FIELDS = 10_000
+"""Per record. The library's search for duplicate fields takes quadratic time."""
+RECORDS = ("record", "error")
+ELEMENT_KEYS = {"array": "items", "map": "values"}
+
+Definitions = dict[str, dict[str, Any]]
+"""The JSON of named types, by their full names."""
+
+
+def type_name(schema: Schema) -> str:
+    """Return the name that identifies a parsed type in a union."""
+    return getattr(schema, "fullname", schema.type)
+
+
+def namespace_of(name: str) -> str:
+    return name.rpartition(".")[0]
+
+
+def short_name(name: str) -> str:
+    return name.rpartition(".")[2]
+
+
+def _full_name(name: str, namespace: str) -> str:
+    return (name if "." in name else f"{namespace}.{name}").removeprefix(".")
+
+
+class Qualifier:
+    """Qualifies one document, and adds its types to the definitions of the earlier documents."""
+
+    def __init__(self, definitions: Definitions) -> None:
+        self._definitions = definitions
+        self._defined_here: set[str] = set()
+
+    def qualify(self, node: Any, namespace: str = "", place: str = "the schema") -> Any:
+        match node:
+            case str():
+                return self._reference(node, namespace, place)
+            case list():
+                return self._union(node, namespace, place)
+            case {"type": str(kind), **rest} if kind in NAMED_TYPES:
+                return self._definition({"type": kind, **rest}, namespace)
+            case {"type": str(kind), **rest} if key := ELEMENT_KEYS.get(kind):
+                element = self.qualify(rest.pop(key, None), namespace, f'"{key}" of {place}')
+                return {"type": kind, key: element, **rest}
+            case {"type": str(kind), **rest} if rest and kind in PRIMITIVE_TYPES:
+                return {"type": kind, **rest}
+            case {"type": str(kind)}:
+                return self._reference(kind, namespace, place)
+        raise InvalidSchemaError(f"{place} needs an Avro type, but has {quote(node)}")
+
+    def _reference(self, name: str, namespace: str, place: str) -> str:
+        if name in PRIMITIVE_TYPES:
+            return name
+        for candidate in (_full_name(name, namespace), name):
+            if candidate in self._definitions:
+                return candidate
+        raise InvalidSchemaError(
+            f"{place} has the unknown Avro type {quote(name)}; "
+            "define the type before its first use, or add a reference"
+        )
+
+    def _union(self, node: list[object], namespace: str, place: str) -> list[Any]:
+        branches = {}
+        for one in node:
+            if isinstance(one, list):
+                raise InvalidSchemaError(f"{place} has a union directly inside a union")
+            name = branch = self.qualify(one, namespace, place)
+            if isinstance(branch, dict):
+                name = branch["name" if branch["type"] in NAMED_TYPES else "type"]
+            if name in branches:
+                raise InvalidSchemaError(f"{place} has the type {name} twice in one union")
+            branches[name] = branch
+        return list(branches.values())
+
+    def _definition(self, node: dict[str, Any], namespace: str) -> dict[str, Any]:
+        name, own_namespace = node.get("name"), node.pop("namespace", None)
+        _check_name(short_name(name) if isinstance(name, str) else name, f"each {node['type']}")
+        if isinstance(own_namespace, str):
+            namespace = own_namespace
+        name = node["name"] = _full_name(node["name"], namespace)
+        if name in self._defined_here:
+            raise InvalidSchemaError(f"the type {name} is defined twice")
+        self._defined_here.add(name)
+        self._definitions[name] = node
+        aliases = _strings(node.get("aliases", []), f"the aliases of {name}")
+        node["aliases"] = [_full_name(alias, namespace_of(name)) for alias in aliases]
+        if node["type"] in RECORDS:
+            node["fields"] = self._fields(node.get("fields"), name)
+        elif node["type"] == "enum":
+            for symbol in _strings(node.get("symbols"), f"the symbols of {name}"):
+                _check_name(symbol, f"each symbol of {name}")
+        return node
+
+    def _fields(self, fields: object, record: str) -> list[dict[str, Any]]:
+        if not isinstance(fields, list) or not all(isinstance(one, dict) for one in fields):
+            raise InvalidSchemaError(f'the record {record} needs "fields", an array of objects')
+        if len(fields) > MAX_FIELDS:
+            raise InvalidSchemaError(
+                f"the record {record} has {len(fields):,} fields, but the limit is {MAX_FIELDS:,}"
+            )
+        for field in fields:
+            _check_name(field.get("name"), f"each field of {record}")
+            place = f"the field {record}.{field['name']}"
+            field["type"] = self.qualify(field.get("type"), namespace_of(record), place)
+            field["aliases"] = _strings(field.get("aliases", []), f"the aliases of {place}")
+            if (order := str(field.pop("order", "ascending")).lower()) != "ascending":
+                field["order"] = order
+        return fields
+
+
+def _check_name(name: object, owner: str) -> None:
+    if not (isinstance(name, str) and name.isidentifier()):
+        raise InvalidSchemaError(
+            f"the name {quote(name)} is invalid; {owner} needs a name "
+            "of letters, digits and underscores that does not start with a digit"
+        )
+
+
+def _strings(value: object, place: str) -> list[str]:
+    if not isinstance(value, list) or not all(isinstance(one, str) for one in value):
+        raise InvalidSchemaError(f"{place} must be an array of strings, not {quote(value)}")
+    return value

@@ -1,0 +1,100 @@
+"""Parses an Avro schema and its references with Apache Avro's library."""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections.abc import Iterable
+from typing import Any, Self
+
+import avro.errors
+import avro.name
+import avro.schema
+
+from quorate_broker.schemas import json_text
+from quorate_broker.schemas.avro import compatibility, names, records
+from quorate_broker.schemas.avro.printer import Printer
+from quorate_broker.schemas.model import Decoded, Incompatibility, InvalidSchemaError, Schema
+from quorate_broker.schemas.parsed import RecordError, Roles
+
+_STRING_OR_COMMENT = re.compile(r'("(?:[^"\\]|\\.)*+"?)|//[^\n]*|/\*.*?(?:\*/|\Z)', re.DOTALL)
+
+
+class _FullNames(avro.name.Names):
+    """The library's table of types, for documents in which every name is a full name."""
+
+    def has_name(self, name_attr: str, space_attr: str | None = None) -> bool:
+        return name_attr in self.names
+
+    def get_name(
+        self, name_attr: str, space_attr: str | None = None
+    ) -> avro.schema.NamedSchema | None:
+        return self.names.get(name_attr)
+
+    def add_name(
+        self, name_attr: str, space_attr: str | None, new_schema: avro.schema.NamedSchema
+    ) -> avro.name.Name:
+        self.names.pop(name_attr, None)  # two references may both contain a shared type
+        return super().add_name(name_attr, "", new_schema)
+
+
+class AvroSchema:
+    def __init__(self, schema: Schema) -> None:
+        self._definitions: names.Definitions = {}
+        self._types = _FullNames(validate_names=False)
+        for dependency in schema.dependencies:
+            try:
+                self._parse(dependency.text)
+            except InvalidSchemaError as error:
+                raise InvalidSchemaError(f"in the reference {dependency.name}: {error}") from None
+        self._document, self._root = self._parse(schema.text)
+
+    def _parse(self, text: str) -> tuple[Any, avro.schema.Schema]:
+        # Java's parser allows comments, and .avsc files often start with a licence.
+        text = _STRING_OR_COMMENT.sub(lambda one: one[1] or re.sub(".", " ", one[0]), text)
+        document = names.Qualifier(self._definitions).qualify(json_text.read_schema(text))
+        if isinstance(document, str) and self._types.has_name(document):
+            return document, self._types.names[document]
+        try:
+            with warnings.catch_warnings(action="ignore"):  # about unknown logical types
+                root = avro.schema.make_avsc_object(document, self._types, validate_names=False)
+        except (avro.errors.AvroException, TypeError, OverflowError) as error:
+            raise _innermost(error) from None
+        return document, root
+
+    def validate(self, *, normalize: bool) -> None:
+        """Like Confluent's registry, check defaults only in schemas that are normalized."""
+        if not normalize:
+            return
+        for name, named in self._types.names.items():
+            for field in named.fields if isinstance(named, avro.schema.RecordSchema) else ():
+                try:
+                    if field.has_default:
+                        records.to_binary(field.type, field.default, f"{name}.{field.name}")
+                except RecordError as error:
+                    raise InvalidSchemaError(f"a default is invalid: {error}") from None
+
+    def text(self, *, normalize: bool) -> str:
+        return Printer({}, normalize=normalize).text(self._document)
+
+    def render(self) -> str:
+        return Printer(self._definitions, normalize=False).text(self._document)
+
+    def incompatibilities(self, writer: Self, roles: Roles) -> Iterable[Incompatibility]:
+        return compatibility.Comparison(roles).run(self._root, writer._root)
+
+    def decode(self, payload: bytes, *, tagged_unions: bool) -> Decoded:
+        name = self._root.fullname if isinstance(self._root, avro.schema.NamedSchema) else ""
+        return Decoded(records.decode(self._root, payload, tagged_unions=tagged_unions), name)
+
+    def encode(self, document: bytes, *, message: str) -> bytes:
+        return records.encode(self._root, document)
+
+
+def _innermost(error: BaseException) -> BaseException:
+    """The library wraps every error once per enclosing type, and quotes each of these types."""
+    while isinstance(error, avro.errors.AvroException) and error.__context__:
+        error = error.__context__
+    if isinstance(error, MemoryError | RecursionError):
+        return error
+    return InvalidSchemaError(f"the Avro schema is invalid: {error}")

@@ -1,0 +1,105 @@
+"""Selects the draft of a JSON schema, and adapts the library's validators to real schemas."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterator
+from fractions import Fraction
+from typing import Any
+
+import jsonschema
+import referencing
+import referencing.jsonschema
+import regex
+from jsonschema import ValidationError
+from jsonschema.protocols import Validator
+
+from quorate_broker.schemas.model import InvalidSchemaError
+
+Draft = type[Validator]
+
+_DRAFTS: dict[str, Draft] = {
+    "draft-04": jsonschema.Draft4Validator,
+    "draft-06": jsonschema.Draft6Validator,
+    "draft-07": jsonschema.Draft7Validator,
+    "2019-09": jsonschema.Draft201909Validator,
+    "2020-12": jsonschema.Draft202012Validator,
+}
+WITH_REF_SIBLINGS = (_DRAFTS["2019-09"], _DRAFTS["2020-12"])
+"""Older drafts ignore the keywords beside a `$ref`."""
+_EVALUATED_WITH = {
+    "then": "if",
+    "else": "if",
+    "exclusiveMinimum": "minimum",
+    "exclusiveMaximum": "maximum",
+}
+_HARMLESS_RULES = ("uniqueItems", "minItems", "pattern")
+"""Rules of the drafts that many real schemas break, for example with an empty `required`."""
+_ANNOTATIONS = ("title", "description", "examples")
+
+
+def of(contents: object, default: Draft = _DRAFTS["draft-07"]) -> Draft:
+    uri = str(contents.get("$schema")) if isinstance(contents, dict) else ""
+    return next((draft for name, draft in _DRAFTS.items() if name in uri), default)
+
+
+def has_keyword(draft: Draft, keyword: str) -> bool:
+    return _EVALUATED_WITH.get(keyword, keyword) in draft.VALIDATORS
+
+
+def check_schema(draft: Draft, contents: Any) -> None:
+    for error in draft(draft.META_SCHEMA, registry=referencing.Registry()).iter_errors(contents):
+        if not _is_harmless(error):
+            raise InvalidSchemaError(f"the JSON schema is invalid {describe(error)}")
+
+
+def _is_harmless(error: ValidationError) -> bool:
+    if error.context:  # of an anyOf, which needs one branch without a serious error
+        serious = {one.schema_path[0] for one in error.context if not _is_harmless(one)}
+        return any(one.schema_path[0] not in serious for one in error.context)
+    keyword = list(error.absolute_schema_path)[-2:][0]
+    return error.validator in _HARMLESS_RULES or keyword in _ANNOTATIONS
+
+
+def describe(error: ValidationError) -> str:
+    cause = jsonschema.exceptions.best_match([error])
+    return f"at {'/'.join(['#', *map(str, cause.absolute_path)])}: {cause.message}"
+
+
+def specification(draft: Draft) -> referencing.Specification[Any]:
+    return _specification(draft.META_SCHEMA["$schema"])
+
+
+@functools.cache
+def _specification(uri: str) -> referencing.Specification[Any]:
+    """The library would take a list of names in `dependencies` for a schema."""
+    standard: Any = referencing.jsonschema.specification_with(uri)
+    return referencing.Specification(  # type: ignore[call-arg]
+        name=standard.name,
+        id_of=standard.id_of,
+        subresources_of=lambda one: [x for x in standard.subresources_of(one) if type(x) is dict],
+        maybe_in_subresource=standard.maybe_in_subresource,
+        anchors_in=lambda _, one: standard.anchors_in(one),
+    )
+
+
+def for_records(draft: Draft) -> Draft:
+    extend: Any = jsonschema.validators.extend
+    extended: Draft = extend(draft, {"pattern": _pattern, "multipleOf": _multiple_of})
+    return extended
+
+
+def is_multiple(number: float, step: float) -> bool:
+    """Compute in decimal, where 19.99 is a multiple of 0.01."""
+    return Fraction(str(number)) % Fraction(str(step)) == 0
+
+
+def _multiple_of(_: Validator, step: float, value: Any, __: object) -> Iterator[ValidationError]:
+    if type(value) in (int, float) and not is_multiple(value, step):
+        yield ValidationError(f"{value} is not a multiple of {step}")
+
+
+def _pattern(_: Validator, pattern: str, value: object, __: object) -> Iterator[ValidationError]:
+    """Unlike `re`, the module `regex` supports Unicode properties."""
+    if isinstance(value, str) and not regex.search(pattern, value):
+        yield ValidationError(f"{value!r} does not match {pattern!r}")

@@ -1,0 +1,63 @@
+"""A JSON schema and its records. Read next: `documents`, then `compatibility`."""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Iterable
+from typing import Self
+
+import msgspec
+from referencing.exceptions import Unresolvable
+
+from quorate_broker.schemas import json_text
+from quorate_broker.schemas.json_schema import compatibility, drafts
+from quorate_broker.schemas.json_schema.documents import Documents
+from quorate_broker.schemas.model import Decoded, Incompatibility, Schema
+from quorate_broker.schemas.parsed import RecordError, Roles
+
+
+class JsonSchema:
+    def __init__(self, schema: Schema) -> None:
+        self._schema = schema
+        self._json = json_text.read_schema(schema.text)
+
+    @functools.cached_property
+    def _documents(self) -> Documents:
+        """Validation is slow, and neither look-ups nor decoding need it."""
+        return Documents(self._schema)
+
+    def validate(self, *, normalize: bool) -> None:
+        _ = self._documents
+
+    def text(self, *, normalize: bool) -> str:
+        return json_text.write(self._json, sort_keys=normalize)
+
+    def render(self) -> str:
+        return self._schema.text
+
+    def incompatibilities(self, writer: Self, roles: Roles) -> Iterable[Incompatibility]:
+        return compatibility.Comparison(roles).run(self._documents.root, writer._documents.root)
+
+    def decode(self, payload: bytes, *, tagged_unions: bool) -> Decoded:
+        """A stored record is shown even if it breaks its schema, as deserializers do by default."""
+        json_text.read_record(payload)
+        return Decoded(_compact(payload))
+
+    def encode(self, document: bytes, *, message: str) -> bytes:
+        errors = self._documents.validator.iter_errors(json_text.read_record(document))
+        try:
+            if error := next(iter(errors), None):
+                raise RecordError(f"the record breaks its JSON schema {drafts.describe(error)}")
+        except (re.error, Unresolvable) as failure:
+            raise RecordError(f"cannot apply the JSON schema: {failure}") from None
+        return _compact(document)
+
+
+def _compact(document: bytes) -> bytes:
+    """Remove white space, but keep the digits of every number."""
+    try:
+        document = document.removeprefix(json_text.BYTE_ORDER_MARK.encode())
+        return msgspec.json.format(document, indent=-1)
+    except msgspec.DecodeError as error:
+        raise RecordError(f"cannot read the record as JSON: {error}") from None

@@ -1,0 +1,85 @@
+"""The values, errors and limits that callers share with the schema worker."""
+
+from __future__ import annotations
+
+import enum
+from dataclasses import dataclass
+
+MAX_SCHEMA_BYTES = 1 << 20
+MAX_DEPENDENCIES = 500
+MAX_BYTES_WITH_DEPENDENCIES = 4 << 20
+MAX_DEPTH = 200
+MAX_RECORD_BYTES = 8 << 20
+MAX_INCOMPATIBILITIES = 50
+MAX_MESSAGE_CHARACTERS = 600
+
+
+class SchemaType(enum.StrEnum):
+    AVRO = "AVRO"
+    PROTOBUF = "PROTOBUF"
+    JSON = "JSON"
+
+
+@dataclass(frozen=True, slots=True)
+class Dependency:
+    """The name of a reference, and the text of the schema that it points to."""
+
+    name: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Schema:
+    type: SchemaType
+    text: str
+    dependencies: tuple[Dependency, ...] = ()
+    """All direct and indirect references. Each one comes after those that it uses."""
+
+    def texts(self) -> list[str]:
+        """Return the schema's own text, and the name and text of each dependency."""
+        return [self.text, *(text for one in self.dependencies for text in (one.name, one.text))]
+
+
+@dataclass(frozen=True, slots=True)
+class Incompatibility:
+    """A reason why one schema cannot read the records of another."""
+
+    rule: str
+    path: str
+    message: str
+
+    def __str__(self) -> str:
+        return f"{self.rule} at {self.path}: {self.message}"
+
+
+@dataclass(frozen=True, slots=True)
+class Decoded:
+    json: bytes
+    name: str = ""
+    """The full name of the Avro type or Protobuf message, if it has one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """The reason why one record of a batch could not be converted."""
+
+    message: str
+
+
+class SchemaError(Exception):
+    """An operation on a schema failed. The message is written for the user."""
+
+
+class InvalidSchemaError(SchemaError):
+    """The schema is invalid or exceeds a limit, so a retry does not help."""
+
+
+class WorkerUnavailableError(SchemaError):
+    """The worker could not handle the request. A retry can succeed."""
+
+
+def shorten(message: str, limit: int = MAX_MESSAGE_CHARACTERS) -> str:
+    """Cut the middle out of a long message. Libraries quote whole schemas and records."""
+    if len(message) > limit:
+        message = f"{message[: limit // 2]}…{message[-limit // 2 :]}"
+    return message.encode(errors="backslashreplace").decode()

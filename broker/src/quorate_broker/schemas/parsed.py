@@ -1,0 +1,43 @@
+"""The interface that each of the three formats implements."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple, Protocol, Self
+
+from quorate_broker.schemas.model import Decoded, Incompatibility
+
+
+class RecordError(Exception):
+    """A record does not match its schema."""
+
+
+class Roles(NamedTuple):
+    """The names of the reader's and the writer's schema in messages."""
+
+    reader: str
+    writer: str
+
+
+BACKWARD = Roles(reader="the new schema", writer="the old schema")
+FORWARD = Roles(reader="the old schema", writer="the new schema")
+
+
+class ParsedSchema(Protocol):
+    def validate(self, *, normalize: bool) -> None:
+        """Apply the checks that only new schemas must pass. Raises InvalidSchemaError."""
+
+    def text(self, *, normalize: bool) -> str:
+        """Return the text to store."""
+
+    def render(self) -> str:
+        """Return the format's alternative form: resolved Avro, or a Protobuf descriptor."""
+
+    def incompatibilities(self, writer: Self, roles: Roles) -> Iterable[Incompatibility]:
+        """List the reasons why this schema cannot read the writer's records."""
+
+    def decode(self, payload: bytes, *, tagged_unions: bool) -> Decoded:
+        """Convert a payload to JSON. Raises RecordError."""
+
+    def encode(self, document: bytes, *, message: str) -> bytes:
+        """Convert JSON to a payload. Raises RecordError."""

@@ -1,0 +1,54 @@
+"""The main program of the schema worker. It answers requests on a socket, its standard input.
+
+The kernel enforces the limits of CPU time and memory, so they also stop code in C++ and Rust.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import signal
+import socket
+import sys
+
+import msgspec
+
+from quorate_broker.child_processes import die_with
+from quorate_broker.schemas import requests
+from quorate_broker.schemas.executor import Executor
+
+OUT_OF_MEMORY = 12
+RECURSION_LIMIT = 5000
+
+
+def main(parent: int, cpu_s: float, memory_bytes: int) -> None:
+    die_with(parent)()
+    _lower_limit(resource.RLIMIT_DATA, memory_bytes)
+    _lower_limit(resource.RLIMIT_CORE, 0)
+    sys.setrecursionlimit(RECURSION_LIMIT)
+    signal.signal(signal.SIGPROF, signal.SIG_DFL)  # ends the process
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    try:
+        _serve(socket.socket(fileno=sys.stdin.fileno()), cpu_s)
+    except MemoryError:
+        os._exit(OUT_OF_MEMORY)
+
+
+def _serve(connection: socket.socket, cpu_s: float) -> None:
+    executor = Executor()
+    decoder: msgspec.msgpack.Decoder[requests.Request] = msgspec.msgpack.Decoder(requests.Request)
+    with connection, connection.makefile("rb") as stream:
+        while length := int.from_bytes(stream.read(requests.LENGTH_BYTES)):
+            signal.setitimer(signal.ITIMER_PROF, cpu_s)
+            reply = executor.execute(decoder.decode(stream.read(length)))
+            connection.sendall(requests.frame(reply))
+
+
+def _lower_limit(kind: int, limit: int) -> None:
+    current, _ = resource.getrlimit(kind)
+    if current == resource.RLIM_INFINITY or limit < current:
+        resource.setrlimit(kind, (limit, limit))
+
+
+if __name__ == "__main__":
+    main(int(sys.argv[1]), float(sys.argv[2]), int(sys.argv[3]))
