@@ -15,9 +15,8 @@ EDGES = (
     *("9223372036854775807", "0.25", "true", "false", "LogAppendTime", "gzip", "uncompressed"),
     *("compact", "delete,compact", "compact, delete", "*", "0:1,1:2", "", " 1048576 "),
 )
-REFUSED = {("unclean.leader.election.enable", "true"), ("remote.storage.enable", "true")}
-"""Only a replica that has every acknowledged record can lead; and Kafka's brokers refuse the other,
-too, unless they have remote storage."""
+REFUSED = {("unclean.leader.election.enable", "true")}
+"""Only a replica that has every acknowledged record can lead."""
 
 
 def test_topics_have_kafkas_settings_and_no_others(java: Callable[..., str]) -> None:

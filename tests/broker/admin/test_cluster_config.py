@@ -200,6 +200,7 @@ def test_features_are_active_available_or_not() -> None:
         "client_metrics": "unavailable",
         "share_groups": "unavailable",
         "append_journal": "unavailable",
+        "tiered_storage": "unavailable",
     }
     view.known = 2
     assert get("/v1/features", view)["features"][1]["state"] == "unavailable"

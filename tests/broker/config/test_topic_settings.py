@@ -85,7 +85,6 @@ def test_other_values_that_kafka_takes_are_taken(name: str, value: str, stored: 
 @pytest.mark.parametrize(
     ("name", "value", "reason"),
     [
-        ("remote.storage.enable", "true", "there is no remote storage"),
         ("unclean.leader.election.enable", "true", "every acknowledged record can lead"),
         ("flush.messages", "0", "must be from 1"),
         ("segment.index.bytes", "3", "must be from 4 to 2147483647"),

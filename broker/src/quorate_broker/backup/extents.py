@@ -22,7 +22,7 @@ backups would leave a low-traffic partition with countless tiny extents."""
 
 
 def pack(
-    key: str, runs: Mapping[PartitionId, Sequence[bytes]]
+    key: str, runs: Mapping[PartitionId, Sequence[batch.Buffer]]
 ) -> tuple[bytes, list[tuple[PartitionId, Extent]]]:
     """Return a data object and its extents. Each run holds consecutive batches, at least one."""
     data = b"".join(itertools.chain.from_iterable(runs.values()))

@@ -18,6 +18,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 6   transactions, and the consumer group protocol (KIP-848)
     level 7   deleted topics that can be restored, subscriptions to clients' metrics, share groups
     level 8   brokers sync small writes in an append journal, which older versions cannot read
+    level 9   tiered storage
 
 Read next: `image`.
 """
@@ -29,7 +30,7 @@ import msgspec
 from quorate_broker.security.acls import Acl
 from quorate_broker.wire import batch
 
-FEATURE_LEVEL = 8
+FEATURE_LEVEL = 9
 OLDEST = 2
 """The lowest supported feature level, at which every new cluster starts."""
 MOVING = 2
@@ -54,6 +55,8 @@ CLIENT_METRICS = 7
 """The first level at which clients can be asked to push their metrics."""
 APPEND_JOURNAL = 8
 """The first level at which brokers may sync small writes of all partitions in a shared journal."""
+TIERED_STORAGE = 9
+"""The first level with tiered topics, whose logs have entries that older brokers reject."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -65,6 +68,7 @@ FEATURES = {
     "client_metrics": CLIENT_METRICS,
     "share_groups": SHARE_GROUPS,
     "append_journal": APPEND_JOURNAL,
+    "tiered_storage": TIERED_STORAGE,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 

@@ -200,7 +200,7 @@ class ClusterStateMachine:
             case commands.EndFilling():
                 return rebalancing.end_filling(self.image, command.node_ids), commands.Done()
             case commands.ChangeTopicConfigs():
-                return topic_configs.configure(self.image, command)
+                return topic_configs.configure(self.image, command, self._topics.defaults.settings)
 
     def _require(self, level: int) -> None:
         if not self.image.cluster_id:

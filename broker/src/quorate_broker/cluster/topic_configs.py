@@ -7,15 +7,15 @@ settings are compatible. Read next: `list_configs`.
 
 from __future__ import annotations
 
-from quorate_broker.cluster import commands, list_configs, records
+from quorate_broker.cluster import commands, list_configs, records, tiered_topics
 from quorate_broker.cluster.commands import ConfigChange, TopicResult
 from quorate_broker.cluster.image import Image, Topic
 from quorate_broker.cluster.topics import Decision
-from quorate_broker.config import topic_settings
+from quorate_broker.config import Settings, topic_settings
 from quorate_broker.errors import ErrorCode, KafkaError
 
 
-def configure(image: Image, command: commands.ChangeTopicConfigs) -> Decision:
+def configure(image: Image, command: commands.ChangeTopicConfigs, settings: Settings) -> Decision:
     """Validates and changes each topic independently, as Kafka does."""
     written: list[records.MetadataRecord] = []
     results = []
@@ -23,6 +23,7 @@ def configure(image: Image, command: commands.ChangeTopicConfigs) -> Decision:
         try:
             topic = _find_topic(image, change.name)
             own = _resolve_config(image, topic, change)
+            tiered_topics.check(image, settings, topic.config, own, topic.internal)
         except KafkaError as error:
             results.append(TopicResult(change.name, error.code, error.message))
             continue

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from quorate_broker.cluster import commands, placement, records
+from quorate_broker.cluster import commands, placement, records, tiered_topics
 from quorate_broker.cluster.commands import NewTopic, TopicResult
 from quorate_broker.cluster.image import Image, PartitionInfo, Topic
 from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.topic_names import Collisions
+from quorate_broker.config import Settings
 from quorate_broker.errors import ErrorCode, KafkaError
 
 MAX_PARTITIONS_PER_COMMAND = 10_000
@@ -32,6 +33,8 @@ class Defaults:
 
     partitions: int
     replication_factor: int
+    settings: Settings = field(default_factory=Settings)
+    """The metadata leader's settings, which have the defaults of topic settings."""
 
 
 def always_up(node_id: int) -> bool:
@@ -128,6 +131,7 @@ class Topics:
     ) -> records.TopicCreated:
         if new.name in self._image.topics or new.name in names:
             raise KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{new.name}' already exists.")
+        tiered_topics.check(self._image, self.defaults.settings, {}, new.config, new.internal)
         if new.assignments is not None:
             rows = self._resolve_assignment(new)
         else:

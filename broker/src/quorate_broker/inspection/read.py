@@ -22,6 +22,7 @@ from quorate_broker.log import datadir, journal, statefile
 from quorate_broker.log.checkpoint import Checkpoint
 from quorate_broker.log.disk import ReadOnlyDisk, read_whole
 from quorate_broker.log.errors import CorruptLogError, DataDirError, JournalError
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log.segments.cleaner_files import CLEANED
 from quorate_broker.log.segments.index import SparseIndex
 from quorate_broker.log.segments.layout import index_name, segment_name
@@ -303,4 +304,14 @@ def _checkpoint_facts(known: Checkpoint) -> dict[str, Any]:
         "replica_state_bytes": len(known.extra),
         "hollow": known.recovering,
         "unfinished_swaps": len(known.swaps),
+        "remote": _remote_facts(known.remote) if isinstance(known.remote, RemoteLog) else None,
+    }
+
+
+def _remote_facts(remote: RemoteLog) -> dict[str, int]:
+    return {
+        "start_offset": remote.start_offset,
+        "next_offset": remote.next_offset,
+        "bytes": remote.size_bytes,
+        "objects": remote.objects,
     }

@@ -76,6 +76,11 @@ def _show_group(group: Group, console: Console) -> None:
             f"{known['first_index']} to {known['last_index']}, {len(known['terms'])} terms, "
             f"{known['internal_entries']} internal entries, cleaned to {known['clean_to']}"
         )
+        if (remote := known["remote"]) is not None:
+            console.print(
+                f"  tiered storage: offsets {remote['start_offset']} to {remote['next_offset']}, "
+                f"{remote['bytes']} bytes in {remote['objects']} objects"
+            )
         if known["hollow"]:
             console.print("  [yellow]recovering[/]: its log is incomplete, so it cannot lead")
     if group.membership is not None:

@@ -23,6 +23,7 @@ from crc32c import crc32c
 
 from quorate_broker.log.disk import Disk, read_if_there
 from quorate_broker.log.errors import CorruptLogError
+from quorate_broker.log.remote_log import UNUSED, RemoteLog
 from quorate_broker.log.segments.control_state import ControlState
 from quorate_broker.log.segments.index import NO_TIME, IndexTail
 from quorate_broker.log.segments.layout import Layout, Segment
@@ -74,6 +75,9 @@ class Checkpoint(msgspec.Struct, frozen=True):
     # The group's last membership, if this replica has lost its log in a group of two voters. See
     # `recovery.quarantine`.
     pair: bytes = b""
+    # Only the checkpoints of tiered partitions have the following fields; see `ControlState`.
+    remote: RemoteLog | msgspec.UnsetType = msgspec.UNSET
+    remotes: tuple[tuple[int, RemoteLog], ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 _decoder = msgspec.msgpack.Decoder(Checkpoint)
@@ -100,6 +104,8 @@ def from_layout(layout: Layout, extra_index: int, extra: bytes) -> Checkpoint:
         recovering=layout.recovering,
         clean_to=layout.clean_to,
         pair=layout.pair,
+        remote=msgspec.UNSET if layout.control.remote == UNUSED else layout.control.remote,
+        remotes=layout.control.remotes or msgspec.UNSET,
     )
 
 
@@ -156,6 +162,10 @@ def _to_layout(checkpoint: Checkpoint, index_interval: int) -> Layout:
     layout.control = ControlState(checkpoint.founding)
     layout.control.memberships = checkpoint.memberships
     layout.control.starts = checkpoint.starts
+    if checkpoint.remote is not msgspec.UNSET:
+        layout.control.remote = checkpoint.remote
+    if checkpoint.remotes is not msgspec.UNSET:
+        layout.control.remotes = checkpoint.remotes
     layout.recovering, layout.pair = checkpoint.recovering, checkpoint.pair
     layout.clean_to = checkpoint.clean_to
     layout.segments = [

@@ -249,6 +249,11 @@ class Log(LogView):
         self._flusher.schedule_checkpoint()
         self._flusher.trim_front()
 
+    def commit_remote(self, index: int) -> None:
+        """Let the REMOTE_LOG entries up to the committed `index` take effect. Call this method
+        before `advance_start`."""
+        self._layout.control.commit_remote(index, self.start_offset)
+
     def roll(self) -> None:
         """Start a new segment unless the active segment has no records. The next job seals the old
         segment."""
@@ -402,15 +407,15 @@ class Log(LogView):
         # During a loan, the log must neither roll nor move its start offset. A log is therefore not
         # lent while a change of its start offset is pending. An empty log is not lent either,
         # because the next checkpoint would roll it.
-        if self.failed or self.corrupt or self.starts or self.start_offset == self.next_offset:
+        if self.failed or self.corrupt or self.start_offset == self.next_offset:
             return None
-        if not self._flusher.only_appends:
+        if self.last_change_index >= 0 or not self._flusher.only_appends:
             return None
         active, index = layout.active, layout.active.index
         if active.handle is None or index is None:
             return None
         return LogEnd(
-            start_offset=self.start_offset,
+            start_offset=self.earliest_offset,
             next_offset=self.next_offset,
             last_index=self.last_index,
             synced_index=self._flusher.synced_index,

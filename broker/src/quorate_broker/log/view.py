@@ -18,7 +18,9 @@ from quorate_broker.log.disk import Disk
 from quorate_broker.log.entry_cache import EntryCache
 from quorate_broker.log.errors import BelowLogStartError, CorruptLogError
 from quorate_broker.log.recovery.recovery import Recovered
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log.segments import lookup, sizes
+from quorate_broker.log.segments.extract import Extract
 from quorate_broker.log.segments.index import NO_TIME, DamagedIndexError, SparseIndex
 from quorate_broker.log.segments.layout import Prefix, Segment
 from quorate_broker.log.segments.openfiles import OpenFiles
@@ -63,7 +65,28 @@ class LogView:
 
     @property
     def start_offset(self) -> int:
+        """The first offset of the local log."""
         return self._layout.start_offset
+
+    @property
+    def earliest_offset(self) -> int:
+        """The first offset of the partition, which may be in the object store."""
+        return self._layout.control.remote.earliest_offset(self._layout.start_offset)
+
+    @property
+    def remote(self) -> RemoteLog:
+        """The records in the object store."""
+        return self._layout.control.remote
+
+    @property
+    def uploaded_offset(self) -> int:
+        """The first local offset that is not in the object store."""
+        return max(self._layout.control.remote.next_offset, self._layout.start_offset)
+
+    @property
+    def active_offset(self) -> int:
+        """The first offset of the active segment."""
+        return self._layout.active.base_offset if self._layout.segments else self.next_offset
 
     @property
     def next_offset(self) -> int:
@@ -98,6 +121,11 @@ class LogView:
         return self._layout.terms
 
     @property
+    def epochs(self) -> list[tuple[int, int]]:
+        """The terms of the local log, each with its first offset."""
+        return [(term, self._layout.offsets.offset_at(index)) for term, index in self.terms.ranges]
+
+    @property
     def membership(self) -> tuple[int, bytes]:
         """(index, content) of the newest membership entry, committed or not.
 
@@ -110,6 +138,24 @@ class LogView:
     def starts(self) -> list[tuple[int, int]]:
         """The pending changes of the log start offset, as (Raft index, new start offset)."""
         return list(self._layout.control.starts)
+
+    @property
+    def last_change_index(self) -> int:
+        """The index of the last pending change of `start_offset` or `remote`, or -1."""
+        control = self._layout.control
+        return max((one[0] for one in (*control.starts, *control.remotes)), default=-1)
+
+    @property
+    def planned_start(self) -> int:
+        """`start_offset` after all pending changes."""
+        return max([self.start_offset, *(start for _, start in self._layout.control.starts)])
+
+    @property
+    def planned_remote(self) -> RemoteLog:
+        """`remote` after all pending changes. Even if it is empty, it starts at the planned
+        `earliest_offset`, and ends where the next upload has to begin."""
+        remote = self._layout.control.remote_at(self.last_index, self.start_offset)
+        return remote.starting_at(remote.earliest_offset(self.planned_start))
 
     @property
     def recovering(self) -> bool:
@@ -167,6 +213,23 @@ class LogView:
             excess -= segment.size
         return start
 
+    def total_retention_start(
+        self, wall_ms: int, retention_ms: int, retention_bytes: int, high_watermark: int
+    ) -> int:
+        """Like `retention_start`, but begins with the spans in the object store. A record that is
+        both there and on disk counts once."""
+        remote = self.planned_remote
+        start, uploaded = remote.start_offset, remote.next_offset
+        local = sum(one.size for one in self._layout.segments if one.base_offset >= uploaded)
+        excess = remote.size_bytes + local - retention_bytes
+        for span in remote.spans:
+            is_old = retention_ms >= 0 and span.newest_ms < wall_ms - retention_ms
+            if not is_old and (retention_bytes < 0 or excess < span.size):
+                return start
+            start, excess = span.next_offset, excess - span.size
+        local_start = self.retention_start(wall_ms, retention_ms, retention_bytes, high_watermark)
+        return max(start, local_start)
+
     def newest_ms(self, segment: Segment) -> int:
         """Returns a segment's greatest timestamp, or its modification time if it has none."""
         if segment.max_timestamp != NO_TIME:
@@ -219,6 +282,8 @@ class LogView:
         terms = self._layout.terms
         if term == terms.last:
             return term, self.next_offset
+        if (uploaded := self.remote.end_of_epoch(term)) is not None:
+            return uploaded
         start = terms.start_after(term)
         if start is None:
             return -1, -1
@@ -315,6 +380,9 @@ class LogView:
             return None
         if not self.first_index <= first_index <= self.last_index:
             return None
+        return self._locate(first_index, max_bytes)
+
+    def _locate(self, first_index: int, max_bytes: int) -> Prefetch:
         segment = self._layout.segment_of_index(first_index)
         begin = None
         if segment.index is not None:
@@ -331,6 +399,26 @@ class LogView:
         is_there = segment in self._layout.segments and segment.sealed
         if is_there and segment.index is None and segment.index_entries == done.index_entries:
             segment.index = done.index
+
+    def extract(self, offset: int, max_bytes: int, end_offset: int) -> Extract | None:
+        """Like `read`, but returns work for a disk thread. Returns None unless `offset` lies in a
+        sealed segment."""
+        if self.corrupt is not None or not self.start_offset <= offset < self.active_offset:
+            return None
+        location = self._locate(self.index_of_offset(offset), max_bytes)
+        if not location.segment.sealed or location.segment.moving:
+            return None
+        location.size = max_bytes
+        return Extract(location, offset, end_offset, self.epochs)
+
+    def finish_extract(self, done: Extract) -> bool:
+        """Keeps the index that the extract has loaded. Returns whether its result may be used."""
+        segment = done.location.segment
+        if segment not in self._layout.segments or not segment.sealed:
+            return False
+        self.finish_prefetch(done.location)
+        self._files.sealed(segment)
+        return True
 
     def _old_entries(
         self, segment: Segment, index: int, max_bytes: int, taken: Sized = ()

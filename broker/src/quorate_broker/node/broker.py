@@ -18,6 +18,7 @@ import asyncio
 import logging
 import uuid
 from collections.abc import Coroutine
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -53,6 +54,9 @@ from quorate_broker.node.security.users import Users
 from quorate_broker.node.settings.config_publisher import ConfigPublisher
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.messages import Peer
+
+if TYPE_CHECKING:
+    from quorate_broker.node.tiering.service import TieredStorage
 
 log = logging.getLogger(__name__)
 
@@ -137,6 +141,13 @@ class Broker:
         self.space_reclaimer = SpaceReclaimer(
             parts, self.context, disk_space, retention, self._deleted_topics.free
         )
+        self.tiering = self._load_tiering() if parts.settings.object_store_url else None
+
+    def _load_tiering(self) -> TieredStorage:
+        from quorate_broker.node.tiering.service import TieredStorage
+
+        retention = self._log_maintenance.retention
+        return TieredStorage(self.parts, retention, self._resources.environment.open_store)
 
     def start_data_path(self, environment: NativeEnvironment) -> DataPath:
         """Start the native data path (the Rust extension)."""
@@ -163,6 +174,7 @@ class Broker:
             first_users
             | ({} if tokens is None else {"keys for tokens": tokens.run()})
             | ({"backups": self.backups.run()} if parts.settings.object_store_url else {})
+            | ({} if self.tiering is None else {"tiered storage": self.tiering.run()})
             | {
                 "ticker": self._tick(),
                 "replicas": self.replica_reconciler.run(),

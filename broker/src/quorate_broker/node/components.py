@@ -34,6 +34,8 @@ class BrokerComponents:
     produce_gate: ProduceGate = field(default_factory=ProduceGate)
     pinned_logs: set[str] = field(default_factory=set)
     """The Raft groups whose logs a backup is reading. Retention and compaction wait for it."""
+    stalled_uploads: set[str] = field(default_factory=set)
+    """The Raft groups that this broker leads, and whose uploads to tiered storage fail."""
 
     @property
     def settings(self) -> config.Settings:

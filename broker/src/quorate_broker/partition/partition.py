@@ -31,6 +31,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.disk import FULL
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.jobs import Job
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log.segments.prefetch import Prefetch
 from quorate_broker.partition.ports import Ports
 from quorate_broker.partition.ports import Traffic as Traffic
@@ -138,7 +139,7 @@ class Partition:
         traffic = self._ports.traffic
         traffic.produced_bytes += len(batch)
         traffic.produced_records += header.count
-        start_offset = self.replica.log.start_offset
+        start_offset = self.replica.log.earliest_offset
         appended = AppendResult(written.base_offset, start_offset, header.append_time_ms)
         waiters, reached = self._choose_waiters(acks, header)
         if acks == 0 or written.last_index <= reached:  # a duplicate may be committed already
@@ -205,7 +206,7 @@ class Partition:
             future.set_exception(error)
             self.kick()  # the call may have recalled a loan
             return future
-        result = AppendResult(replica.log.next_offset, replica.log.start_offset)
+        result = AppendResult(replica.log.next_offset, replica.log.earliest_offset)
         if index <= replica.state.commit_index:
             future.set_result(result)
         else:
@@ -226,7 +227,7 @@ class Partition:
         if not (self.is_leader or self.follows):
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
         end = replica.state.high_watermark if committed else replica.log.next_offset
-        if not replica.log.start_offset <= offset <= end:
+        if not replica.state.local_start_offset <= offset <= end:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, None)
         if stable:
             end = min(end, replica.state.last_stable_offset)
@@ -416,7 +417,20 @@ class Partition:
         Raises KafkaError.
         """
         now_ms = self._ports.clock.monotonic_ms()
-        index = self.replica.move_start(offset, now_ms)
+        return self._await_change(self.replica.move_start(offset, now_ms), offset, now_ms)
+
+    def move_local_start(self, offset: int) -> asyncio.Future[AppendResult]:
+        """Like `move_start`, but deletes only the local copies of uploaded records."""
+        now_ms = self._ports.clock.monotonic_ms()
+        return self._await_change(self.replica.move_local_start(offset, now_ms), offset, now_ms)
+
+    def commit_remote(self, remote: RemoteLog) -> asyncio.Future[AppendResult]:
+        """Like `move_start`, but replaces the remote log; see `Replica.replace_remote`."""
+        now_ms = self._ports.clock.monotonic_ms()
+        index = self.replica.replace_remote(remote, now_ms)
+        return self._await_change(index, remote.start_offset, now_ms)
+
+    def _await_change(self, index: int, offset: int, now_ms: int) -> asyncio.Future[AppendResult]:
         self.kick()
         future: asyncio.Future[AppendResult] = self._loop.create_future()
         moved = AppendResult(offset, offset)

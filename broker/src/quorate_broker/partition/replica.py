@@ -28,8 +28,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.log import Job, Log
-from quorate_broker.log.segments import control_state
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log.segments.prefetch import Prefetch
+from quorate_broker.partition import log_start
 from quorate_broker.partition.checkpoint_schedule import CheckpointSchedule
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.first_batches import FirstBatches
@@ -52,7 +53,7 @@ from quorate_broker.raft.messages import Append, HardState, Message, Peer
 from quorate_broker.raft.ports import RandomSource
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.wire import batch
-from quorate_broker.wire.batch import BatchHeader, InternalKind
+from quorate_broker.wire.batch import BatchHeader
 from quorate_broker.wire.transaction_marker import TransactionMarker
 
 if TYPE_CHECKING:
@@ -125,7 +126,8 @@ def _would_change_role(replica: Replica, loan: Loan, now_ms: int) -> bool:
 
 def _moves_start(replica: Replica, loan: Loan, offset: int, now_ms: int) -> bool:
     state = replica.state
-    return state.serving and state.start_offset < offset <= state.high_watermark
+    start = min(state.start_offset, replica.log.start_offset)
+    return state.serving and start < offset <= state.high_watermark
 
 
 def _uses_node(replica: Replica, loan: Loan, node_id: int, now_ms: int) -> bool:
@@ -323,19 +325,23 @@ class Replica:
         entry already requests the move. The returned index is then the commit index, or the index
         of the last pending move.
         """
-        self._check_corruption()
-        raft = self._raft
-        if not raft.serving:
-            self._refuse()
+        self._check_serving()
         if not 0 <= offset <= self.state.high_watermark:
             end = self.state.high_watermark
             message = f"offset {offset} is outside the range from 0 to the high watermark {end}"
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, message)
-        starts = self.log.starts
-        if offset <= max([self.log.start_offset, *(start for _, start in starts)]):
-            return max([raft.commit_index, *(index for index, _ in starts)])
-        raft.wake(now_ms)
-        return raft.append_internal(InternalKind.LOG_START, control_state.encode_start(offset))
+        return self._append_changes(log_start.delete_before(self.log, offset), now_ms)
+
+    def move_local_start(self, offset: int, now_ms: int) -> int:
+        """Like `move_start`, but deletes only the local copies of uploaded records."""
+        self._check_serving()
+        return self._append_changes(log_start.release_before(self.log, offset), now_ms)
+
+    def replace_remote(self, remote: RemoteLog, now_ms: int) -> int:
+        """Like `move_start`, but replaces the remote log. `remote` must be derived from a
+        `log.planned_remote` of the current term."""
+        self._check_serving()
+        return self._append_changes(log_start.replace_remote(self.log, remote), now_ms)
 
     def hard_state_synced(self, hard_state: HardState) -> None:
         """Reports that the term and the vote in `hard_state` are synced to disk."""
@@ -548,6 +554,17 @@ class Replica:
         if self.log.corrupt is not None:
             self.fail(CorruptReplica(self.log.corrupt))
 
+    def _check_serving(self) -> None:
+        self._check_corruption()
+        if not self._raft.serving:
+            self._refuse()
+
+    def _append_changes(self, entries: log_start.Entries, now_ms: int) -> int:
+        for kind, content in entries:
+            self._raft.wake(now_ms)
+            self._raft.append_internal(kind, content)
+        return max(self._raft.commit_index, self.log.last_change_index)
+
     def _peer(self, node_id: int) -> Peer | None:
         voters = self._raft.members.voters
         return next((peer for peer in voters if peer.node_id == node_id), None)
@@ -583,6 +600,7 @@ class Replica:
         """Advances the log start offset, once the entry that requests it is committed and synced on
         this replica."""
         index = min(self._raft.commit_index, self.log.synced_index)
+        self.log.commit_remote(index)
         due = [offset for entry_index, offset in self.log.starts if entry_index <= index]
         if self._settings.start_needs_state:  # deleted records could not be replayed on restart
             state = self.log.state

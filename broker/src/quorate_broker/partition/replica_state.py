@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from quorate_broker.log.log import Log
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.partition.derived_state import DerivedState, ProducerState
 from quorate_broker.partition.lending import Lender, Loan
 from quorate_broker.partition.transaction_table import AbortedTransaction, check_epoch
@@ -75,7 +76,7 @@ class ReplicaState:
         found = self._derived.transactions.last_stable_offset(
             self._raft.commit_index, self.high_watermark
         )
-        return max(found, self._log.start_offset)
+        return max(found, self.local_start_offset)
 
     def aborted_transactions(self, begin: int, end: int) -> list[AbortedTransaction]:
         """The aborted transactions that have records from offset `begin` up to, but excluding,
@@ -188,7 +189,18 @@ class ReplicaState:
 
     @property
     def start_offset(self) -> int:
-        return self._log.start_offset
+        """The log start offset. With tiered storage, that record may be only in the store."""
+        return self._log.earliest_offset
+
+    @property
+    def local_start_offset(self) -> int:
+        """The first offset that can be read from this replica's disk."""
+        return max(self._log.start_offset, self._log.remote.start_offset)
+
+    @property
+    def remote(self) -> RemoteLog:
+        """The records in the object store, according to the committed entries."""
+        return self._log.remote
 
     @property
     def next_offset(self) -> int:
@@ -208,6 +220,8 @@ class ReplicaState:
         return self._log.end_offset_of_term(epoch)
 
     def epoch_at(self, offset: int) -> int:
+        if self.start_offset <= offset < self._log.start_offset:
+            return self.remote.epoch_at(offset)
         term = self._log.term_at(self._log.index_of_offset(offset))
         return self.term if term is None else term
 

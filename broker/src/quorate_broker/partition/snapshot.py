@@ -14,6 +14,7 @@ from typing import Annotated
 
 import msgspec
 
+from quorate_broker.log.remote_log import UNUSED, RemoteLog
 from quorate_broker.log.segments.layout import Prefix
 
 _VERSION = 1
@@ -34,6 +35,7 @@ class Contents(msgspec.Struct, frozen=True, array_like=True):
     membership: bytes
     producers: bytes
     state: tuple[_Index, bytes] | None = None
+    remote: RemoteLog = UNUSED
 
     @property
     def prefix(self) -> Prefix:
@@ -44,11 +46,13 @@ class Contents(msgspec.Struct, frozen=True, array_like=True):
             internals=self.internals,
             start_offset=self.start_offset,
             membership=self.membership,
+            remote=self.remote,
         )
 
 
 def encode(prefix: Prefix, producers: bytes, state: tuple[int, bytes] | None) -> bytes:
-    return _encoder.encode(
+    """Encodes a snapshot. The last field is left out unless the partition is tiered."""
+    fields = msgspec.structs.astuple(
         Contents(
             version=_VERSION,
             index=prefix.index,
@@ -59,8 +63,10 @@ def encode(prefix: Prefix, producers: bytes, state: tuple[int, bytes] | None) ->
             membership=prefix.membership,
             producers=producers,
             state=state,
+            remote=prefix.remote,
         )
     )
+    return _encoder.encode(fields[:-1] if prefix.remote == UNUSED else fields)
 
 
 def decode(content: bytes) -> Contents:

@@ -159,6 +159,7 @@ class InternalKind(IntEnum):
     TERM_START = 1
     MEMBERSHIP = 2
     LOG_START = 3
+    REMOTE_LOG = 4
 
 
 @dataclass(frozen=True, slots=True)

@@ -76,9 +76,9 @@ without a restart.
 If a topic does not set a value, it uses the [broker setting](settings.md) in the second column.
 """
 TOPICS_ADDED = """
-## Settings that Kafka does not have
-These settings control [write caching](durability.md). They have the same names as in Redpanda, and
-you can set them only for individual topics.
+## Settings without a broker setting
+You can set these settings only for individual topics. Kafka does not have `write.caching` and
+`flush.bytes`, which control [write caching](durability.md) and have the same names as in Redpanda.
 """
 TOPICS_ACCEPTED = """
 ## Settings without effect
@@ -129,6 +129,7 @@ FEATURE_DESCRIPTIONS = {
     "kafka_api": "Transactions and the new consumer group protocol (KIP-848) are available.",
     "storage_care": "[Deleted topics](../guides/deleted-topics.md) can be restored.",
     "client_metrics": "Clients can push their metrics to the brokers (KIP-714).",
+    "tiered_storage": "Topics can use tiered storage.",
     "append_journal": "Small writes to different partitions share one disk sync, by using the "
     "[append journal](../design/data-path.md#append-journal).",
     "share_groups": "[Share groups](../guides/share-groups.md) are available.",

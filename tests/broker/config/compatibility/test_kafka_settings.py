@@ -59,7 +59,7 @@ def test_a_broker_starts_with_them_on_its_command_line() -> None:
             'zookeeper.ssl.keystore.password = "x"',
             "a broker does not authenticate as a SASL client",
         ),
-        ('rsm.config.aws.secret.access.key = "x"', "tiered storage is not supported"),
+        ('rsm.config.aws.secret.access.key = "x"', "use object.store.url instead"),
         ('listener.name.plain.ssl.client.auth = "x"', "set it in each [[listeners]] table instead"),
         ('principal.builder.class = "org.x.Y"', "this broker cannot load Java classes"),
         ("delete.topic.enable = false", "deleting topics cannot be turned off"),

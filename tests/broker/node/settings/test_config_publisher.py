@@ -208,6 +208,21 @@ async def cleanup_policy(one: Running) -> None:
     assert topic_retention(resolve(one, {})).compacts
 
 
+def of_topic(field: str) -> Callable[[Running], Awaitable[None]]:
+    async def row(one: Running) -> None:
+        await one.set("7")
+        assert getattr(resolve(one, {}), field) == 7
+
+    return row
+
+
+async def tiered_storage(one: Running) -> None:
+    await one.set("false")
+    new = commands.NewTopic("t", config={"remote.storage.enable": "true"})
+    reply = await one.single.node.context.controller(commands.CreateTopics((new,)))
+    assert one.name in str(reply.results[0].message)
+
+
 async def cleaner_enable(one: Running) -> None:
     await one.set("false")
     _, partition = await one.single.topic(
@@ -444,6 +459,14 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "log.roll.ms": of_log("segment_ms", "5000"),
     "disk.threads": disk_threads,
     "metadata.log.max.record.bytes.between.snapshots": snapshots,
+    "log.local.retention.bytes": of_topic("local_retention_bytes"),
+    "log.local.retention.ms": of_topic("local_retention_ms"),
+    "remote.log.storage.system.enable": tiered_storage,
+    "remote.fetch.max.wait.ms": looked_up("7"),
+    "remote.list.offsets.request.timeout.ms": looked_up("7"),
+    "remote.log.manager.copier.thread.pool.size": looked_up("7"),
+    "remote.log.manager.copy.max.bytes.per.second": looked_up("7"),
+    "remote.log.manager.task.interval.ms": looked_up("7"),
     "log.cleanup.policy": cleanup_policy,
     "log.retention.ms": of_retention("3600000"),
     "log.retention.hours": of_retention("1"),

@@ -89,10 +89,12 @@ def list_for_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str])
         synonyms = ((name, own[name], Source.TOPIC), *inherited) if name in own else inherited
         yield _ineffective_entry(name, one.row, synonyms)
     for name, row in topic_config.TOPIC_ONLY.items():
-        # List these Quorate-only settings only if they are set. Tools that mirror topics would
+        # List the Quorate-only settings only if they are set. Tools that mirror topics would
         # otherwise copy them to Kafka, which rejects them.
         if name in own:
             yield _entry(name, row, ((name, own[name], Source.TOPIC),), read_only=False)
+        elif name.startswith("remote."):
+            yield Entry(name, "false", Source.DEFAULT, Type.BOOLEAN, row.doc, False, ())
 
 
 def list_for_group(dynamic_config: config.DynamicConfig, own: Mapping[str, str]) -> Iterator[Entry]:

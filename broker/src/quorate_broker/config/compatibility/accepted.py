@@ -68,7 +68,6 @@ _KINDS = {bool: Kind.BOOLEAN, int: Kind.INTEGER, str: Kind.STRING}
 _SYNCED = (
     "Has no effect, because the number of records does not determine when the broker syncs to disk"
 )
-_LOCAL = "Has no effect, because tiered storage is not supported"
 _THROTTLED = (
     "Has no effect, because the broker setting leader.replication.throttled.rate automatically"
     " applies to all out-of-sync replicas"
@@ -115,17 +114,6 @@ _ACCEPTED = (
         reason="only a replica that has every acknowledged record can lead; when most disks are "
         "permanently lost, use quorate-broker recover to continue with the remaining disks",
     ),
-    Accepted(
-        "remote.storage.enable",
-        "",
-        False,
-        "Must be false, because tiered storage is not supported",
-        reason="there is no remote storage: all records are kept on the brokers' own disks",
-    ),
-    Accepted("remote.log.copy.disable", "", False, _LOCAL),
-    Accepted("remote.log.delete.on.disable", "", False, _LOCAL),
-    Accepted("local.retention.ms", "log.local.retention.ms", -2, _LOCAL, minimum=-2),
-    Accepted("local.retention.bytes", "log.local.retention.bytes", -2, _LOCAL, minimum=-2),
     Accepted("leader.replication.throttled.replicas", "", "", _THROTTLED),
     Accepted("follower.replication.throttled.replicas", "", "", _THROTTLED),
     Accepted("", "follower.replication.throttled.rate", MAX_INT64, _SENDERS),
@@ -157,13 +145,6 @@ _ACCEPTED = (
         True,
         "Must be true: use ACLs to control which users can delete topics",
         reason="deleting topics cannot be turned off; use ACLs to restrict it",
-    ),
-    Accepted(
-        "",
-        "remote.log.storage.system.enable",
-        False,
-        "Must be false, because tiered storage is not supported",
-        reason="there is no remote storage: all records are kept on the brokers' own disks",
     ),
     Accepted("", "replica.alter.log.dirs.io.max.bytes.per.second", MAX_INT64, _ONE_FOLDER),
 )

@@ -16,6 +16,7 @@ import logging
 from collections.abc import Iterable, Mapping
 
 from quorate_broker.config.compatibility import accepted
+from quorate_broker.config.settings import SETTINGS
 
 log = logging.getLogger("quorate_broker.config.kafka_settings")
 
@@ -81,9 +82,8 @@ WITHOUT_EFFECT: Mapping[str, str] = {
         group.coordinator.rebalance.protocols offsets.commit.required.acks offsets.commit.timeout.ms
         offsets.load.buffer.size offsets.topic.compression.codec offsets.topic.segment.bytes
     """,
-    "Tiered storage is not supported": """
-        follower.fetch.last.tiered.offset.enable remote.fetch.max.wait.ms
-        remote.list.offsets.request.timeout.ms remote.log.*
+    "Tiered storage is built in, and does not need Kafka's other settings for it": """
+        follower.fetch.last.tiered.offset.enable remote.log.*
     """,
     "Streams groups (KIP-1071) are not supported": """
         group.streams.*
@@ -145,7 +145,7 @@ REFUSED: Mapping[str, str] = {
         sasl.oauthbearer.client.credentials.client.secret zookeeper.ssl.keystore.password
         zookeeper.ssl.truststore.password
     """,
-    "tiered storage is not supported; remove these settings, because they may contain secrets": """
+    "use object.store.url instead; remove these settings, because they may contain secrets": """
         rlmm.config.* rsm.config.*
     """,
     "use log.retention.ms": "log.retention.minutes",
@@ -171,7 +171,7 @@ NAMES = tuple(name for name in _IGNORED_FOR if not name.endswith("*"))
 
 def explain_ignored(name: str) -> str:
     """Return why this Kafka setting has no effect, or "" if the setting is rejected or unknown."""
-    return "" if _find(_REFUSED_FOR, name) else _find(_IGNORED_FOR, name)
+    return "" if name in SETTINGS or _find(_REFUSED_FOR, name) else _find(_IGNORED_FOR, name)
 
 
 def find_problem(name: str, text: str) -> str | None:

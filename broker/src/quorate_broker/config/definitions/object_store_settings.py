@@ -31,7 +31,7 @@ class ObjectStoreSettings(ShareGroupSettings):
     object_store_url: str = string(
         "object.store.url",
         "",
-        "Where backups are stored: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`,"
+        "Where backups and tiered topics are stored: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`,"
         " `az://CONTAINER/PREFIX`, or the absolute path of a directory that all brokers share. All"
         " brokers must use the same store",
     )

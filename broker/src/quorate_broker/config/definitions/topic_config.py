@@ -18,6 +18,8 @@ from quorate_broker.config.definitions.storage_settings import DAY_MS, StorageSe
 from quorate_broker.config.setting import MAX_INT64, Kind, Scope, Setting
 
 WEEK_MS = 7 * DAY_MS
+SAME_AS_TOTAL = -2
+"""The value that makes a local retention limit equal to the topic's total retention limit."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +48,16 @@ class TopicConfig:
     compression_zstd_level: int
     write_caching: bool
     flush_bytes: int
+    local_retention_ms: int
+    local_retention_bytes: int
+    remote_storage_enable: bool
+    remote_log_copy_disable: bool
+    remote_log_delete_on_disable: bool
+
+    @property
+    def uploads(self) -> bool:
+        """Whether tiered storage copies the topic's segments to the object store."""
+        return self.remote_storage_enable and not self.remote_log_copy_disable
 
     @property
     def deletes(self) -> bool:
@@ -172,6 +184,27 @@ class TopicDefaults(StorageSettings):
         topic_name="retention.bytes",
         unit="bytes",
         minimum=-MAX_INT64,
+        maximum=MAX_INT64,
+    )
+    log_local_retention_ms: int = shared(
+        "log.local.retention.ms",
+        SAME_AS_TOTAL,
+        "With tiered storage, an uploaded segment is deleted from the brokers' disks when its"
+        " newest record reaches this age. If -2, retention.ms applies. If -1, there is no limit",
+        topic_name="local.retention.ms",
+        unit="ms",
+        minimum=SAME_AS_TOTAL,
+        maximum=MAX_INT64,
+    )
+    log_local_retention_bytes: int = shared(
+        "log.local.retention.bytes",
+        SAME_AS_TOTAL,
+        "With tiered storage, uploaded segments are deleted from the brokers' disks when a"
+        " partition exceeds this size on disk. If -2, retention.bytes applies. If -1, there is no"
+        " limit",
+        topic_name="local.retention.bytes",
+        unit="bytes",
+        minimum=SAME_AS_TOTAL,
         maximum=MAX_INT64,
     )
     log_cleaner_min_cleanable_ratio: float = row(
@@ -319,7 +352,37 @@ _TOPIC_ONLY = (
         scope=Scope.TOPIC,
         minimum=0,
     ),
+    Setting(
+        name="remote.storage.enable",
+        kind=Kind.BOOLEAN,
+        default=False,
+        doc=(
+            "Whether the topic uses tiered storage, which copies closed segments to the object"
+            " store. Compacted topics cannot use it"
+        ),
+        scope=Scope.TOPIC,
+    ),
+    Setting(
+        name="remote.log.copy.disable",
+        kind=Kind.BOOLEAN,
+        default=False,
+        doc=(
+            "Whether a tiered topic stops uploading. Uploaded records stay readable, and local"
+            " retention no longer applies"
+        ),
+        scope=Scope.TOPIC,
+    ),
+    Setting(
+        name="remote.log.delete.on.disable",
+        kind=Kind.BOOLEAN,
+        default=False,
+        doc=(
+            "Must be true to change remote.storage.enable to false. That change deletes the"
+            " records that are only in the object store"
+        ),
+        scope=Scope.TOPIC,
+    ),
 )
 TOPIC_ONLY = {row.name: row for row in _TOPIC_ONLY}
-"""The topic settings for write caching, which have the same names as in Redpanda. Write caching
-reduces durability. It has no cluster-wide setting, so users must enable it for each topic."""
+"""The topic settings without a cluster-wide default. Those for write caching have the same names as
+in Redpanda. Write caching reduces durability, so users must enable it for each topic."""

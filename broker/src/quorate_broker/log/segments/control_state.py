@@ -1,4 +1,4 @@
-"""Tracks the log entries that change the Raft membership or the log start offset.
+"""Tracks the log entries that change the Raft membership, the local start or the remote log.
 
 Each change is an internal entry in the log, which clients never see. This module records a change
 with its Raft index, so that a truncation can undo it. The state is saved in every checkpoint, so it
@@ -12,7 +12,9 @@ from bisect import bisect_right
 
 import msgspec
 
+from quorate_broker.log import remote_log
 from quorate_broker.log.errors import CorruptLogError
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.wire.batch import InternalEntry, InternalKind
 
 
@@ -27,6 +29,10 @@ class ControlState:
         self.base = base
         self.memberships: list[tuple[int, bytes]] = []
         self.starts: list[tuple[int, int]] = []
+        self.remote = remote_log.UNUSED
+        """The remote log that is in effect."""
+        self.remotes: tuple[tuple[int, RemoteLog], ...] = ()
+        """The remote logs whose entries are not yet known to be committed."""
 
     @property
     def membership(self) -> tuple[int, bytes]:
@@ -40,6 +46,8 @@ class ControlState:
                 self.memberships.append((entry.index, entry.content))
             case InternalKind.LOG_START:
                 self.starts.append((entry.index, decode_start(entry.content)))
+            case InternalKind.REMOTE_LOG:
+                self.remotes += ((entry.index, remote_log.decode(entry.content)),)
             case InternalKind.TERM_START:
                 pass
 
@@ -47,6 +55,25 @@ class ControlState:
         """Revert to the state at `index`."""
         del self.memberships[bisect_right(self.memberships, index, key=_index) :]
         del self.starts[bisect_right(self.starts, index, key=_index) :]
+        self.remotes = self.remotes[: bisect_right(self.remotes, index, key=_index)]
+
+    def remote_at(self, index: int, local_start: int) -> RemoteLog:
+        """Returns the remote log that is in effect once `index` is committed.
+
+        After a snapshot, a follower receives entries that are older than the snapshot's remote log.
+        They must neither open a gap before the local log, nor bring back deleted records.
+        """
+        found = self.remote
+        for entry_index, remote in self.remotes:
+            if entry_index <= index and remote.next_offset >= local_start:
+                found = remote.starting_at(found.earliest_offset(local_start))
+        return found
+
+    def commit_remote(self, index: int, local_start: int) -> None:
+        """Lets the remote logs up to the committed `index` take effect."""
+        if self.remotes:
+            self.remote = self.remote_at(index, local_start)
+            self.remotes = self.remotes[bisect_right(self.remotes, index, key=_index) :]
 
     def drop_before(self, first_index: int) -> None:
         """Drop the entries before `first_index`, where the log now begins."""

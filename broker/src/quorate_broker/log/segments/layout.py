@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 
 from quorate_broker.log.disk import Buffer
+from quorate_broker.log.remote_log import UNUSED, RemoteLog
 from quorate_broker.log.segments.control_state import ControlState
 from quorate_broker.log.segments.index import NO_TIME, BatchLocation, IndexTail, SparseIndex
 from quorate_broker.log.segments.offset_translator import OffsetTranslator
@@ -51,6 +52,8 @@ class Prefix:
     start_offset: int
     membership: bytes
     """The membership in effect at the end of the prefix."""
+    remote: RemoteLog = UNUSED
+    """The records of the prefix that are in the object store."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,13 +190,15 @@ class Layout:
     def prefix(self) -> Prefix:
         """Returns a description of the entries before the first retained one."""
         index = self.terms.base_index
+        offset = self.offsets.offset_at(index + 1)
         return Prefix(
             index=index,
             term=self.terms.base_term,
-            offset=self.offsets.offset_at(index + 1),
+            offset=offset,
             internals=self.offsets.base,
             start_offset=self.start_offset,
             membership=self.control.base[1],
+            remote=self.control.remote.ending_at(offset),
         )
 
     def restart_after(self, prefix: Prefix) -> None:
@@ -209,6 +214,7 @@ class Layout:
         self.terms = TermTable(prefix.index, prefix.term)
         self.offsets = OffsetTranslator(prefix.internals)
         self.control = ControlState((prefix.index, prefix.membership))
+        self.control.remote = prefix.remote
         self.clean_to = 0
         self.segments = []
 
@@ -235,6 +241,7 @@ class Layout:
             first_index = self.segments[0].base_index
             self.terms.drop_before(first_index)
             self.offsets.drop_before(first_index)
+            self.control.commit_remote(first_index - 1, offset)
             self.control.drop_before(first_index)
         return dropped
 

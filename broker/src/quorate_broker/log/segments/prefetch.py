@@ -42,14 +42,17 @@ class Prefetch:
     def run(self) -> None:
         """Read the bytes into the page cache. The caller may ignore an OSError, because the actual
         read will report it."""
-        begin = self._load() if self.begin is None else self.begin
+        begin = self.find_begin()
         end = min(self.end, begin + self.size)
         with opened(self.disk, f"{self.path}/{self.segment.name}") as handle:
             while begin < end:
                 self.disk.pread(handle, min(_STEP, end - begin), begin)
                 begin += _STEP
 
-    def _load(self) -> int:
+    def find_begin(self) -> int:
+        """Returns the position to read from, and loads the index if that is necessary. Blocking."""
+        if self.begin is not None:
+            return self.begin
         data = read_whole(self.disk, f"{self.path}/{index_name(self.segment.base_offset)}")
         self.index = SparseIndex.from_file(data, self.index_entries, self.interval, self.tail)
         if self.index is not None:

@@ -1,6 +1,6 @@
 """Copies committed batches from local replicas to the object store.
 
-The uploader knows nothing about backups: it turns offset ranges into an object and its extents.
+The uploader serves both backups and tiered storage, which differ only in the format of an object.
 It reads like a consumer, so every batch is verified, and Raft's internal entries are left out.
 Read next: `backup.extents`.
 """
@@ -19,6 +19,7 @@ from quorate_broker.node.disks import Disks
 from quorate_broker.object_store.store import ObjectStore
 from quorate_broker.partition.partition import Partition
 from quorate_broker.wire import batch
+from quorate_broker.wire.batch import Buffer
 
 READ_BYTES = 256 << 10
 """How much is read in one iteration of the event loop."""
@@ -51,11 +52,28 @@ class Source:
             offset = batch.parse_header(batches[-1]).next_offset
         return chunks
 
+    async def extract(
+        self, disks: Disks, offset: int, end_offset: int, max_bytes: int
+    ) -> tuple[list[memoryview], int]:
+        """Return what a disk thread can read from a sealed segment, and the offset after it."""
+        log = self._replica.log
+        extract = log.extract(offset, max_bytes, end_offset) if self._is_open else None
+        if extract is not None:
+            with self.partition.busy():
+                runs = await disks.call(extract.run)
+            if self._is_open and log.finish_extract(extract):
+                return runs, extract.offset
+        return [], offset
+
+    @property
+    def _is_open(self) -> bool:
+        return not self.partition.is_stopped and self.partition.replica is self._replica
+
     def _check(self, offset: int) -> None:
         partition = self.partition
-        if partition.is_stopped or partition.replica is not self._replica:
+        if not self._is_open:
             raise BackupError(f"the replica of {partition.name} was closed")
-        if offset < partition.state.start_offset:
+        if offset < partition.state.local_start_offset:
             raise BackupError(f"offset {offset} of {partition.name} was deleted before its upload")
 
 
@@ -77,16 +95,29 @@ class Uploader:
         self._store = store
         self._disks = disks
 
+    async def read(
+        self, source: Source, offset: int, end_offset: int, max_bytes: int
+    ) -> list[Buffer]:
+        """Like `Source.read`, but sealed segments are read outside the event loop."""
+        chunks: list[Buffer] = []
+        while offset < end_offset and max_bytes > 0:
+            runs, offset = await source.extract(self._disks, offset, end_offset, max_bytes)
+            if not runs:
+                return [*chunks, *await source.read(offset, end_offset, max_bytes)]
+            chunks += runs
+            max_bytes -= sum(map(len, runs))
+        return chunks
+
     async def upload(self, key: str, ranges: Mapping[PartitionId, Range]) -> Uploaded:
         """Write one object with as much of these non-empty ranges as fits. Raises StoreError."""
-        runs: dict[PartitionId, list[bytes]] = {}
+        runs: dict[PartitionId, list[Buffer]] = {}
         unreadable = []
         left = extents.OBJECT_BYTES
         for partition, (source, offset, end_offset) in ranges.items():
             if left <= 0:
                 break
             try:
-                runs[partition] = await source.read(offset, end_offset, left)
+                runs[partition] = await self.read(source, offset, end_offset, left)
                 left -= sum(map(len, runs[partition]))
             except BackupError as error:
                 unreadable.append((partition, str(error)))

@@ -28,13 +28,15 @@ DROP_OLDEST = "drop-oldest"
 """The value of `storage.full.policy` that allows records to be dropped."""
 
 
-class DropRecords(msgspec.Struct, frozen=True):
+class DropRecords(msgspec.Struct, frozen=True, omit_defaults=True):
     """A request to move a partition's log start to `offset`, because `node_id` is low on space."""
 
     topic_id: uuid.UUID
     index: int
     offset: int
     node_id: int
+    is_uploaded: bool = False
+    """Whether only the local copies of records in tiered storage are to be deleted."""
 
 
 def serve(parts: BrokerComponents, body: bytes) -> bytes:
@@ -49,12 +51,17 @@ def drop(parts: BrokerComponents, asked: DropRecords) -> None:
     topic = parts.controller.image.topics_by_id.get(asked.topic_id)
     if partition is None or topic is None or not partition.is_leader:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
+    remote = partition.replica.log.planned_remote
+    if asked.is_uploaded or (remote.spans and asked.offset <= remote.next_offset):
+        partition.move_local_start(asked.offset).add_done_callback(lambda done: done.exception())
+        return
+    config = topic.effective_config(parts.settings)
     may_drop = parts.settings.storage_full_policy == DROP_OLDEST and not topic.internal
-    if not may_drop or topic.effective_config(parts.settings).cleanup_policy != "delete":
+    if not may_drop or config.cleanup_policy != "delete":
         raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.name} keeps its records")
-    first = max(
-        [partition.state.start_offset, *(start for _, start in partition.replica.log.starts)]
-    )
+    if config.uploads and partition.group not in parts.stalled_uploads:
+        raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.name} is uploading its records")
+    first = remote.start_offset
     if asked.offset <= first:
         return
     dropped = DroppedRange(topic.name, asked.index, first, asked.offset - 1)

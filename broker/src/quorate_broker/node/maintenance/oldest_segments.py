@@ -2,7 +2,8 @@
 
 Segments are deleted last if a consumer group of the partition has not read them yet. Apart from
 that, the oldest segment across all topics goes first. Internal topics, and topics whose
-`cleanup.policy` is not `delete`, never lose segments.
+`cleanup.policy` is not `delete`, never lose segments. Tiered partitions come after all others,
+because they also lose their older records in the object store.
 
 A segment's age is the age of its newest record. A log can only be shortened from its start, so its
 segments are chosen in offset order even if their timestamps are out of order. The active segment is
@@ -36,6 +37,7 @@ class LocalLog:
     read_offset: int | None
     """The lowest offset that a consumer group has committed, or None if no group has."""
     segments: tuple[SealedSegment, ...]
+    is_tiered: bool = False
 
     @property
     def may_lose_records(self) -> bool:
@@ -46,6 +48,7 @@ class LocalLog:
 class _Ranked:
     """A segment that may be deleted; instances sort in the order of deletion."""
 
+    is_tiered: bool
     is_unread: bool
     newest_ms: int
     group: str
@@ -71,4 +74,6 @@ def _rank(log: LocalLog) -> Iterator[_Ranked]:
     for segment in log.segments:
         newest_ms = max(newest_ms, segment.newest_ms)
         is_unread = log.read_offset is not None and segment.end_offset > log.read_offset
-        yield _Ranked(is_unread, newest_ms, log.group, segment.end_offset, segment.size_bytes)
+        yield _Ranked(
+            log.is_tiered, is_unread, newest_ms, log.group, segment.end_offset, segment.size_bytes
+        )

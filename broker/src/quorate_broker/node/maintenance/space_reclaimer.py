@@ -3,15 +3,16 @@
 The reclaimer starts when the free space falls below twice `storage.min.free.bytes`. It deletes data
 in this order:
 
-1. The files of deleted topics (`deleted_topics`).
-2. Records that exceed their topic's retention limits.
-3. With `storage.full.policy=drop-oldest`, the oldest segments on this disk. `oldest_segments`
+1. The local copies of records that are in tiered storage.
+2. The files of deleted topics (`deleted_topics`).
+3. Records that exceed their topic's retention limits.
+4. With `storage.full.policy=drop-oldest`, the oldest segments on this disk. `oldest_segments`
    chooses them, and their partition leaders delete them (`dropped_records`).
 
 A broker monitors only its own disk. Records are deleted from all replicas, even from replicas on
 disks with enough space, because a partition's log starts at the same offset everywhere.
 
-Step 3 needs the committed offsets of all consumer groups. While those are unavailable, no segment
+Step 4 needs the committed offsets of all consumer groups. While those are unavailable, no segment
 is dropped, and `disk_space` rejects produce requests once space is low.
 """
 
@@ -49,6 +50,8 @@ TIMEOUT_MS = 2_000
 EXPIRED_INTERVAL_MS = 5_000
 SKIP_MS = 10_000
 """How long a partition is skipped after its leader did not answer, or refused to drop records."""
+UPLOAD_WAIT_MS = 5_000
+"""How long `drop-oldest` waits for tiered storage to upload another segment."""
 
 Local = tuple[Topic, int, Partition]
 
@@ -70,6 +73,8 @@ class SpaceReclaimer:
         self._retention = retention
         self._expired_ms = NEVER_MS
         """The time at which this class last applied retention."""
+        self._progress_ms = NEVER_MS
+        """When space last became scarce, or uploaded segments were last deleted."""
         self._refused_ms: dict[str, int] = {}
         """For each partition's Raft group, the time at which its leader last failed to drop
         records."""
@@ -82,7 +87,10 @@ class SpaceReclaimer:
 
     async def run(self) -> None:
         while True:
+            was_scarce = self._disk_space.is_scarce
             await self._disk_space.wait_until_scarce()
+            if not was_scarce:
+                self._progress_ms = self._parts.clock.monotonic_ms()
             is_known = await self._disk_space.measure()  # the last pass may have freed space
             if is_known and not self._disk_space.is_scarce:
                 continue
@@ -91,13 +99,15 @@ class SpaceReclaimer:
 
     async def reclaim(self) -> bool:
         """Make one attempt to free space, and return whether it freed any."""
+        if await self._delete_uploaded():
+            return True
         if await self.free_deleted_topics(max(1, self._disk_space.wanted_bytes)):
             return True
         if await self._disk_space.measure() and not self._disk_space.is_scarce:
             return True  # an earlier purge has freed enough space in the meantime
         if await self._delete_expired():
             return True
-        if self._parts.settings.storage_full_policy != DROP_OLDEST:
+        if self._parts.settings.storage_full_policy != DROP_OLDEST or self._expects_upload():
             return False
         try:
             return await self._drop_oldest()
@@ -106,6 +116,31 @@ class SpaceReclaimer:
                 text = "Disk space is short, and no old records are deleted yet: %s"
                 log.warning(text, error.message or error)
             return False
+
+    async def _delete_uploaded(self) -> bool:
+        """Delete the oldest segments that are in the object store, which loses no record."""
+        local = {one[2].group: one for one in self._with_leaders() if one[2].state.remote.spans}
+        logs = [
+            LocalLog(
+                group, False, "delete", None, self._segments(one, one.state.remote.next_offset)
+            )
+            for group, (_, _, one) in local.items()
+        ]
+        starts = oldest_segments.choose(logs, self._disk_space.wanted_bytes)
+        if not starts or not await self._delete(local, starts, is_uploaded=True):
+            return False
+        self._progress_ms = self._parts.clock.monotonic_ms()
+        return True
+
+    def _expects_upload(self) -> bool:
+        """Whether an upload may soon free space."""
+        if self._parts.clock.monotonic_ms() - self._progress_ms >= UPLOAD_WAIT_MS:
+            return False
+        return any(
+            topic.effective_config(self._parts.settings).uploads
+            and one.replica.log.start_offset < one.replica.log.active_offset
+            for topic, _, one in self._with_leaders()
+        )
 
     async def _delete_expired(self) -> bool:
         """Apply retention ahead of schedule, and return whether that deleted anything."""
@@ -133,43 +168,56 @@ class SpaceReclaimer:
         starts = self.choose(logs, self._disk_space.wanted_bytes)
         if not starts:
             self._disk_space.release_producers()
-        asked = [self._ask_leader(*local[group], start) for group, start in starts.items()]
+        return await self._delete(local, starts, is_uploaded=False)
+
+    async def _delete(
+        self, local: dict[str, Local], starts: dict[str, int], is_uploaded: bool
+    ) -> bool:
+        asked = [self._ask_leader(local[group], at, is_uploaded) for group, at in starts.items()]
         agreed = zip(starts.items(), await asyncio.gather(*asked), strict=True)
         dropped = {local[group][2]: start for (group, start), is_agreed in agreed if is_agreed}
         await self._wait_until_freed(dropped)
         return bool(dropped)
 
+    def _with_leaders(self) -> Iterator[Local]:
+        """Yield the online local replicas of users' topics, if they have a leader."""
+        for topic in tuple(self._parts.controller.image.topics.values()):
+            for info in () if topic.internal else topic.partitions:
+                one = self._parts.replica_manager.peek(topic.id, info.index)
+                if one is not None and not one.is_stopped and one.state.leader_id != NO_LEADER:
+                    yield topic, info.index, one
+
     def _local_partitions(self) -> Iterator[Local]:
         """Yield the local replicas whose oldest segments may be dropped now."""
-        for topic in tuple(self._parts.controller.image.topics.values()):
-            policy = topic.effective_config(self._parts.settings).cleanup_policy
-            if topic.internal or policy != "delete":
-                continue
-            for info in topic.partitions:
-                partition = self._parts.replica_manager.get(topic.id, info.index)
-                if (
-                    partition is None
-                    or partition.is_stopped
-                    or partition.state.leader_id == NO_LEADER
-                ):
-                    continue
+        for topic, index, partition in self._with_leaders():
+            if topic.effective_config(self._parts.settings).cleanup_policy == "delete":
+                partition.refresh()
                 if partition.group not in self._refused_ms:
-                    yield topic, info.index, partition
+                    yield topic, index, partition
 
     def _describe(self, topic: Topic, partition: Partition, read_offset: int | None) -> LocalLog:
-        found, wall_ms = partition.replica.log, self._parts.clock.wall_ms()
-        begin = max([found.start_offset, *(start for _, start in found.starts)])
-        segments = tuple(
-            SealedSegment(end, segment.size, found.written_ms(segment, wall_ms))
-            for segment, end in found.sealed_segments(begin, partition.state.high_watermark)
+        config, state = topic.effective_config(self._parts.settings), partition.state
+        return LocalLog(
+            group=partition.group,
+            is_internal=topic.internal,
+            cleanup_policy=config.cleanup_policy,
+            read_offset=read_offset,
+            segments=self._segments(partition, state.high_watermark),
+            is_tiered=config.uploads or bool(state.remote.spans),
         )
-        policy = topic.effective_config(self._parts.settings).cleanup_policy
-        return LocalLog(partition.group, topic.internal, policy, read_offset, segments)
 
-    async def _ask_leader(self, topic: Topic, index: int, partition: Partition, start: int) -> bool:
+    def _segments(self, partition: Partition, end_offset: int) -> tuple[SealedSegment, ...]:
+        found, wall_ms = partition.replica.log, self._parts.clock.wall_ms()
+        return tuple(
+            SealedSegment(end, segment.size, found.written_ms(segment, wall_ms))
+            for segment, end in found.sealed_segments(found.planned_start, end_offset)
+        )
+
+    async def _ask_leader(self, local: Local, start: int, is_uploaded: bool) -> bool:
         """Ask the leader to drop the records before `start`, and return whether it agreed."""
+        topic, index, partition = local
         me = self._parts.settings.node_id
-        asked = DropRecords(topic.id, index, start, me)
+        asked = DropRecords(topic.id, index, start, me, is_uploaded)
         try:
             if partition.state.leader_id == me:
                 dropped_records.drop(self._parts, asked)

@@ -315,7 +315,7 @@ class Controller:
 
 def defaults(settings: config.Settings) -> Defaults:
     """Return the default partition count and replication factor for new topics."""
-    return Defaults(settings.num_partitions, settings.default_replication_factor)
+    return Defaults(settings.num_partitions, settings.default_replication_factor, settings)
 
 
 def _treat_missing_as_deleted(reply: commands.Reply, known: frozenset[str]) -> commands.Reply:

@@ -80,6 +80,19 @@ def topic_retention(topic: config.TopicConfig) -> Retention:
     return Retention(topic.retention_ms, max(-1, topic.retention_bytes), topic.compacts)
 
 
+def topic_local_retention(topic: config.TopicConfig) -> Retention:
+    """Return the limits for the local copies of uploaded records. The total limits apply too."""
+    total = topic_retention(topic)
+    ms, size = (
+        min((limit for limit in limits if limit >= 0), default=-1)
+        for limits in (
+            (total.ms, topic.local_retention_ms),
+            (total.bytes, topic.local_retention_bytes),
+        )
+    )
+    return Retention(ms, size, compacts=False)
+
+
 def topic_cleaner(settings: config.Settings, topic: config.TopicConfig) -> CleanerPolicy:
     """Return the policy by which the log cleaner compacts the topic."""
     return CleanerPolicy(

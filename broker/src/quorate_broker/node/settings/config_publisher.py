@@ -25,7 +25,7 @@ from collections.abc import Callable
 
 from quorate_broker import config
 from quorate_broker.admin.view import AppliedSettings
-from quorate_broker.cluster import commands, records
+from quorate_broker.cluster import commands, records, tiered_topics
 from quorate_broker.cluster.image import Image
 from quorate_broker.config import dynamic_config
 from quorate_broker.config.compatibility import kafka_settings
@@ -72,6 +72,11 @@ READ_AT_USE = frozenset(
         "proxy.consumer.idle.ms",
         "proxy.produce.timeout.ms",
         "proxy.records.enable",
+        "remote.fetch.max.wait.ms",
+        "remote.list.offsets.request.timeout.ms",
+        "remote.log.manager.copier.thread.pool.size",
+        "remote.log.manager.copy.max.bytes.per.second",
+        "remote.log.manager.task.interval.ms",
         "replica.selector.class",
         "storage.min.free.bytes",
         "topic.delete.retention.ms",
@@ -112,7 +117,7 @@ class ConfigPublisher:
             ("disk.threads",), lambda: self._disks.resize(dynamic_config.current.disk_threads)
         )
         dynamic_config.on_change(
-            ("num.partitions", "default.replication.factor"),
+            ("num.partitions", "default.replication.factor", *tiered_topics.CLUSTER_SETTINGS),
             lambda: parts.controller.configure(dynamic_config.current),
         )
         dynamic_config.on_change(

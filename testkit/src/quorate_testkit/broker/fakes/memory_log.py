@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from quorate_broker.log.recovery.recovery import RecoveryReport
+from quorate_broker.log.remote_log import UNUSED
 from quorate_broker.log.segments import control_state
 from quorate_broker.log.segments.layout import Prefix
 from quorate_broker.raft.messages import Buffer
@@ -74,6 +75,8 @@ class MemoryLog:
     start_offset: int = 0
     clean_to: int = 0
     """Nothing compacts this log."""
+    remote = planned_remote = UNUSED
+    """This log is never tiered."""
     state: tuple[int, bytes] | None = None
     base: Prefix = _NOTHING
     """The state before the first entry, except for the membership, which is `founding`."""
@@ -111,6 +114,21 @@ class MemoryLog:
             for entry in self._internals(InternalKind.LOG_START)
         ]
         return [start for start in starts if start[1] > self.start_offset]
+
+    @property
+    def earliest_offset(self) -> int:
+        return self.start_offset
+
+    @property
+    def planned_start(self) -> int:
+        return max([self.start_offset, *(start for _, start in self.starts)])
+
+    @property
+    def last_change_index(self) -> int:
+        return max((index for index, _ in self.starts), default=-1)
+
+    def commit_remote(self, index: int) -> None:
+        assert not self.remote.spans
 
     def _internals(self, kind: InternalKind) -> list[InternalEntry]:
         internal = (entry for entry in self.entries if entry.header.is_internal)

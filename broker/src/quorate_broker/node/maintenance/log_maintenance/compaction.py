@@ -71,8 +71,10 @@ class LogCompaction(MaintenanceTask):
         while True:
             cleaned = 0
             for topic, partition in tuple(self._local_partitions()):
-                compacts = topic.effective_config(self._settings).compacts
-                if compacts and self._settings.log_cleaner_enable:
+                config = topic.effective_config(self._settings)
+                # Removing a tombstone would bring back the older values in the object store.
+                is_tiered = config.remote_storage_enable or partition.state.remote.spans
+                if config.compacts and not is_tiered and self._settings.log_cleaner_enable:
                     cleaned += await self.clean(topic, partition)
             if not cleaned:
                 backoff_s = self._settings.log_cleaner_backoff_ms / 1000

@@ -6,8 +6,8 @@ Size-based retention is checked whenever a log has a new segment. Time-based ret
 a fixed interval, as in Kafka. When disk space is scarce, `space_reclaimer` triggers additional
 checks.
 
-With `storage.full.policy=drop-oldest`, the segment size is limited to a fraction of the disk.
-Otherwise active segments, which cannot be deleted, could fill a small disk.
+With `storage.full.policy=drop-oldest` or tiered storage, the segment size is limited to a fraction
+of the disk. Otherwise active segments, which cannot be deleted, could fill a small disk.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import uuid
 from collections.abc import Mapping
 
 from quorate_broker.cluster.image import Topic
+from quorate_broker.config import TopicConfig
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.settings import LogSettings
 from quorate_broker.node.components import BrokerComponents
@@ -84,10 +85,10 @@ class LogRetention(MaintenanceTask):
             if is_new or is_new_limit or topic.config != self._configs.get(topic.id):
                 self._configure(topic, partition)
             grown[partition] = count = len(replica.log.segments)
-            if self._is_pinned(partition) and not self._disk_space.is_scarce:
+            if self._waits_for_backup(partition):
                 grown[partition] = 0  # check the size again after the backup
             elif partition.is_leader and (check_all or count != self._segments.get(partition)):
-                start = self._move_log_start(topic, partition, by_age=check_all)
+                start = self.check(topic.effective_config(self._settings), partition, check_all)
                 if start is not None:
                     moved[partition] = start
         self._segments = grown
@@ -96,13 +97,14 @@ class LogRetention(MaintenanceTask):
         return moved
 
     def _limit_segments(self) -> int:
-        """Return the maximum segment size under `drop-oldest`. The limit ensures that logs have
-        rolled, and so have segments to delete, before the disk is full.
+        """Return the maximum segment size under `drop-oldest` or tiered storage. The limit ensures
+        that logs have rolled, and so have segments to delete, before the disk is full.
 
         Returns `NO_LIMIT` if no limit applies.
         """
         total_bytes = self._disk_space.total_bytes
-        if self._settings.storage_full_policy != DROP_OLDEST or not total_bytes:
+        drops_oldest = self._settings.storage_full_policy == DROP_OLDEST
+        if not (drops_oldest or self._settings.object_store_url) or not total_bytes:
             return NO_LIMIT
         count = SEGMENTS_PER_PARTITION * len(tuple(self._parts.replica_manager))
         return max(MIN_SEGMENT_BYTES, total_bytes // max(SEGMENTS_PER_DISK, count))
@@ -121,8 +123,10 @@ class LogRetention(MaintenanceTask):
 
         A segment normally rolls on the next append, but on a full disk there is no next append.
         """
-        wanted = topic_log(self._settings, topic.effective_config(self._settings))
-        most = self._most_segment_bytes
+        config = topic.effective_config(self._settings)
+        wanted = topic_log(self._settings, config)
+        is_limited = config.uploads or self._settings.storage_full_policy == DROP_OLDEST
+        most = self._most_segment_bytes if is_limited else NO_LIMIT
         if most != NO_LIMIT and not topic.internal:
             wanted = dataclasses.replace(wanted, segment_bytes=min(wanted.segment_bytes, most))
         found = partition.replica.log
@@ -131,17 +135,20 @@ class LogRetention(MaintenanceTask):
             partition.replica.roll()
             partition.kick()
 
-    def _move_log_start(self, topic: Topic, partition: Partition, by_age: bool) -> int | None:
+    def _waits_for_backup(self, partition: Partition) -> bool:
+        return self._is_pinned(partition) and not self._disk_space.is_scarce
+
+    def check(self, config: TopicConfig, partition: Partition, by_age: bool) -> int | None:
         """Move the log start as far as retention allows. Returns the new start, or None."""
-        limits = topic_retention(topic.effective_config(self._settings))
-        if not limits.deletes:
+        limits = topic_retention(config)
+        if not limits.deletes or self._waits_for_backup(partition):
             return None
         found = partition.replica.log
         age_ms = limits.ms if by_age else NO_LIMIT
-        start = found.retention_start(
+        start = found.total_retention_start(
             self._parts.clock.wall_ms(), age_ms, limits.bytes, partition.state.high_watermark
         )
-        if start <= found.start_offset or any(start <= offset for _, offset in found.starts):
+        if start <= min(found.planned_start, found.planned_remote.start_offset):
             return None
         try:
             moved = partition.move_start(start)

@@ -1,0 +1,147 @@
+"""Copies closed segments to the object store, within the broker's limits for uploads.
+
+A *round* uploads a few objects of one partition, which the leader then commits with one entry. The
+next object is read while earlier ones are still being sent. An object that a round does not return
+is never used, even if its upload succeeds later. Read next: `tiering.objects`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from quorate_broker.backup import extents
+from quorate_broker.backup.formats import BackupError
+from quorate_broker.log.remote_log import RemoteLog, Span
+from quorate_broker.log.segments.layout import Segment
+from quorate_broker.node.backups.uploader import Source, Uploader
+from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.tiering.leadership import Leadership
+from quorate_broker.object_store.store import ObjectStore, StoreError
+from quorate_broker.tiering import keys, objects, tree
+
+ROUND_OBJECTS = 16
+ROUND_MS = 2_000
+"""After this time, a round starts no further upload."""
+FAILURE_PAUSE_S = 1.0
+"""How long a failed upload keeps its slot, which limits the requests to a failing store."""
+THROTTLE_STEP_S = 1.0
+
+
+@dataclass(slots=True)
+class Round:
+    """The uploads of a round. A round with an `error` may still have extended `remote`."""
+
+    folder: str
+    remote: RemoteLog
+    started: list[Span] = field(default_factory=list)
+    stored: set[Span] = field(default_factory=set)
+    error: StoreError | None = None
+
+
+class Copier:
+    """Runs the rounds of all partitions of a broker."""
+
+    def __init__(self, parts: BrokerComponents, store: Callable[[], ObjectStore]) -> None:
+        self._parts = parts
+        self._store = store
+        self._slots = 0, asyncio.Semaphore(0)
+        self._throttle = asyncio.Lock()
+        self.uploaded_bytes = 0
+        self.uploaded_objects = 0
+
+    @property
+    def slots(self) -> asyncio.Semaphore:
+        """Limits the number of uploads. The semaphore is replaced when the setting changes."""
+        count = max(1, self._parts.settings.remote_log_manager_copier_thread_pool_size)
+        if count != self._slots[0]:
+            self._slots = count, asyncio.Semaphore(count)
+        return self._slots[1]
+
+    async def run_round(self, leader: Leadership, folder: str) -> Round:
+        """Uploads the next objects. The caller holds `leader.lock`, and commits the result."""
+        round_, epochs = Round(folder, leader.log.planned_remote), leader.log.epochs
+        async with asyncio.TaskGroup() as tasks:
+            await self._start_uploads(leader, round_, tasks)
+        save = tree.saver(self._store(), folder, self._parts.random)
+        try:
+            for span in round_.started:
+                if span not in round_.stored or not leader.is_current:
+                    break
+                round_.remote = await tree.fold(round_.remote.extended(span, epochs), save)
+        except StoreError as error:
+            round_.error = error
+        return round_
+
+    async def _start_uploads(
+        self, leader: Leadership, round_: Round, tasks: asyncio.TaskGroup
+    ) -> None:
+        offset, now_ms = round_.remote.next_offset, self._parts.clock.monotonic_ms
+        deadline_ms = now_ms() + ROUND_MS
+        while len(round_.started) < ROUND_OBJECTS and now_ms() < deadline_ms:
+            if not leader.is_current or (due := next(leader.uploadable(offset), None)) is None:
+                return
+            # The task reports where its object ends as soon as it has read the batches.
+            packed: asyncio.Future[Span | None] = asyncio.get_running_loop().create_future()
+            tasks.create_task(self._upload(leader, round_, (offset, *due), packed))
+            if (span := await asyncio.shield(packed)) is None:
+                return
+            round_.started.append(span)
+            offset = span.next_offset
+
+    async def _upload(
+        self,
+        leader: Leadership,
+        round_: Round,
+        due: tuple[int, Segment, int],
+        packed: asyncio.Future[Span | None],
+    ) -> None:
+        async with self.slots:
+            found = None if round_.error else await self._pack(leader, *due)
+            packed.set_result(found[1] if found else None)
+            if found is None:
+                return
+            data, span = found
+            await self._pace(len(data))
+            if not leader.is_current:
+                return
+            try:
+                await self._store().put(round_.folder + span.name, data)
+            except StoreError as error:
+                round_.error = StoreError(str(error))  # the traceback would keep `data` in memory
+                await asyncio.sleep(FAILURE_PAUSE_S)
+            else:
+                round_.stored.add(span)
+                self.uploaded_bytes += span.size
+                self.uploaded_objects += 1
+
+    async def _pack(
+        self, leader: Leadership, offset: int, segment: Segment, end_offset: int
+    ) -> tuple[bytes, Span] | None:
+        """Returns None if the records have been deleted, or the replica no longer leads."""
+        if not leader.is_current:
+            return None
+        parts, partition = self._parts, leader.partition
+        known = partition.state.aborted_transactions(offset, end_offset)
+        aborted = [objects.Aborted(*one[:3]) for one in known]
+        written_ms = leader.log.written_ms(segment, parts.clock.wall_ms())
+        try:
+            chunks = await Uploader(self._store(), parts.disks).read(
+                Source(partition), offset, end_offset, extents.OBJECT_BYTES
+            )
+        except BackupError:
+            return None
+        name = keys.new_data_name(offset, parts.random)
+        return await parts.disks.call(
+            functools.partial(objects.pack, name, chunks, aborted, written_ms)
+        )
+
+    async def _pace(self, size: float) -> None:
+        """Waits until the rate limit, which may change meanwhile, allows `size` more bytes."""
+        async with self._throttle:
+            while size > 0:
+                rate = self._parts.settings.remote_log_manager_copy_max_bytes_per_second
+                await asyncio.sleep(min(THROTTLE_STEP_S, round(size / rate, 3)))
+                size -= rate * THROTTLE_STEP_S

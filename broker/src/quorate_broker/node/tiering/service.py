@@ -1,0 +1,232 @@
+"""Runs tiered storage for the partitions that this broker leads.
+
+At a fixed interval, the service applies local retention, which needs no store. It also starts a
+task for each partition that has work in the store, so that a slow partition delays no other. The
+task ends when the work is done, the store fails, or the leadership ends.
+
+The total retention limits are applied by `log_maintenance.retention`. Read next: `leadership`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+import uuid
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from quorate_broker.config import TopicConfig
+from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.log.remote_log import RemoteLog
+from quorate_broker.log_rate_limit import LogRateLimit
+from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.environment import OpenStore
+from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
+from quorate_broker.node.tiering.copier import FAILURE_PAUSE_S, Copier
+from quorate_broker.node.tiering.leadership import Leadership
+from quorate_broker.object_store.store import ObjectStore, StoreError
+from quorate_broker.partition.partition import Partition
+from quorate_broker.tiering import keys, tree
+
+log = logging.getLogger(__name__)
+
+MAX_INTERVAL_MS = 60_000
+"""The longest wait between two checks, so that a changed interval takes effect."""
+
+
+class UploadStatus(NamedTuple):
+    """The uploads of the partitions that a broker leads. The last three fields are counters."""
+
+    error: str
+    """Why uploads currently fail, or an empty string."""
+    failing_since_ms: int | None
+    pending_bytes: int
+    uploaded_bytes: int
+    uploaded_objects: int
+    failed_uploads: int
+
+
+class TieredStorage:
+    """The tiered storage of a broker with an object store. `run` is the background task."""
+
+    def __init__(
+        self, parts: BrokerComponents, retention: LogRetention, open_store: OpenStore
+    ) -> None:
+        self._parts = parts
+        self._retention = retention
+        self._open_store = open_store
+        self._copier = Copier(parts, lambda: self.store)
+        self._leaders: dict[Partition, Leadership] = {}
+        self._failed_uploads = 0
+        self._budget = LogRateLimit(1, 60_000)
+        self.orphaned: set[str] = set()
+        """The Raft groups that may have uploaded objects without committing them."""
+
+    @functools.cached_property
+    def store(self) -> ObjectStore:
+        """The object store, which is opened at its first use."""
+        location = self._parts.settings.object_store
+        assert location is not None, "tiered storage runs only with an object store"
+        return self._open_store(location, self._parts.random)
+
+    def status(self) -> UploadStatus:
+        led = [(config, leader) for _, _, config, leader in self._list_led()]
+        since_ms, error = min((one.failure for _, one in led if one.failure), default=(None, ""))
+        return UploadStatus(
+            error=error,
+            failing_since_ms=since_ms,
+            pending_bytes=sum(one.pending_bytes for config, one in led if config.uploads),
+            uploaded_bytes=self._copier.uploaded_bytes,
+            uploaded_objects=self._copier.uploaded_objects,
+            failed_uploads=self._failed_uploads,
+        )
+
+    async def settled_log(self, partition: Partition) -> RemoteLog:
+        """Returns the committed remote log at a moment when no upload is in progress.
+
+        If an object existed before the call, and the result does not need it, then no later remote
+        log needs it either. Raises KafkaError unless a majority confirms this broker as the leader.
+        """
+        return await self._leadership(partition).settled_log()
+
+    async def run(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                for leader in [one for one in self._leaders.values() if not one.is_current]:
+                    self._end(leader)
+                for topic_id, index, config, leader in self._list_led():
+                    self._apply_local_retention(leader, config)
+                    if leader.task is not None:
+                        continue
+                    if _has_work(leader, config):
+                        leader.task = tasks.create_task(self._work(leader, topic_id, index))
+                    else:
+                        self._clear_failure(leader)
+                interval_ms = self._parts.settings.remote_log_manager_task_interval_ms
+                await asyncio.sleep(min(interval_ms, MAX_INTERVAL_MS) / 1000)
+
+    # -- leaderships
+
+    def _list_led(self) -> Iterator[tuple[uuid.UUID, int, TopicConfig, Leadership]]:
+        """Yields the led partitions that are tiered, or still have records in the store."""
+        for topic in self._parts.controller.image.topics.values():
+            config = topic.effective_config(self._parts.settings)
+            for index in range(len(topic.partitions)):
+                one = self._parts.replica_manager.peek(topic.id, index)
+                if one and (config.uploads or one.state.remote.spans) and one.is_leader:
+                    yield topic.id, index, config, self._leadership(one)
+
+    def _leadership(self, partition: Partition) -> Leadership:
+        leader = self._leaders.get(partition)
+        if leader is not None and not leader.is_current:
+            self._end(leader)
+        if partition not in self._leaders:
+            self._leaders[partition] = Leadership(partition)
+        return self._leaders[partition]
+
+    def _end(self, leader: Leadership) -> None:
+        del self._leaders[leader.partition]
+        self._clear_failure(leader)
+        self.orphaned.discard(leader.partition.group)
+        if leader.task is not None:
+            leader.task.cancel()
+
+    def _config(self, topic_id: uuid.UUID) -> TopicConfig:
+        topic = self._parts.controller.image.topics_by_id.get(topic_id)
+        if topic is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, None)
+        return topic.effective_config(self._parts.settings)
+
+    # -- the work for one partition
+
+    def _apply_local_retention(self, leader: Leadership, config: TopicConfig) -> None:
+        """Rolls rarely, because a short local retention would otherwise create tiny objects."""
+        clock, interval_ms = self._parts.clock, self._parts.settings.log_retention_check_interval_ms
+        may_roll = clock.monotonic_ms() - leader.rolled_ms >= interval_ms
+        with contextlib.suppress(KafkaError):
+            if config.uploads and leader.apply_local_retention(config, clock.wall_ms(), may_roll):
+                leader.rolled_ms = clock.monotonic_ms()
+
+    async def _work(self, leader: Leadership, topic_id: uuid.UUID, index: int) -> None:
+        folder = keys.partition_folder(self._parts.controller.image.cluster_id, topic_id, index)
+        try:
+            before = None
+            while leader.log.planned_remote != before:
+                before = leader.log.planned_remote
+                async with leader.lock:
+                    await self._discard_if_disabled(leader, topic_id)
+                    await self._upload(leader, topic_id, folder)
+                    await self._unfold(leader, topic_id, folder)
+                self._clear_failure(leader)
+        except KafkaError as error:
+            log.debug("%s: uploads are interrupted: %s", leader.partition.name, error)
+        except StoreError as error:
+            self._record_failure(leader, error)
+            await asyncio.sleep(FAILURE_PAUSE_S)
+        finally:
+            leader.task = None
+
+    async def _upload(self, leader: Leadership, topic_id: uuid.UUID, folder: str) -> None:
+        partition, before = leader.partition, leader.log.planned_remote
+        leader.check_current()
+        if not self._config(topic_id).uploads:
+            return
+        round_ = await self._copier.run_round(leader, folder)
+        leader.check_current()
+        if round_.error or leader.log.planned_remote != before:
+            self.orphaned.add(partition.group)
+        if round_.remote != before:
+            self._parts.stalled_uploads.discard(partition.group)
+            config = self._config(topic_id)
+            committed = leader.commit(round_.remote)
+            # Each entry interrupts the native data path, so append all that are due together.
+            self._retention.check(config, partition, by_age=False)
+            self._apply_local_retention(leader, config)
+            await committed
+        elif round_.error:
+            self._parts.stalled_uploads.add(partition.group)
+        if round_.error:
+            raise round_.error
+
+    async def _unfold(self, leader: Leadership, topic_id: uuid.UUID, folder: str) -> None:
+        """Lets retention continue inside the list object that it has reached."""
+        if tree.begins_folded(remote := leader.log.planned_remote):
+            async with self._copier.slots:
+                remote = await tree.unfold(remote, tree.loader(self.store, folder))
+            await leader.commit(remote)
+            self._retention.check(self._config(topic_id), leader.partition, by_age=True)
+
+    async def _discard_if_disabled(self, leader: Leadership, topic_id: uuid.UUID) -> None:
+        if not (leader.log.planned_remote.spans and _is_disabled(self._config(topic_id))):
+            return
+        # With outdated metadata, this broker could miss that tiered storage was enabled again.
+        await self._parts.controller.catch_up(self._parts.peers)
+        if _is_disabled(self._config(topic_id)):
+            await leader.commit(RemoteLog(leader.log.planned_start))
+            name = leader.partition.name
+            log.warning("%s: tiered storage is disabled, so its remote records are deleted", name)
+
+    def _record_failure(self, leader: Leadership, error: StoreError) -> None:
+        clock, name = self._parts.clock, leader.partition.name
+        since_ms = leader.failure[0] if leader.failure else clock.wall_ms()
+        leader.failure = since_ms, f"{name}: {error}"
+        self._failed_uploads += 1
+        if self._budget.take(clock.monotonic_ms()):
+            log.warning("%s: tiered storage has failed, and will retry: %s", name, error)
+
+    def _clear_failure(self, leader: Leadership) -> None:
+        if leader.failure is not None:
+            leader.failure = None
+            self._parts.stalled_uploads.discard(leader.partition.group)
+
+
+def _is_disabled(config: TopicConfig) -> bool:
+    return config.remote_log_delete_on_disable and not config.remote_storage_enable
+
+
+def _has_work(leader: Leadership, config: TopicConfig) -> bool:
+    if _is_disabled(config) or tree.begins_folded(leader.log.remote):
+        return True
+    return config.uploads and any(leader.uploadable(leader.log.uploaded_offset))

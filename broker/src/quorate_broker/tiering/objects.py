@@ -1,0 +1,150 @@
+"""Encodes and decodes the two kinds of objects of tiered storage. This module performs no I/O.
+
+A *data object* holds consecutive record batches of one partition, followed by an index. The index
+divides the batches into *blocks*, which can be read and verified separately. A *list object* holds
+the spans of other objects.
+
+Checksums form a chain that begins in the Raft log: a span has the CRC-32C of its index or list, and
+an index has the CRC-32C of each block. Read next: `tree`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple, TypeVar
+
+import msgspec
+from crc32c import crc32c
+
+from quorate_broker.log.remote_log import Span, spans_before
+from quorate_broker.object_store.store import StoreError
+from quorate_broker.wire import batch
+from quorate_broker.wire.batch import Buffer
+
+BLOCK_BYTES = 256 << 10
+"""The size at which a block is full. Its last batch may exceed this size."""
+
+_T = TypeVar("_T")
+
+
+class DamagedObjectError(StoreError):
+    """An object differs from what was uploaded."""
+
+    def __init__(self, span: Span, reason: str) -> None:
+        super().__init__(f"the object {span.name} is damaged: {reason}")
+        self.span = span
+
+
+class Block(NamedTuple):
+    """Consecutive whole batches in a data object."""
+
+    base_offset: int
+    position: int
+    size: int
+    max_timestamp: int
+    crc: int
+
+
+class Aborted(NamedTuple):
+    """An aborted transaction. `last_offset` is the offset of its marker."""
+
+    producer_id: int
+    first_offset: int
+    last_offset: int
+
+
+class ObjectIndex(msgspec.Struct, frozen=True):
+    """The index of a data object."""
+
+    blocks: tuple[Block, ...]
+    aborted: tuple[Aborted, ...]
+    """All aborted transactions that overlap the object, in the order of their markers."""
+
+
+_indexes = msgspec.msgpack.Decoder(ObjectIndex)
+_lists = msgspec.msgpack.Decoder(tuple[Span, ...])
+
+
+def pack(
+    name: str, chunks: Sequence[Buffer], aborted: Iterable[Aborted] = (), written_ms: int = -1
+) -> tuple[bytes, Span]:
+    """Returns a data object and its span. Each chunk holds whole batches.
+
+    Retention counts from `written_ms` if no record has a timestamp.
+    """
+    blocks, ends = zip(*_divide(chunks), strict=True)
+    base_offset, next_offset = blocks[0].base_offset, ends[-1]
+    overlapping = tuple(
+        one for one in aborted if one.first_offset < next_offset and one.last_offset >= base_offset
+    )
+    index = msgspec.msgpack.encode(ObjectIndex(blocks, overlapping))
+    max_timestamp = max(block.max_timestamp for block in blocks)
+    span = Span(
+        name=name,
+        base_offset=base_offset,
+        next_offset=next_offset,
+        size=sum(map(len, chunks)),
+        max_timestamp=max_timestamp,
+        newest_ms=written_ms if max_timestamp < 0 else max_timestamp,
+        index_size=len(index),
+        index_crc=crc32c(index),
+    )
+    return b"".join([*chunks, index]), span
+
+
+def _divide(chunks: Sequence[Buffer]) -> Iterator[tuple[Block, int]]:
+    """Yields each block with the offset at which it ends. No block spans two chunks."""
+    position = 0
+    for chunk in map(memoryview, chunks):
+        begin, newest_ms = 0, -1
+        for at, header in batch.headers(chunk):
+            end = at + header.size
+            newest_ms = max(newest_ms, batch.newest_ms(header, chunk[at:end]))
+            if end - begin >= BLOCK_BYTES or end == len(chunk):
+                data = chunk[begin:end]
+                base_offset = batch.parse_header(data).base_offset
+                block = Block(base_offset, position, len(data), newest_ms, crc32c(data))
+                yield block, header.next_offset
+                position, begin, newest_ms = position + len(data), end, -1
+
+
+def pack_list(name: str, spans: Sequence[Span]) -> tuple[bytes, Span]:
+    """Returns a list object with these consecutive spans, and the span that replaces them."""
+    data = msgspec.msgpack.encode(spans)
+    return data, Span(
+        name=name,
+        base_offset=spans[0].base_offset,
+        next_offset=spans[-1].next_offset,
+        size=sum(span.size for span in spans),
+        max_timestamp=max(span.max_timestamp for span in spans),
+        newest_ms=max(span.newest_ms for span in spans),
+        index_size=len(data),
+        index_crc=crc32c(data),
+        height=max(span.height for span in spans) + 1,
+        objects=sum(span.objects for span in spans),
+    )
+
+
+def decode_index(span: Span, data: Buffer) -> ObjectIndex:
+    """Parses the bytes that follow the batches of a data object. Raises DamagedObjectError."""
+    return _decode(span, data, _indexes)
+
+
+def decode_list(span: Span, data: Buffer) -> tuple[Span, ...]:
+    """Parses a list object. The result ends where `span` ends. Raises DamagedObjectError."""
+    return spans_before(_decode(span, data, _lists), span.next_offset)
+
+
+def _decode(span: Span, data: Buffer, decoder: msgspec.msgpack.Decoder[_T]) -> _T:
+    if len(data) != span.index_size or crc32c(data) != span.index_crc:
+        raise DamagedObjectError(span, "its index has a wrong checksum")
+    try:
+        return decoder.decode(data)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise DamagedObjectError(span, f"its index cannot be read: {error}") from error
+
+
+def check_block(span: Span, block: Block, data: Buffer) -> None:
+    """Raises DamagedObjectError unless `data` is the block as it was uploaded."""
+    if len(data) != block.size or crc32c(data) != block.crc:
+        raise DamagedObjectError(span, f"the block at byte {block.position} has a wrong checksum")

@@ -1,0 +1,94 @@
+"""Keeps the list of a partition's objects small, by storing most of it in the object store.
+
+The spans of a `RemoteLog` are the root of a tree. When the last `FANOUT` spans have the same
+height, they are *folded* into one list object. When retention reaches a list object, that object is
+*unfolded* again. The heights in the root therefore rise and then fall:
+
+    0 0 1 1 1 2 3 3 2 2 1 0 0 0
+
+Both ends of the root are data objects, so uploads and retention rarely need a list object.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from operator import attrgetter
+from random import Random
+
+from msgspec import structs
+
+from quorate_broker.log.remote_log import RemoteLog, Span
+from quorate_broker.object_store.store import ObjectStore
+from quorate_broker.tiering import keys, objects
+
+FANOUT = 16
+
+Load = Callable[[Span], Awaitable[tuple[Span, ...]]]
+"""Reads a list object. Raises StoreError."""
+Save = Callable[[Sequence[Span]], Awaitable[Span]]
+"""Writes a list object. Raises StoreError."""
+
+
+def loader(store: ObjectStore, folder: str) -> Load:
+    async def load(span: Span) -> tuple[Span, ...]:
+        return objects.decode_list(span, await store.get(folder + span.name))
+
+    return load
+
+
+def saver(store: ObjectStore, folder: str, source: Random) -> Save:
+    async def save(spans: Sequence[Span]) -> Span:
+        data, span = objects.pack_list(keys.new_list_name(spans[0].base_offset, source), spans)
+        await store.put(folder + span.name, data)
+        return span
+
+    return save
+
+
+async def fold(remote: RemoteLog, save: Save) -> RemoteLog:
+    """Folds the end of the root, but never its first span. Call it after each added span."""
+    spans = remote.spans
+    while len(spans) > FANOUT and len({span.height for span in spans[-FANOUT:]}) == 1:
+        spans = (*spans[:-FANOUT], await save(spans[-FANOUT:]))
+    return structs.replace(remote, spans=spans)
+
+
+def begins_folded(remote: RemoteLog) -> bool:
+    """Whether the first span is a list object."""
+    return bool(remote.spans) and remote.spans[0].height > 0
+
+
+async def unfold(remote: RemoteLog, load: Load) -> RemoteLog:
+    """Unfolds the start of the root until its first span is a data object."""
+    while begins_folded(remote):
+        listed = await load(remote.spans[0])
+        kept = (span for span in listed if span.next_offset > remote.start_offset)
+        remote = structs.replace(remote, spans=(*kept, *remote.spans[1:]))
+    return remote
+
+
+async def find(remote: RemoteLog, offset: int, load: Load) -> Span:
+    """Returns the span of the data object that holds `offset`."""
+    assert remote.start_offset <= offset < remote.next_offset, "the offset must be in the store"
+    spans = remote.spans
+    while (span := spans[bisect_right(spans, offset, key=attrgetter("next_offset"))]).height:
+        spans = await load(span)
+    return span
+
+
+async def walk(
+    remote: RemoteLog, load: Load, wanted: Callable[[Span], bool] = lambda _: True
+) -> AsyncIterator[Span]:
+    """Yields the spans of all objects that the log needs, in the order of their offsets.
+
+    A list object comes before its contents. A span that is not `wanted` is skipped with its
+    contents.
+    """
+    waiting = list(reversed(remote.spans))
+    while waiting:
+        span = waiting.pop()
+        if span.next_offset > remote.start_offset and wanted(span):
+            yield span
+            if span.height:
+                waiting += reversed(await load(span))
