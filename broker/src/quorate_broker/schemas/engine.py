@@ -6,7 +6,6 @@ Subclasses decide where the libraries run. Read next: `worker`, which nodes use,
 from __future__ import annotations
 
 import abc
-import contextlib
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from typing import TypeVar
@@ -31,7 +30,6 @@ BATCH_RECORDS = 500
 BATCH_BYTES = 256 << 10
 CACHED_TEXTS = 256
 CACHED_TEXT_CHARACTERS = 32 << 10
-CACHED_IDENTITIES = 20_000
 _RENDERED_FORMATS = {SchemaType.AVRO: "resolved", SchemaType.PROTOBUF: "serialized"}
 
 
@@ -40,24 +38,19 @@ class SchemaEngine(abc.ABC):
 
     def __init__(self) -> None:
         self._texts: BoundedMap[bytes, str] = BoundedMap(CACHED_TEXTS)
-        self._identities: BoundedMap[bytes, bytes] = BoundedMap(CACHED_IDENTITIES)
 
     async def parse(self, schema: Schema, *, normalize: bool = False) -> str:
         """Validate a new schema, and return the text to store. Equal schemas have equal texts."""
         _check_size(schema)
-        return await self._text(requests.Parse(schema, normalize, validate=True))
+        return await self._text(requests.Parse(schema, normalize))
 
-    async def find(
-        self, schema: Schema, candidates: Sequence[Schema], *, normalize: bool = False
-    ) -> int | None:
-        """Return the index of the first candidate that equals the schema, however it is written."""
-        wanted = await self._identity(schema, normalize)
-        for index, candidate in enumerate(candidates):
-            if candidate.type == schema.type:
-                with contextlib.suppress(InvalidSchemaError):  # an imported text can be invalid
-                    if await self._identity(candidate, normalize) == wanted:
-                        return index
-        return None
+    async def fingerprint(self, schema: Schema, *, normalize: bool = False) -> str:
+        """Return a digest that is equal for equal schemas, however their texts are written.
+
+        Unlike `parse`, this method tolerates the flaws that imported schemas can have.
+        """
+        _check_size(schema)
+        return await self._text(requests.Fingerprint(schema, normalize))
 
     async def check(
         self, new: Schema, old: Schema, *, backward: bool, forward: bool
@@ -115,20 +108,12 @@ class SchemaEngine(abc.ABC):
             raise InvalidSchemaError(reply.error)
         return msgspec.msgpack.decode(reply.result, type=result_type)
 
-    async def _text(self, request: requests.Parse | requests.Render) -> str:
-        key = _digest(request)
+    async def _text(self, request: requests.Request) -> str:
+        key = hashlib.sha256(msgspec.msgpack.encode(request)).digest()
         text = self._texts.get(key, "") or await self._call(request, str)
         if len(text) <= CACHED_TEXT_CHARACTERS:
             self._texts.put_last(key, text)
         return text
-
-    async def _identity(self, schema: Schema, normalize: bool) -> bytes:
-        _check_size(schema)
-        request = requests.Parse(schema, normalize, validate=False)
-        key = _digest(request)
-        identity = self._identities.get(key) or _digest(await self._call(request, str))
-        self._identities.put_last(key, identity)
-        return identity
 
     async def _convert(
         self,
@@ -157,10 +142,6 @@ class InProcessEngine(SchemaEngine):
 
     async def close(self) -> None:
         self._executor.clear()
-
-
-def _digest(value: object) -> bytes:
-    return hashlib.sha256(msgspec.msgpack.encode(value)).digest()
 
 
 def _batches(records: Sequence[bytes]) -> Iterator[list[bytes]]:

@@ -5,6 +5,7 @@ A format's libraries are imported with its first schema. Read next: `parsed`.
 
 from __future__ import annotations
 
+import hashlib
 import itertools
 from collections.abc import Callable, Iterator
 
@@ -37,11 +38,12 @@ class Executor:
     def _result(self, request: requests.Request) -> object:
         schema = self._load(request.schema)
         match request:
-            case requests.Parse(normalize=normalize, validate=True):
+            case requests.Parse(normalize=normalize):
                 schema.validate(normalize=normalize)
                 return _storable(schema.text(normalize=normalize))
-            case requests.Parse(normalize=normalize):
-                return schema.text(normalize=normalize)
+            case requests.Fingerprint(normalize=normalize):
+                identity = f"{request.schema.type} {schema.identity(normalize=normalize)}"
+                return hashlib.sha256(identity.encode()).hexdigest()
             case requests.Render():
                 return schema.render()
             case requests.Check():
@@ -54,18 +56,18 @@ class Executor:
                 return _convert(documents, lambda one: [schema.encode(one, message=message)])
 
     def _check(self, new: ParsedSchema, request: requests.Check) -> Iterator[Incompatibility]:
+        new.validate(normalize=False)
         try:
             old = self._load(request.old)
-            old.validate(normalize=False)
+            if request.backward:
+                yield from new.incompatibilities(old, BACKWARD)
+            if request.forward:
+                yield from old.incompatibilities(new, FORWARD)
         except InvalidSchemaError as error:
             raise InvalidSchemaError(
                 f"an earlier version is invalid ({error}); "
                 "delete that version, or set the compatibility level to NONE"
             ) from None
-        if request.backward:
-            yield from new.incompatibilities(old, BACKWARD)
-        if request.forward:
-            yield from old.incompatibilities(new, FORWARD)
 
     def _load(self, schema: Schema) -> ParsedSchema:
         entry = self._cache.get(schema)

@@ -30,6 +30,9 @@ class ParsedSchema(Protocol):
     def text(self, *, normalize: bool) -> str:
         """Return the text to store."""
 
+    def identity(self, *, normalize: bool) -> str:
+        """Return a text that is the same for all schemas that a look-up treats as equal."""
+
     def render(self) -> str:
         """Return the format's alternative form: resolved Avro, or a Protobuf descriptor."""
 

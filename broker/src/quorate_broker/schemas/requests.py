@@ -13,7 +13,11 @@ MAX_RESULT_BYTES = 32 << 20
 class Parse(msgspec.Struct, tag=True):
     schema: Schema
     normalize: bool
-    validate: bool
+
+
+class Fingerprint(msgspec.Struct, tag=True):
+    schema: Schema
+    normalize: bool
 
 
 class Render(msgspec.Struct, tag=True):
@@ -39,7 +43,7 @@ class Encode(msgspec.Struct, tag=True):
     message: str
 
 
-Request = Parse | Render | Check | Decode | Encode
+Request = Parse | Fingerprint | Render | Check | Decode | Encode
 
 
 class Reply(msgspec.Struct):

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from avro.constants import NAMED_TYPES, PRIMITIVE_TYPES
-from avro.schema import Schema
+from avro.schema import SCHEMA_RESERVED_PROPS, Schema
 
 from quorate_broker.schemas.json_text import quote
 from quorate_broker.schemas.model import InvalidSchemaError
@@ -46,7 +46,7 @@ class Qualifier:
 
     def __init__(self, definitions: Definitions) -> None:
         self._definitions = definitions
-        self._defined_here: set[str] = set()
+        self.own_definitions: Definitions = {}
 
     def qualify(self, node: Any, namespace: str = "", place: str = "the schema") -> Any:
         match node:
@@ -54,13 +54,13 @@ class Qualifier:
                 return self._reference(node, namespace, place)
             case list():
                 return self._union(node, namespace, place)
-            case {"type": str(kind), **rest} if kind in NAMED_TYPES:
-                return self._definition({"type": kind, **rest}, namespace)
-            case {"type": str(kind), **rest} if key := ELEMENT_KEYS.get(kind):
-                element = self.qualify(rest.pop(key, None), namespace, f'"{key}" of {place}')
-                return {"type": kind, key: element, **rest}
-            case {"type": str(kind), **rest} if rest and kind in PRIMITIVE_TYPES:
-                return {"type": kind, **rest}
+            case {"type": str(kind)} if kind in NAMED_TYPES:
+                return self._definition(node, namespace)
+            case {"type": str(kind)} if key := ELEMENT_KEYS.get(kind):
+                element = self.qualify(node.get(key), namespace, f'"{key}" of {place}')
+                return {"type": kind, key: element, **_properties(node)}
+            case {"type": str(kind)} if kind in PRIMITIVE_TYPES and _properties(node):
+                return {"type": kind, **_properties(node)}
             case {"type": str(kind)}:
                 return self._reference(kind, namespace, place)
         raise InvalidSchemaError(f"{place} needs an Avro type, but has {quote(node)}")
@@ -90,22 +90,19 @@ class Qualifier:
         return list(branches.values())
 
     def _definition(self, node: dict[str, Any], namespace: str) -> dict[str, Any]:
-        name, own_namespace = node.get("name"), node.pop("namespace", None)
-        _check_name(short_name(name) if isinstance(name, str) else name, f"each {node['type']}")
-        if isinstance(own_namespace, str):
+        own_namespace = node.pop("namespace", None)
+        if isinstance(own_namespace, str) and own_namespace.isprintable():
             namespace = own_namespace
-        name = node["name"] = _full_name(node["name"], namespace)
-        if name in self._defined_here:
+        name = node["name"] = _full_name(_name(node, f"each {node['type']}"), namespace)
+        if name in self.own_definitions:
             raise InvalidSchemaError(f"the type {name} is defined twice")
-        self._defined_here.add(name)
-        self._definitions[name] = node
+        self._definitions[name] = self.own_definitions[name] = node
         aliases = _strings(node.get("aliases", []), f"the aliases of {name}")
         node["aliases"] = [_full_name(alias, namespace_of(name)) for alias in aliases]
         if node["type"] in RECORDS:
             node["fields"] = self._fields(node.get("fields"), name)
         elif node["type"] == "enum":
-            for symbol in _strings(node.get("symbols"), f"the symbols of {name}"):
-                _check_name(symbol, f"each symbol of {name}")
+            _strings(node.get("symbols"), f"the symbols of {name}")
         return node
 
     def _fields(self, fields: object, record: str) -> list[dict[str, Any]]:
@@ -116,8 +113,7 @@ class Qualifier:
                 f"the record {record} has {len(fields):,} fields, but the limit is {MAX_FIELDS:,}"
             )
         for field in fields:
-            _check_name(field.get("name"), f"each field of {record}")
-            place = f"the field {record}.{field['name']}"
+            place = f"the field {record}.{_name(field, f'each field of {record}')}"
             field["type"] = self.qualify(field.get("type"), namespace_of(record), place)
             field["aliases"] = _strings(field.get("aliases", []), f"the aliases of {place}")
             if (order := str(field.pop("order", "ascending")).lower()) != "ascending":
@@ -125,12 +121,29 @@ class Qualifier:
         return fields
 
 
-def _check_name(name: object, owner: str) -> None:
-    if not (isinstance(name, str) and name.isidentifier()):
-        raise InvalidSchemaError(
-            f"the name {quote(name)} is invalid; {owner} needs a name "
-            "of letters, digits and underscores that does not start with a digit"
-        )
+def check(definitions: Definitions) -> None:
+    """Check the names of a new schema. Hyphens are common in namespaces and fields, and allowed."""
+    for full_name, node in definitions.items():
+        words = [short_name(full_name), *(node["symbols"] if node["type"] == "enum" else ())]
+        words += [field["name"] for field in node["fields"]] if node["type"] in RECORDS else []
+        for index, word in enumerate(words):
+            if not (word.replace("-", "0") if index else word).isidentifier():
+                raise InvalidSchemaError(
+                    f"the name {quote(word)} in {full_name} is invalid; "
+                    "use letters, digits and underscores, and do not start with a digit"
+                )
+
+
+def _properties(node: dict[str, Any]) -> dict[str, Any]:
+    """Keys such as `name` and `doc` have no meaning in a type without a name."""
+    return {key: value for key, value in node.items() if key not in SCHEMA_RESERVED_PROPS}
+
+
+def _name(node: dict[str, Any], owner: str) -> str:
+    name = node.get("name")
+    if not (isinstance(name, str) and name.isprintable()):
+        raise InvalidSchemaError(f'{owner} needs a "name", but one has {quote(name)}')
+    return name
 
 
 def _strings(value: object, place: str) -> list[str]:

@@ -41,6 +41,7 @@ class _FullNames(avro.name.Names):
 class AvroSchema:
     def __init__(self, schema: Schema) -> None:
         self._definitions: names.Definitions = {}
+        self._own_definitions: names.Definitions = {}
         self._types = _FullNames(validate_names=False)
         for dependency in schema.dependencies:
             try:
@@ -52,7 +53,9 @@ class AvroSchema:
     def _parse(self, text: str) -> tuple[Any, avro.schema.Schema]:
         # Java's parser allows comments, and .avsc files often start with a licence.
         text = _STRING_OR_COMMENT.sub(lambda one: one[1] or re.sub(".", " ", one[0]), text)
-        document = names.Qualifier(self._definitions).qualify(json_text.read_schema(text))
+        qualifier = names.Qualifier(self._definitions)
+        document = qualifier.qualify(json_text.read_schema(text))
+        self._own_definitions = qualifier.own_definitions
         if isinstance(document, str) and self._types.has_name(document):
             return document, self._types.names[document]
         try:
@@ -64,9 +67,11 @@ class AvroSchema:
 
     def validate(self, *, normalize: bool) -> None:
         """Like Confluent's registry, check defaults only in schemas that are normalized."""
+        names.check(self._own_definitions)
         if not normalize:
             return
-        for name, named in self._types.names.items():
+        for name in self._own_definitions:
+            named = self._types.names[name]
             for field in named.fields if isinstance(named, avro.schema.RecordSchema) else ():
                 try:
                     if field.has_default:
@@ -77,8 +82,12 @@ class AvroSchema:
     def text(self, *, normalize: bool) -> str:
         return Printer({}, normalize=normalize).text(self._document)
 
+    def identity(self, *, normalize: bool) -> str:
+        """Java's serializer sends a schema with its references inlined."""
+        return Printer(self._definitions, normalize=normalize).text(self._document)
+
     def render(self) -> str:
-        return Printer(self._definitions, normalize=False).text(self._document)
+        return self.identity(normalize=False)
 
     def incompatibilities(self, writer: Self, roles: Roles) -> Iterable[Incompatibility]:
         return compatibility.Comparison(roles).run(self._root, writer._root)

@@ -33,6 +33,9 @@ class JsonSchema:
     def text(self, *, normalize: bool) -> str:
         return json_text.write(self._json, sort_keys=normalize)
 
+    def identity(self, *, normalize: bool) -> str:
+        return self.text(normalize=True)
+
     def render(self) -> str:
         return self._schema.text
 

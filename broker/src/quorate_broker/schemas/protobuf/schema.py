@@ -37,6 +37,9 @@ class ProtobufSchema:
     def text(self, *, normalize: bool) -> str:
         return Printer(self._files, normalize=normalize).text()
 
+    def identity(self, *, normalize: bool) -> str:
+        return self.text(normalize=normalize)
+
     def render(self) -> str:
         return base64.b64encode(self._files.root.SerializeToString()).decode()
 
