@@ -17,6 +17,7 @@ from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.disk import OsDisk
 from quorate_broker.log.journal import StateJournal, Vote
 from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.log.remote_log import RemoteLog, Span
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Peer
 from quorate_broker.wire import batch
@@ -272,3 +273,13 @@ def test_other_directories_are_refused_with_a_message(tmp_path: pathlib.Path) ->
         code, _, complaint = run(str(path))
         assert code == 2
         assert words in complaint
+
+
+def test_a_tiered_log_shows_what_is_in_the_store(bench: Bench) -> None:
+    remote = RemoteLog(3, (Span("a", 0, 20, 900, 0, 0, 0, 0, height=1, objects=16),))
+    index = bench.log.append_internal(batch.InternalKind.REMOTE_LOG, 3, remote.encode(), -1)
+    bench.log.commit_remote(index)
+    bench.close()
+    code, text, _ = run(str(bench.group))
+    assert code == 0
+    assert "tiered storage: offsets 3 to 20, 900 bytes in 16 objects" in text

@@ -9,6 +9,7 @@ import pytest
 
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.log import Log
+from quorate_broker.log.remote_log import RemoteLog, Span
 from quorate_broker.log.segments.layout import Prefix
 from quorate_broker.log.settings import LogSettings
 from quorate_broker.partition import snapshot
@@ -97,6 +98,8 @@ class Group:
         if effects.job is not None:
             effects.job.run()
             one.replica.job_done(effects.job)
+        for cold in effects.reads:
+            one.replica.read_ahead(cold)
         return effects.hard_state is not None or effects.job is not None
 
     def elect(self, number: int) -> Replica:
@@ -289,3 +292,93 @@ def test_a_snapshot_whose_numbers_do_not_fit_together_is_refused() -> None:
     prefix = Prefix(index=9, term=3, offset=9, internals=2, start_offset=8, membership=b"")
     with pytest.raises(ValueError, match="belong together"):
         snapshot.decode(snapshot.encode(prefix, b"", None))
+
+
+def upload(leader: Replica, end: int, now_ms: int) -> None:
+    remote = leader.log.planned_remote
+    if end > remote.next_offset:
+        span = Span(f"{leader.state.term}-{leader.log.last_index}", 0, end, 1, 0, 0, 0, 0)
+        leader.replace_remote(remote.extended(span, leader.log.epochs), now_ms)
+
+
+class TieredGroup(Group):
+    """Checks after each step that no replica has a gap, or has lost records that nobody deleted."""
+
+    deleted = 0
+
+    def drain(self, one: One) -> bool:
+        has_worked = super().drain(one)
+        if one.replica is not None:
+            state = one.replica.state
+            assert state.start_offset <= self.deleted
+            if state.remote.spans:
+                assert state.local_start_offset <= state.remote.next_offset <= state.next_offset
+        return has_worked
+
+    def act(self, leader: Replica, dice: random.Random) -> None:
+        end = leader.state.high_watermark
+        offset = dice.randint(max(0, end - 8), end)
+        match dice.choices(["write", "upload", "release", "delete", "disable"], [9, 9, 9, 2, 1])[0]:
+            case "write":
+                for _ in range(4):
+                    propose(leader, -1, producer=-1)
+            case "upload":
+                upload(leader, offset, self.now_ms)
+            case "release":
+                leader.move_local_start(offset, self.now_ms)
+            case "delete":
+                offset = dice.randint(0, end)
+                self.deleted = max(self.deleted, offset)
+                leader.move_start(offset, self.now_ms)
+            case _:
+                self.deleted = max(self.deleted, leader.log.planned_start)
+                leader.replace_remote(RemoteLog(leader.log.planned_start), self.now_ms)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_replicas_agree_on_the_remote_log_after_crashes_and_snapshots(seed: int) -> None:
+    group, dice = TieredGroup(), random.Random(seed)
+    for _ in range(6):
+        down = group.crash(dice.randint(1, 3))
+        up = [one.replica for one in group.ones.values() if one.replica is not None]
+        for one in up:
+            one.wake(group.now_ms)
+        group.pass_time(4_000)
+        (leader,) = (one for one in up if one.state.serving)
+        for _ in range(dice.randint(1, 30)):
+            group.act(leader, dice)
+            if dice.random() < 0.6:
+                group.settle()
+        down.open()
+        leader.wake(group.now_ms)
+        group.pass_time(2_000)
+        states = [group.replica(number).state for number in (1, 2, 3)]
+        assert len({(one.start_offset, one.remote.spans) for one in states}) == 1
+        assert leader.state.start_offset == group.deleted
+    assert group.began_anew
+
+
+def test_a_survivor_with_only_a_snapshot_does_not_take_new_records_for_uploaded() -> None:
+    group = TieredGroup()
+    down, leader = group.crash(3), group.elect(1)
+    for sequence in range(20):
+        propose(leader, sequence)
+    group.settle()
+    upload(leader, 20, group.now_ms)
+    leader.move_local_start(12, group.now_ms)
+    group.settle()
+    prefix = snapshot.decode(leader._followed.pack()).prefix
+    group.crash(1)
+    group.crash(2)
+    down.journal = HardState(prefix.term)
+    down.open()
+    group.replica(3).log.reset(prefix)
+    group.replica(3).log.close()
+    down.open()
+    survivor = group.replica(3)
+    assert survivor.recover_quorum([down.peer], prefix.term, group.now_ms)
+    group.settle()
+    assert propose(survivor, 0) == survivor.state.remote.next_offset == prefix.offset < 20
+    survivor.move_local_start(prefix.offset + 1, group.now_ms)
+    group.settle()
+    assert (survivor.state.start_offset, survivor.state.local_start_offset) == (0, prefix.offset)

@@ -5,8 +5,8 @@ segment stores it, and a fetch returns it. The broker reads the 61-byte header a
 its fields: the base offset and the leader epoch. The CRC does not cover these two fields. The
 records after the header stay unchanged.
 
-An *internal entry* belongs to Raft: it records a new term, a membership change or a new log start
-offset. An internal entry is a control batch with no records and a last offset delta of -1. It has a
+An *internal entry* belongs to Raft: it records a new term, a membership change, a new log start
+offset or an upload. It is a control batch with no records and a last offset delta of -1. It has a
 Raft index but no offset, and Kafka's own readers skip it. Next: `records` for the content of a
 batch, `compacted` for compacted batches, and `log.log` for the storage of batches.
 

@@ -193,6 +193,7 @@ async def test_drop_oldest_takes_other_segments_only_in_an_outage(cluster: Tiere
     await cluster.write(20)
     await make_scarce(cluster)
     await asyncio.sleep(20)
+    assert cluster.tiering.status().error == "t-0: an upload has not finished after 15 s"
     await cluster.check(0, 25)
     await until(lambda: led.state.start_offset)
     assert cluster.tiering.status().failed_uploads

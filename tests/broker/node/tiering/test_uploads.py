@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 
 import pytest
 
@@ -253,3 +255,34 @@ async def test_a_formerly_compacted_topic_can_be_tiered(cluster: TieredCluster) 
     await cluster.drained()
     assert (led.state.start_offset, led.state.remote.next_offset) == (0, 8)
     assert value_at(7) in (await cluster.download(led))[-1][0]
+
+
+@on_tiered_cluster(3)
+async def test_cached_writes_are_uploaded_only_once_committed(cluster: TieredCluster) -> None:
+    led = await cluster.create(write_caching="true")
+    with pytest.MonkeyPatch.context() as patch:
+        for follower in set(cluster.replicas("t").values()) - {led}:
+            patch.setattr(follower.replica.log, "take_job", lambda: None)
+        await cluster.write(3)
+        await asyncio.sleep(0.6)
+        assert cluster.tiering.status().pending_bytes
+        assert (led.state.high_watermark, cluster.store.objects) == (3, {})
+    await cluster.drained()
+
+
+WITHOUT_STORE = """
+import random, sys
+from quorate_testkit.broker.fakes import simdisk, virtual_time
+from quorate_testkit.broker.harnesses import single_node
+
+async def main():
+    async with single_node.running_node(simdisk.SimDisk(random.Random(1))) as node:
+        await single_node.produce((await node.topic("t"))[1], (b"k", b"v"))
+
+virtual_time.run(main())
+print([name for name in sys.modules if {"tiering", "obstore"} & set(name.split("."))])
+"""
+
+
+def test_a_broker_without_a_store_does_not_import_tiered_storage() -> None:
+    assert subprocess.check_output([sys.executable, "-c", WITHOUT_STORE], text=True) == "[]\n"

@@ -28,6 +28,8 @@ ROUND_MS = 2_000
 FAILURE_PAUSE_S = 1.0
 """How long a failed upload keeps its slot, which limits the requests to a failing store."""
 THROTTLE_STEP_S = 1.0
+OVERDUE_MS = 15_000
+"""After this time, the status reports an unfinished upload, although it may still succeed."""
 
 
 @dataclass(slots=True)
@@ -49,6 +51,8 @@ class Copier:
         self._store = store
         self._slots = 0, asyncio.Semaphore(0)
         self._throttle = asyncio.Lock()
+        self._sending: dict[Span, tuple[int, str]] = {}
+        """The wall-clock start time and the partition's name of each running upload."""
         self.uploaded_bytes = 0
         self.uploaded_objects = 0
 
@@ -59,6 +63,14 @@ class Copier:
         if count != self._slots[0]:
             self._slots = count, asyncio.Semaphore(count)
         return self._slots[1]
+
+    def list_overdue(self) -> list[tuple[int, str]]:
+        """Returns the start time and a message for each upload that takes unusually long."""
+        return [
+            (since_ms, f"{name}: an upload has not finished after {OVERDUE_MS // 1000} s")
+            for since_ms, name in self._sending.values()
+            if self._parts.clock.wall_ms() - since_ms >= OVERDUE_MS
+        ]
 
     async def run_round(self, leader: Leadership, folder: str) -> Round:
         """Uploads the next objects. The caller holds `leader.lock`, and commits the result."""
@@ -107,6 +119,7 @@ class Copier:
             await self._pace(len(data))
             if not leader.is_current:
                 return
+            self._sending[span] = self._parts.clock.wall_ms(), leader.partition.name
             try:
                 await self._store().put(round_.folder + span.name, data)
             except StoreError as error:
@@ -116,6 +129,8 @@ class Copier:
                 round_.stored.add(span)
                 self.uploaded_bytes += span.size
                 self.uploaded_objects += 1
+            finally:
+                del self._sending[span]
 
     async def _pack(
         self, leader: Leadership, offset: int, segment: Segment, end_offset: int

@@ -73,7 +73,8 @@ class TieredStorage:
 
     def status(self) -> UploadStatus:
         led = [(config, leader) for _, _, config, leader in self._list_led()]
-        since_ms, error = min((one.failure for _, one in led if one.failure), default=(None, ""))
+        failures = [one.failure for _, one in led if one.failure]
+        since_ms, error = min(failures or self._copier.list_overdue(), default=(None, ""))
         return UploadStatus(
             error=error,
             failing_since_ms=since_ms,
