@@ -39,8 +39,10 @@ if TYPE_CHECKING:
     from quorate_broker.cluster.commands import Command
     from quorate_broker.cluster.image import Image, Topic
     from quorate_broker.groups.share.commands import ShareState, StateCommand
+    from quorate_broker.log.remote_log import RemoteLog
     from quorate_broker.quotas.quota_manager import QuotaManager
     from quorate_broker.raft.state_machine import ProducerIdAndEpoch
+    from quorate_broker.tiering.reading.remote_partition import RemotePartition
     from quorate_broker.transactions.commands import TransactionCommand
     from quorate_broker.wire import batch
     from quorate_broker.wire.schema import Buffer
@@ -138,6 +140,16 @@ class PartitionState(Protocol):
     def start_offset(self) -> int: ...
 
     @property
+    def local_start_offset(self) -> int:
+        """The first offset on disk. Earlier records are only in the object store."""
+        ...
+
+    @property
+    def remote(self) -> RemoteLog:
+        """The records that are uploaded to the object store."""
+        ...
+
+    @property
     def next_offset(self) -> int: ...
 
     def aborted_transactions(self, begin: int, end: int) -> list[AbortedTransaction]:
@@ -180,8 +192,13 @@ class PartitionState(Protocol):
         ...
 
 
+def is_remote(state: PartitionState, offset: int) -> bool:
+    """Whether the record at `offset` is only in the object store."""
+    return state.local_start_offset > offset >= state.start_offset
+
+
 class PartitionView(Protocol):
-    """A local replica of one partition."""
+    """A local replica of one partition. Its methods read only the records on disk."""
 
     @property
     def state(self) -> PartitionState: ...
@@ -407,6 +424,10 @@ class PartitionContext(Context, Protocol):
 
     def partition(self, topic_id: uuid.UUID, index: int) -> PartitionView | None:
         """Return this broker's replica, or None if it has none."""
+        ...
+
+    def remote_partition(self, topic_id: uuid.UUID, index: int) -> RemotePartition:
+        """Return a local replica's records that are only in the object store. Raises KafkaError."""
         ...
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership: ...

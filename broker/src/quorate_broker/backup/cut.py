@@ -83,6 +83,7 @@ class Mark(msgspec.Struct, frozen=True):
     end_offset: int
     leader_epoch: int
     is_compacted: bool
+    local_start_offset: int = 0
 
 
 def subjects(image: Image) -> dict[PartitionId, Subject]:

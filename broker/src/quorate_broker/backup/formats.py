@@ -74,6 +74,8 @@ class PartitionContents(msgspec.Struct, frozen=True):
     end_offset: _Count
     leader_epoch: _Count
     extents: tuple[Extent, ...] = ()
+    local_start_offset: _Count = 0
+    """The records before this offset were only in tiered storage. The extents include them."""
 
     @property
     def is_complete(self) -> bool:

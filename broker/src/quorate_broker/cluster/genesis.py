@@ -65,6 +65,8 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     settings: tuple[tuple[str, str], ...]
     """The cluster-wide settings of the first seed, which override those in the backup."""
     has_bootstrap_users: bool
+    has_object_store: bool = False
+    """Whether the old records of tiered topics are restored into the store instead of to disks."""
 
 
 class Genesis(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -73,7 +73,10 @@ GROUP_SETTINGS: Mapping[str, GroupSetting] = {
 GROUP_CHOICES: Mapping[str, GroupChoice] = {
     SHARE_RESET: GroupChoice(
         "latest",
-        re.compile(r"latest|earliest|by_duration:P(?!$)(\d+D)?(T(?=\d)(\d+H)?(\d+M)?(\d+S)?)?"),
+        re.compile(
+            r"latest|earliest|by_duration:p(?!$)(\d{1,8}d)?"
+            r"(t(?=\d)(\d{1,9}h)?(\d{1,10}m)?(\d{1,12}s)?)?"
+        ),
         "Offset at which a share group starts to read a partition: earliest, latest, or"
         " by_duration with an ISO 8601 duration, such as by_duration:PT1H",
     ),

@@ -22,6 +22,7 @@ FETCH_BYTES = 256 << 10
 MAX_BATCH_BYTES = 16 << 20
 """The maximum size of a decompressed batch. Larger batches are skipped."""
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
+RETRY_S = 0.05
 STEP = 100
 """The number of records after which a scan lets the broker's other tasks run."""
 
@@ -117,11 +118,22 @@ class Scan:
         leader = self.user.leader(self.topic, self.partition)
         for level in (READ_COMMITTED, READ_UNCOMMITTED):
             request = fetch.FetchRequest(isolation_level=level, topics=topics)
-            response = await self.user.send(request, fetch.FetchResponse, leader)
-            check(response.error_code)
-            found = response.responses[0].partitions[0]
-            check(found.error_code)
+            found = await self._send(request, leader)
             if found.records:
                 data, aborted = cast(memoryview, found.records), found.aborted_transactions or ()
                 return mark_transactions(data, aborted, level == READ_COMMITTED)
         return ()
+
+    async def _send(self, request: fetch.FetchRequest, leader: int) -> fetch.PartitionData:
+        """Repeat the request until records that exist have arrived from the object store."""
+        problem = self.problem
+        while True:
+            response = await self.user.send(request, fetch.FetchResponse, leader)
+            check(response.error_code)
+            found = response.responses[0].partitions[0]
+            check(found.error_code)
+            if found.records or self.offset >= found.last_stable_offset:
+                self.problem = problem
+                return found
+            self.problem = f"the object store has not returned offset {self.offset} yet"
+            await asyncio.sleep(RETRY_S)

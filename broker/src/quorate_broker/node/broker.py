@@ -15,6 +15,7 @@ built. Read next: `local_replicas` and `metadata.controller`.
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 import uuid
 from collections.abc import Coroutine
@@ -57,10 +58,22 @@ from quorate_broker.raft.messages import Peer
 
 if TYPE_CHECKING:
     from quorate_broker.node.tiering.service import TieredStorage
+    from quorate_broker.tiering.reading.reader import RemoteReader
 
 log = logging.getLogger(__name__)
 
 TICK_MS = 100
+
+
+def _open_remote_reader(resources: BrokerResources) -> RemoteReader | None:
+    """Create the reader of tiered storage. A broker without an object store does not import it."""
+    settings, environment = resources.settings, resources.environment
+    if settings.object_store is None:
+        return None
+    from quorate_broker.tiering.reading.reader import RemoteReader
+
+    store = functools.partial(environment.open_store, settings.object_store, environment.random)
+    return RemoteReader(store, environment.clock, settings.remote_log_reader_cache_bytes)
 
 
 class Broker:
@@ -113,6 +126,7 @@ class Broker:
             controller,
             disks,
             produce_gate=disk_space.produce_gate,
+            remote_reader=_open_remote_reader(resources),
         )
         self.context = NodeContext(parts, resources.authorizer)
         self.users = Users(self.context, source)
@@ -175,6 +189,7 @@ class Broker:
             | ({} if tokens is None else {"keys for tokens": tokens.run()})
             | ({"backups": self.backups.run()} if parts.settings.object_store_url else {})
             | ({} if self.tiering is None else {"tiered storage": self.tiering.run()})
+            | ({"remote reads": parts.remote_reader.run()} if parts.remote_reader else {})
             | {
                 "ticker": self._tick(),
                 "replicas": self.replica_reconciler.run(),

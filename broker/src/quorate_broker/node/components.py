@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import random
+import uuid
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from quorate_broker import config
 from quorate_broker.api.produce.produce_gate import ProduceGate
 from quorate_broker.clock import Clock
+from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import Peers
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.maintenance.drop_report import DropReport
@@ -15,6 +18,10 @@ from quorate_broker.node.metadata.controller import Controller
 from quorate_broker.node.replicas.leaders import Leaders
 from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.quotas.quota_manager import QuotaManager
+
+if TYPE_CHECKING:
+    from quorate_broker.tiering.reading.reader import RemoteReader
+    from quorate_broker.tiering.reading.remote_partition import RemotePartition
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +43,24 @@ class BrokerComponents:
     """The Raft groups whose logs a backup is reading. Retention and compaction wait for it."""
     stalled_uploads: set[str] = field(default_factory=set)
     """The Raft groups that this broker leads, and whose uploads to tiered storage fail."""
+    remote_reader: RemoteReader | None = None
+    """None unless the broker has an object store."""
 
     @property
     def settings(self) -> config.Settings:
         return self.dynamic_config.current
+
+    def remote_partition(self, topic_id: uuid.UUID, index: int) -> RemotePartition:
+        """Return a local replica's records that are only in the object store. Raises KafkaError."""
+        partition = self.replica_manager.get(topic_id, index)
+        if partition is None:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if self.remote_reader is None:
+            message = f"{partition.name} has records in an object store: set object.store.url"
+            raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, message)
+        from quorate_broker.tiering.keys import partition_folder
+        from quorate_broker.tiering.reading.remote_partition import RemotePartition
+
+        folder = partition_folder(self.controller.image.cluster_id, topic_id, index)
+        state = partition.state
+        return RemotePartition(self.remote_reader, folder, state.remote, state.local_start_offset)

@@ -57,6 +57,7 @@ from quorate_broker.wire.transaction_marker import TransactionMarker
 
 if typing.TYPE_CHECKING:
     from quorate_broker.node.security.tokens import Tokens
+    from quorate_broker.tiering.reading.remote_partition import RemotePartition
 
 R = typing.TypeVar("R")
 
@@ -148,6 +149,9 @@ class NodeContext:
 
     def partition(self, topic_id: uuid.UUID, index: int) -> Partition | None:
         return self._parts.replica_manager.get(topic_id, index)
+
+    def remote_partition(self, topic_id: uuid.UUID, index: int) -> RemotePartition:
+        return self._parts.remote_partition(topic_id, index)
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership:
         return self._parts.leaders.get(group_name(topic_id, index))

@@ -18,6 +18,7 @@ FLAGS = (
     *("server", "-s3", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3.port.iceberg=0"),
     *("-master.telemetry=false", "-master.volumeSizeLimitMB=256", "-volume.max=20"),
     *("-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"),
+    "-metricsIp=127.0.0.1",
 )
 
 
@@ -29,6 +30,17 @@ class S3Server:
     tls_endpoint: str
     ca_file: pathlib.Path
     credentials_dir: pathlib.Path
+    metrics_url: str
+    pid: int = 0
+
+    def settings(self, prefix: str, role: str = "object") -> list[str]:
+        """The settings of a broker that uses this server. `role` is `object` or `restore`."""
+        return [
+            f"{role}.store.url=s3://{BUCKET}/{prefix}",
+            f"{role}.store.endpoint={self.endpoint}",
+            f"{role}.store.credentials.source=files",
+            f"{role}.store.credentials.dir={self.credentials_dir}",
+        ]
 
     def location(self, prefix: str) -> StoreLocation:
         return StoreLocation(
@@ -54,7 +66,7 @@ def running(program: pathlib.Path, folder: pathlib.Path) -> Iterator[S3Server]:
     """Runs a server during the block. `program` is the path of `weed`."""
     parts = ("master", "volume", "filer", "s3")
     names = (*(f"{part}.port{kind}" for part in parts for kind in ("", ".grpc")), "s3.port.https")
-    ports = {name: free_port() for name in names}
+    ports = {name: free_port() for name in (*names, "metricsPort")}
     authority = Authority(folder / "tls")
     identity = authority.issue("s3")
     server = S3Server(
@@ -62,6 +74,7 @@ def running(program: pathlib.Path, folder: pathlib.Path) -> Iterator[S3Server]:
         f"https://127.0.0.1:{ports['s3.port.https']}",
         authority.certificate,
         folder / "credentials",
+        f"http://127.0.0.1:{ports['metricsPort']}",
     )
     server.credentials_dir.mkdir()
     for name, value in KEYS.items():
@@ -81,7 +94,7 @@ def running(program: pathlib.Path, folder: pathlib.Path) -> Iterator[S3Server]:
 
     try:
         eventually(is_writable, "SeaweedFS stores objects", 180)
-        yield server
+        yield dataclasses.replace(server, pid=process.pid)
     finally:
         process.kill()
         process.wait()

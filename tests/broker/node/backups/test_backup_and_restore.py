@@ -3,138 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import dataclasses
 import functools
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable
-from pathlib import Path
+from collections.abc import Awaitable, Callable
 
 import pytest
 
 from quorate_broker import config
-from quorate_broker.admin.backups import Backup, Backups
 from quorate_broker.admin.shapes import format_time
-from quorate_broker.backup import cut, extents, leases
-from quorate_broker.cluster import commands
+from quorate_broker.backup import cut, leases
 from quorate_broker.errors import KafkaError
 from quorate_broker.groups.commands import CommittedOffset, OffsetCommit, OffsetFetch
-from quorate_broker.node.backups.attempt import Attempt
-from quorate_broker.node.broker import Broker
-from quorate_broker.object_store.retrying import RetryingStore
 from quorate_broker.object_store.store import StoreError
-from quorate_broker.partition.partition import Partition
 from quorate_broker.transactions import commands as transactions
-from quorate_testkit.broker.fakes import virtual_time
-from quorate_testkit.broker.fakes.memory_store import MemoryStore
-from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster
-from quorate_testkit.broker.harnesses.single_node import consume, produce
-
-RESTORE = "restore.store.url=/store"
-SETTINGS = (
-    "object.store.url=/store",
-    "offsets.topic.num.partitions=1",
-    "transaction.state.log.num.partitions=1",
-)
-
-
-async def until(holds: Callable[[], object]) -> None:
-    async with asyncio.timeout(600):
-        while not holds():
-            await asyncio.sleep(0.1)
-
-
-class Site:
-    """One store, and the cluster that currently uses it."""
-
-    def __init__(self, patch: pytest.MonkeyPatch, folder: Path) -> None:
-        self.patch, self.folder = patch, folder
-        self.clock = virtual_time.LoopClock()
-        self.store = MemoryStore(self.clock.wall_ms)
-        self._dice = random.Random(1)
-
-    @contextlib.asynccontextmanager
-    async def started(self, count: int, *settings: str) -> AsyncIterator[None]:
-        self.cluster = InProcessCluster(
-            count,
-            *SETTINGS,
-            *settings,
-            open_store=lambda _, source: RetryingStore(self.store, source, 1_000),
-        )
-        async with asyncio.TaskGroup() as tasks:
-            for node in self.cluster.nodes.values():
-                node._random.seed(self._dice.random())
-                tasks.create_task(node.run())
-            yield
-            self.cluster.stop.set()
-
-    @contextlib.asynccontextmanager
-    async def serving(self, count: int, *settings: str) -> AsyncIterator[None]:
-        async with self.started(count, *settings):
-            await until(lambda: all(node.serving for node in self.cluster.nodes.values()))
-            yield
-
-    @property
-    def broker(self) -> Broker:
-        found = self.cluster.nodes[1].broker
-        assert found is not None
-        return found
-
-    def backups(self, node_id: int = 1) -> Backups:
-        return self.cluster.nodes[node_id]._view.require_backups()
-
-    def restore_errors(self) -> str:
-        return "".join(node._view.restore["error"] for node in self.cluster.nodes.values())
-
-    async def leader(self, topic: str) -> Partition:
-        await until(lambda: any(one.is_leader for one in self.cluster.replicas(topic).values()))
-        return next(one for one in self.cluster.replicas(topic).values() if one.is_leader)
-
-    async def create(self, topic: str, replicas: int = 1, **settings: str) -> Partition:
-        own = {name.replace("_", "."): value for name, value in settings.items()}
-        new = commands.NewTopic(topic, 1, replicas, config=own)
-        await self.broker.context.controller(commands.CreateTopics((new,)))
-        return await self.leader(topic)
-
-    async def write(self, partition: Partition, *values: bytes) -> None:
-        records = [(value[:1], value) for value in values]
-        await produce(partition, *records, timestamp_ms=self.clock.wall_ms())
-
-    async def finished(self, name: str) -> Backup:
-        while True:
-            if (found := await self.backups().describe(name))["state"] != "running":
-                return found
-            await asyncio.sleep(0.5)
-
-    async def back_up(self, name: str, is_full: bool = False) -> Backup:
-        await self.backups().start(name, is_full)
-        found = await self.finished(name)
-        assert (found["state"], found["error"]) == ("completed", "")
-        return found
-
-    def data_keys(self) -> list[str]:
-        return [key for key in self.store.objects if key.endswith(".batches")]
-
-    def once_before(self, action: cut.Action, act: Callable[[], Awaitable[object]]) -> None:
-        run_step, left = Attempt._run_step, [act]
-
-        async def interrupted(attempt: Attempt, step: cut.Step) -> None:
-            if step.action is action and left:
-                await left.pop()()
-            await run_step(attempt, step)
-
-        self.patch.setattr(Attempt, "_run_step", interrupted)
-
-
-def on_site(test: Callable[[Site], Awaitable[None]]) -> Callable[..., None]:
-    def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-        async def main() -> None:
-            await test(Site(monkeypatch, tmp_path))
-
-        monkeypatch.setattr(extents, "SMALL_BYTES", 0)
-        virtual_time.run(main())
-
-    return run
+from quorate_testkit.broker.harnesses.single_node import consume
+from quorate_testkit.broker.harnesses.store_site import RESTORE, Site, on_site, until
 
 
 @on_site

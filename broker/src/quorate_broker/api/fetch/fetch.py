@@ -10,6 +10,9 @@ the response.
 A fetch offset beyond the log end offset may mean that this broker has lost its leadership without
 noticing. A client that receives OFFSET_OUT_OF_RANGE resets its position (`auto.offset.reset`), so
 the broker confirms its leadership with a majority before it returns that error.
+
+If an offset is only in the object store, `remote_wait` decides when to respond. While the store is
+unavailable, that partition has no records and no error.
 Next: `fetch_sessions`, `context.PartitionView`.
 """
 
@@ -20,8 +23,8 @@ import dataclasses
 from collections.abc import Sequence
 
 from quorate_broker.api import current_leaders
-from quorate_broker.api.context import Call, PartitionView, Pending
-from quorate_broker.api.fetch import fetch_wait, replica_selection
+from quorate_broker.api.context import Call, PartitionView, Pending, is_remote
+from quorate_broker.api.fetch import fetch_wait, remote_wait, replica_selection
 from quorate_broker.api.fetch.context import FetchContext
 from quorate_broker.api.fetch.fetch_sessions import TOPIC_IDS_SINCE_VERSION
 from quorate_broker.api.topics import lookup
@@ -32,15 +35,15 @@ from quorate_broker.wire import batch
 from quorate_broker.wire.messages import fetch
 
 _ZSTD_SINCE_VERSION = 10
+_STORAGE_ERROR_SINCE_VERSION = 6
 _SESSIONS_SINCE_VERSION = 7
 _LEADERS_SINCE_VERSION = 16
 _STALE_LEADER_ERRORS = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
-_ATTRIBUTES_LOW_AT = 22
-"""The position of the byte in a batch header that holds the compression codec."""
 
 Answer = fetch.PartitionData
 Fetched = fetch.FetchResponse | Pending[fetch.FetchResponse]
 Views = Sequence[PartitionView]
+Records = tuple[Sequence[memoryview], list[fetch.AbortedTransaction]]
 
 
 def handle(context: FetchContext, call: Call, request: fetch.FetchRequest) -> Fetched:
@@ -65,12 +68,15 @@ def handle(context: FetchContext, call: Call, request: fetch.FetchRequest) -> Fe
 def _answer(context: FetchContext, call: Call, request: fetch.FetchRequest) -> Fetched:
     """Read all partitions of the request, after waiting for records if necessary."""
     readable = [one for one in request.topics if _may_read(context, call, one)]
-    warming = _warm(context, request, readable)
-    if len(readable) == len(request.topics):  # otherwise return the error immediately
-        wait = fetch_wait.Wait(context, call, request)
-        if not wait.is_over:
-            wait.begin()
-            return Pending((wait.done, *warming), lambda: _read(context, call, request), wait.end)
+    warming, remote = _warm(context, call, request, readable)
+    wait = (
+        remote_wait.RemoteWait(context, call, request, remote)
+        if remote
+        else fetch_wait.Wait(context, call, request)
+    )
+    if not wait.is_over and len(readable) == len(request.topics):  # an error is sent immediately
+        wait.begin()
+        return Pending((wait.done, *warming), lambda: _read(context, call, request), wait.end)
     if warming:
         return Pending(warming, lambda: _read(context, call, request))
     reading = _ResponseBuilder(context, call, request)
@@ -106,13 +112,17 @@ def _may_read(context: FetchContext, call: Call, wanted: fetch.FetchTopic) -> bo
 
 
 def _warm(
-    context: FetchContext, request: fetch.FetchRequest, readable: Sequence[fetch.FetchTopic]
-) -> tuple[asyncio.Future[None], ...]:
+    context: FetchContext,
+    call: Call,
+    request: fetch.FetchRequest,
+    readable: Sequence[fetch.FetchTopic],
+) -> tuple[tuple[asyncio.Future[None], ...], list[remote_wait.Position]]:
     """If requested batches are not in memory, start loading them in a thread.
 
-    Returns one future for each partition that is being loaded.
+    Returns one future for each partition that is being loaded, and the positions that have to be
+    read from the object store instead.
     """
-    warming = []
+    warming, remote = [], []
     room = fetch_wait.max_bytes(context, request)
     rack = replica_selection.rack_of(context, request)
     for wanted in readable:
@@ -121,13 +131,18 @@ def _warm(
             if topic is None or not 0 <= one.partition < len(topic.partitions):
                 continue
             view = context.partition(topic.id, one.partition)
-            if room > 0 and view is not None and (view.is_leader or (rack and view.follows)):
+            if view is None or not (view.is_leader or (rack and view.follows)):
+                continue
+            if is_remote(view.state, one.fetch_offset):
+                if replica_selection.find_nearest(context, call, view, rack, one.fetch_offset) < 0:
+                    remote.append(remote_wait.Position(topic.id, one.partition, one.fetch_offset))
+            elif room > 0:
                 size = min(one.partition_max_bytes, room)
                 future = view.prefetch(one.fetch_offset, size)
                 if future is not None:
                     warming.append(future)
                     room -= size  # further data would not fit into the response
-    return tuple(warming)
+    return tuple(warming), remote
 
 
 def _confirm_leadership(
@@ -211,7 +226,8 @@ class _ResponseBuilder:
             nearest = replica_selection.find_nearest(
                 self._context, self._call, view, self._rack, one.fetch_offset
             )
-            records = () if nearest >= 0 else self._read(view, one)
+            assert topic is not None, "a partition of this topic was found"
+            records, aborted = ((), []) if nearest >= 0 else self._read(topic, view, one)
         except KafkaError as error:
             answer = _error(one.partition, error.code)
             if (
@@ -227,7 +243,7 @@ class _ResponseBuilder:
             high_watermark=high_watermark,
             last_stable_offset=view.state.last_stable_offset,
             log_start_offset=view.state.start_offset,
-            aborted_transactions=self._aborted(view, one.fetch_offset, records),
+            aborted_transactions=aborted,
             preferred_read_replica=nearest,
             records=records,
         )
@@ -244,7 +260,7 @@ class _ResponseBuilder:
             for found in view.state.aborted_transactions(offset, end)
         ]
 
-    def _read(self, view: PartitionView, one: fetch.FetchPartition) -> Sequence[memoryview]:
+    def _read(self, topic: Topic, view: PartitionView, one: fetch.FetchPartition) -> Records:
         offset = one.fetch_offset
         if not view.is_leader and not view.state.start_offset <= offset <= view.state.next_offset:
             # Only the leader knows whether the offset is out of range: the client's position may be
@@ -256,23 +272,42 @@ class _ResponseBuilder:
         if not view.state.start_offset <= offset <= view.state.next_offset:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
         if offset >= fetch_wait.end_offset(view, self._is_stable):
-            return ()
+            return (), []
         if self._room <= 0 and not self._is_empty:
-            return ()
+            return (), []
         limit = min(one.partition_max_bytes, self._room)
-        batches = view.read(offset, limit, stable=self._is_stable)
-        if self._call.version < _ZSTD_SINCE_VERSION and any(map(_is_zstd, batches)):
+        if is_remote(view.state, offset):
+            batches, aborted = self._read_remote(topic, one, limit)
+        else:
+            batches = view.read(offset, limit, stable=self._is_stable)
+            aborted = self._aborted(view, offset, batches)
+        if self._call.version < _ZSTD_SINCE_VERSION and any(map(_has_zstd, batches)):
             raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
         size = sum(map(len, batches))
         if size > self._room and not self._is_empty:
             # Only the first batch of a response may exceed the size limit, so leave these batches
             # out. Treat the response as full, so that the remaining partitions are not read.
             self._room = 0
-            return ()
+            return (), []
         self._is_empty = self._is_empty and not batches
         self._room = max(0, self._room - size)
         view.fetched(size)
-        return batches
+        return batches, aborted
+
+    def _read_remote(self, topic: Topic, one: fetch.FetchPartition, limit: int) -> Records:
+        try:
+            remote = self._context.remote_partition(topic.id, one.partition)
+            found = remote.read(one.fetch_offset, limit)
+        except KafkaError as error:
+            if error.code is ErrorCode.REQUEST_TIMED_OUT:
+                return (), []
+            if self._call.version < _STORAGE_ERROR_SINCE_VERSION:
+                raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER) from error
+            raise
+        return found.buffers, [
+            fetch.AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset)
+            for each in (found.aborted if self._is_stable else ())
+        ]
 
 
 def _error(index: int, code: ErrorCode) -> Answer:
@@ -287,5 +322,5 @@ def _error(index: int, code: ErrorCode) -> Answer:
     )
 
 
-def _is_zstd(one: memoryview) -> bool:
-    return one[_ATTRIBUTES_LOW_AT] & batch.CODEC_MASK == batch.Codec.ZSTD
+def _has_zstd(data: memoryview) -> bool:
+    return any(header.codec == batch.Codec.ZSTD for _, header in batch.headers(data))

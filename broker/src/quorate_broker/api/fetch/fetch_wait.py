@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 
-from quorate_broker.api.context import Call, PartitionContext, PartitionView
+from quorate_broker.api.context import Call, PartitionContext, PartitionView, is_remote
 from quorate_broker.api.fetch import replica_selection
 from quorate_broker.api.topics import lookup
 from quorate_broker.errors import KafkaError
@@ -75,6 +75,8 @@ class Wait:
                 offset = one.fetch_offset
                 if replica_selection.find_nearest(context, call, view, rack, offset) >= 0:
                     return True
+                if is_remote(view.state, offset):
+                    continue  # `remote_wait` watches this partition
                 if self._missing <= 1 and one.fetch_offset < end_offset(view, is_stable(request)):
                     return True  # one byte is enough, so there is no need to count
                 share = _Share(self, view, one, is_stable(request))
@@ -152,12 +154,12 @@ class _Share:
 
     @property
     def is_valid(self) -> bool:
-        """Whether the partition still has the same leader, and the offset is in range."""
+        """Whether the partition still has the same leader, and the offset is on disk."""
         view = self.view
         is_led = view.state.term == self._epoch and (
             view.is_leader if self._is_leader else view.follows
         )
-        return is_led and view.state.start_offset <= self._offset <= view.state.next_offset
+        return is_led and view.state.local_start_offset <= self._offset <= view.state.next_offset
 
     def count(self) -> None:
         self.size = min(self._most, self.view.state.committed_bytes(self._offset, self._is_stable))

@@ -3,15 +3,15 @@
 Kafka defines special timestamps. The timestamp -1 requests the high watermark, or the last stable
 offset for a `read_committed` consumer. (No lookup returns an offset beyond the last stable offset
 to a `read_committed` consumer.) The timestamp -2 requests the log start offset, -3 requests the
-record with the greatest timestamp, and -4 requests the start of the local log (all data is local).
+record with the greatest timestamp, and -4 requests the start of the local log.
 The timestamp -5 requests the last offset in tiered storage, and -6 requests the first offset that
-is not uploaded yet. For -5 and -6, the broker returns the offset -1 (unknown), as in Kafka without
-tiered storage. A partition that occurs twice in a request is rejected, as in Kafka.
+is not uploaded yet. For a topic that is not tiered, both return the offset -1 (unknown).
+A partition that occurs twice in a request is rejected, as in Kafka.
 
 A stale leader could return an end offset that is too low, because the new leader may have
 acknowledged more records. Every leader therefore first confirms its leadership with a majority
 (Raft dissertation 6.4). Kafka does not make this check. Source: KIP-79, KIP-734, KIP-405, KIP-1005,
-KIP-1023. Next: `context.PartitionView`.
+KIP-1023. Next: `time_lookup`.
 """
 
 from __future__ import annotations
@@ -20,8 +20,9 @@ import enum
 from collections import Counter
 from collections.abc import Sequence
 
-from quorate_broker.api.context import Call, PartitionContext, PartitionView
+from quorate_broker.api.context import Call, PartitionContext
 from quorate_broker.api.fetch.fetch_wait import READ_COMMITTED, end_offset
+from quorate_broker.api.fetch.time_lookup import Found, TimeLookup
 from quorate_broker.api.topics import lookup
 from quorate_broker.cluster.image import Topic
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -66,8 +67,7 @@ async def handle(
             return _error(one.partition_index, ErrorCode.INVALID_REQUEST)
         if not lookup.allowed(context, call, Operation.DESCRIBE, wanted.name):
             return _error(one.partition_index, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-        stable = request.isolation_level == READ_COMMITTED
-        return await _answer(context, call, known.get(wanted.name), one, stable)
+        return await _answer(context, call, known.get(wanted.name), one, request)
 
     found = await lookup.each_partition(_merge_duplicates(request.topics), answer)
     return list_offsets.ListOffsetsResponse(
@@ -111,14 +111,19 @@ async def _answer(
     call: Call,
     topic: Topic | None,
     one: list_offsets.ListOffsetsPartition,
-    stable: bool,
+    request: list_offsets.ListOffsetsRequest,
 ) -> Answer:
+    stable, timeout_ms = request.isolation_level == READ_COMMITTED, request.timeout_ms
+    if timeout_ms <= 0:
+        timeout_ms = context.settings.remote_list_offsets_request_timeout_ms
     try:
         if call.version < _SINCE_VERSION.get(one.timestamp, 0):
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
         view = lookup.find_leader(context, topic, one.partition_index, one.current_leader_epoch)
         await view.confirm_leadership()
-        offset, timestamp, epoch = _find(view, one.timestamp, stable)
+        assert topic is not None, "a partition of this topic was found"
+        search = TimeLookup(context, view, (topic.id, one.partition_index), timeout_ms)
+        offset, timestamp, epoch = await _find(search, topic, one.timestamp, stable)
     except KafkaError as error:
         return _error(one.partition_index, error.code)
     return Answer(
@@ -130,28 +135,40 @@ async def _answer(
     )
 
 
-def _find(view: PartitionView, timestamp: int, stable: bool) -> tuple[int, int, int]:
+async def _find(
+    search: TimeLookup, topic: Topic, timestamp: int, stable: bool
+) -> tuple[int, int, int]:
     """Return (offset, timestamp, leader epoch), with -1 for unknown values."""
-    end = end_offset(view, stable)
+    view = search.view
+    end, uploaded = end_offset(view, stable), view.state.remote
     match timestamp:
         case SpecialTimestamp.LATEST:
             return end, -1, view.state.term
-        case SpecialTimestamp.EARLIEST | SpecialTimestamp.EARLIEST_LOCAL:
-            return view.state.start_offset, -1, view.state.epoch_at(view.state.start_offset)
-        case SpecialTimestamp.LATEST_TIERED | SpecialTimestamp.EARLIEST_PENDING_UPLOAD:
-            return -1, -1, -1
+        case SpecialTimestamp.EARLIEST:
+            found: Found = view.state.start_offset, -1
+        case SpecialTimestamp.EARLIEST_LOCAL:
+            found = view.state.local_start_offset, -1
+        case SpecialTimestamp.LATEST_TIERED:
+            found = (uploaded.next_offset - 1, -1) if uploaded.spans else None
+        case SpecialTimestamp.EARLIEST_PENDING_UPLOAD:
+            is_tiered = topic.effective_config(search.context.settings).remote_storage_enable
+            found = (max(uploaded.next_offset, view.state.start_offset), -1) if is_tiered else None
         case SpecialTimestamp.MAX_TIMESTAMP:
-            found = view.max_timestamp()
+            found = _before(end, await search.max_timestamp())
         case _ if timestamp >= 0:
-            found = view.offset_for_time(timestamp)
+            found = _before(end, await search.offset_for_time(timestamp))
         case _:
             raise KafkaError(
                 ErrorCode.UNSUPPORTED_VERSION, f"unknown special timestamp {timestamp}"
             )
-    if found is None or found[0] >= end:
+    if found is None:
         return -1, -1, -1
     offset, at_ms = found
     return offset, at_ms, view.state.epoch_at(offset)
+
+
+def _before(end: int, found: Found) -> Found:
+    return found if found is not None and found[0] < end else None
 
 
 def _error(index: int, code: ErrorCode) -> Answer:

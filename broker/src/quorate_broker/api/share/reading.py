@@ -6,16 +6,17 @@ A member gets few records at a time, so the log is read in small steps. Next: `s
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.groups.share.deliveries import Acquired
 from quorate_broker.wire import batch
-from quorate_broker.wire.batch import BatchHeader
 
 if TYPE_CHECKING:
-    from quorate_broker.api.context import PartitionView
+    from quorate_broker.api.context import AbortedTransaction, PartitionView
+    from quorate_broker.tiering.objects import Aborted
+    from quorate_broker.tiering.reading.remote_partition import RemotePartition
 
 FIRST_STEP_BYTES = 1 << 16
 """The size of the first read. Each further read is twice as large as the previous one."""
@@ -26,13 +27,16 @@ class Batch(NamedTuple):
 
     first: int
     last: int
-    header: BatchHeader
     data: memoryview
+    is_aborted: bool
+    """Whether a `read_committed` group has to skip the records. Markers are not skipped."""
 
 
-async def read(
-    view: PartitionView, first: int, last: int, max_bytes: int, is_stable: bool
-) -> list[Batch]:
+ReadStep = Callable[[int, int], Awaitable[list[Batch]]]
+"""Returns the available batches for an offset and a size."""
+
+
+async def read(read_step: ReadStep, first: int, last: int, max_bytes: int) -> list[Batch]:
     """Read the batches from offset `first` to `last`, up to `max_bytes`. Raises KafkaError.
 
     The first batch is returned even if it is larger than `max_bytes`.
@@ -41,12 +45,7 @@ async def read(
     step = FIRST_STEP_BYTES
     while first <= last and max_bytes > 0:
         size, step = min(step, max_bytes), 2 * step
-        warming = view.prefetch(first, size)
-        if warming is not None:
-            await warming
-        if first < view.state.start_offset:  # the records were deleted during the prefetch
-            break
-        some = list(_split(view.read(first, size, stable=is_stable)))
+        some = await read_step(first, size)
         for one in some:
             if found and (found[-1].last >= last or len(one.data) > max_bytes):
                 return found
@@ -58,10 +57,42 @@ async def read(
     return found
 
 
-def _split(buffers: Sequence[memoryview]) -> Iterator[Batch]:
+async def read_local(view: PartitionView, offset: int, size: int, is_stable: bool) -> list[Batch]:
+    """Read one step from the disk. Raises KafkaError."""
+    warming = view.prefetch(offset, size)
+    if warming is not None:
+        await warming
+    if offset < view.state.local_start_offset:  # the records were deleted during the prefetch
+        return []
+    buffers = view.read(offset, size, stable=is_stable)
+    if not (is_stable and buffers):
+        return list(_split(buffers, ()))
+    end = batch.parse_header(buffers[-1]).next_offset
+    return list(_split(buffers, view.state.aborted_transactions(offset, end)))
+
+
+def read_remote(remote: RemotePartition, offset: int, size: int, is_stable: bool) -> list[Batch]:
+    """Read one step from the records that are already downloaded. Raises KafkaError."""
+    found = remote.read(offset, size)
+    return list(_split(found.buffers, found.aborted if is_stable else ()))
+
+
+def _split(
+    buffers: Sequence[memoryview], aborted: Sequence[AbortedTransaction | Aborted]
+) -> Iterator[Batch]:
     for data in buffers:
         for at, header in batch.headers(data):
-            yield Batch(header.base_offset, header.last_offset, header, data[at : at + header.size])
+            first = header.base_offset
+            is_aborted = (
+                header.is_transactional
+                and not header.is_control
+                and any(
+                    one.producer_id == header.producer_id
+                    and one.first_offset <= first <= one.last_offset
+                    for one in aborted
+                )
+            )
+            yield Batch(first, header.last_offset, data[at : at + header.size], is_aborted)
 
 
 def overlapping(batches: Sequence[Batch], acquired: Acquired) -> Iterator[Batch]:
@@ -70,19 +101,3 @@ def overlapping(batches: Sequence[Batch], acquired: Acquired) -> Iterator[Batch]
         if batches[at].first > acquired.last:
             return
         yield batches[at]
-
-
-def find_aborted(view: PartitionView, batches: Sequence[Batch]) -> set[int]:
-    """Return the first offsets of the batches in aborted transactions, excluding markers."""
-    aborted = view.state.aborted_transactions(batches[0].first, batches[-1].last + 1)
-    return {
-        one.first
-        for one in batches
-        if one.header.is_transactional
-        and not one.header.is_control
-        and any(
-            each.producer_id == one.header.producer_id
-            and each.first_offset <= one.first <= each.last_offset
-            for each in aborted
-        )
-    }

@@ -17,11 +17,17 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from quorate_broker.api.context import Context, PartitionView, ShareStates
+from quorate_broker.api.context import PartitionContext, PartitionView, ShareStates, is_remote
+from quorate_broker.api.fetch.time_lookup import TimeLookup
 from quorate_broker.api.share import reading
 from quorate_broker.config import group_configs
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.groups.share.commands import OpenShareState, SaveShareState, ShareState
+from quorate_broker.groups.share.commands import (
+    UNKNOWN_START,
+    OpenShareState,
+    SaveShareState,
+    ShareState,
+)
 from quorate_broker.groups.share.deliveries import (
     Acknowledgement,
     Acquired,
@@ -43,7 +49,7 @@ RETRIABLE_ERRORS = frozenset(
         ErrorCode.REQUEST_TIMED_OUT,
     }
 )
-"""The transient errors of a group coordinator, which end when a new coordinator has taken over."""
+"""The transient errors of a group coordinator or of the object store."""
 RETRY_MS = 100
 COORDINATOR_TIMEOUT_MS = 10_000
 """The maximum time that an acknowledgement waits for a new coordinator to take over."""
@@ -77,7 +83,7 @@ def rules_of(context: ShareStateContext, group_id: str) -> Rules:
     return Rules(*(int(own.get(name, value)) for name, value in defaults.items()))
 
 
-class ShareStateContext(Context, Protocol):
+class ShareStateContext(PartitionContext, Protocol):
     """Extends the context with the share group state that the coordinators store."""
 
     @property
@@ -130,7 +136,7 @@ class SharedPartition:
     def remove_waiter(self, callback: Callable[[], None]) -> None:
         self._waiters.pop(callback, None)
 
-    def _notify(self) -> None:
+    def _notify(self, _download: object = None) -> None:
         for callback in tuple(self._waiters):
             callback()
 
@@ -154,23 +160,37 @@ class SharedPartition:
             if offset is None or offset >= end:
                 return None
             reach = min(deliveries.reach(demand, rules), end - 1)
-            batches = await reading.read(view, offset, reach, max_bytes, self._is_stable)
+            batches = await self._read(view, offset, reach, max_bytes)
             if deliveries is not self._deliveries or deliveries.next_offset(rules) != offset:
                 continue  # another request has changed the state while the disk was read
             if not batches:
                 return None
-            delivery = self._deliver(view, demand, batches, rules)
+            delivery = self._deliver(demand, batches, rules)
             if delivery.acquired:
                 view.fetched(sum(map(len, delivery.batches)))
                 return delivery
             await asyncio.sleep(0)  # yield to other tasks while skipping aborted records
 
+    async def _read(
+        self, view: PartitionView, first: int, last: int, max_bytes: int
+    ) -> list[reading.Batch]:
+        """Read batches without waiting for the object store. A download wakes the members."""
+
+        async def read_step(offset: int, size: int) -> list[reading.Batch]:
+            if not is_remote(view.state, offset):
+                return await reading.read_local(view, offset, size, self._is_stable)
+            remote = self._context.remote_partition(self.place.topic_id, self.place.partition)
+            if (download := remote.prefetch(offset)) is not None:
+                download.remove_done_callback(self._notify)
+                download.add_done_callback(self._notify)
+            if offset > first and not remote.is_cached(offset):
+                return []  # a failed download must not hold back the records before it
+            return reading.read_remote(remote, offset, size, self._is_stable)
+
+        return await reading.read(read_step, first, last, max_bytes)
+
     def _deliver(
-        self,
-        view: PartitionView,
-        demand: AcquireRequest,
-        batches: Sequence[reading.Batch],
-        rules: Rules,
+        self, demand: AcquireRequest, batches: Sequence[reading.Batch], rules: Rules
     ) -> Delivery:
         """Acquire records for a member, and archive the offsets that cannot be delivered.
 
@@ -180,12 +200,11 @@ class SharedPartition:
         now_ms = self._context.clock.monotonic_ms()
         spans = [Span(one.first, one.last) for one in batches]
         acquired = self._deliveries.acquire(demand, spans, rules, now_ms)
-        aborted = reading.find_aborted(view, batches) if self._is_stable else set()
         sent: dict[int, memoryview] = {}
         kept: list[Acquired] = []
         gone: list[Acknowledgement] = []
         for whole in acquired:
-            skipped = [one for one in reading.overlapping(batches, whole) if one.first in aborted]
+            skipped = [one for one in reading.overlapping(batches, whole) if one.is_aborted]
             for part, is_skipped in _cut(whole, skipped):
                 needed = [] if is_skipped else list(reading.overlapping(batches, part))
                 sent.update((one.first, one.data) for one in needed)
@@ -234,20 +253,25 @@ class SharedPartition:
             epoch = view.state.term
             if self._epoch == epoch and not self.needs_check:
                 return
-            state = await self._context.share_states.send(
-                OpenShareState(
-                    self.place.group_id,
-                    self._topic.name,
-                    self._topic.id,
-                    self.place.partition,
-                    epoch,
-                    self._first_offset(view),
-                    is_check=self._epoch == epoch,
-                )
-            )
+            state = await self._load(epoch, await self._first_offset(view, may_wait=False))
+            if state.start == UNKNOWN_START:
+                state = await self._load(epoch, await self._first_offset(view, may_wait=True))
             self.needs_check = False
             if (epoch, state.version) != (self._epoch, self._version):
                 self._take(state, epoch)
+
+    async def _load(self, epoch: int, first_offset: int) -> ShareState:
+        return await self._context.share_states.send(
+            OpenShareState(
+                self.place.group_id,
+                self._topic.name,
+                self._topic.id,
+                self.place.partition,
+                epoch,
+                first_offset,
+                is_check=self._epoch == epoch,
+            )
+        )
 
     def _take(self, state: ShareState, epoch: int) -> None:
         try:
@@ -290,15 +314,23 @@ class SharedPartition:
                     raise
                 return
 
-    def _first_offset(self, view: PartitionView) -> int:
-        """Return the start offset for a group that has never consumed this partition."""
+    async def _first_offset(self, view: PartitionView, may_wait: bool) -> int:
+        """Return the start offset for a group that has never consumed this partition.
+
+        Without `may_wait`, the result is `UNKNOWN_START` if it may depend on the object store.
+        """
         reset = self._group_config().get(group_configs.SHARE_RESET, "latest").lower()
         if reset == "earliest":
             return view.state.start_offset
         if reset.startswith("by_duration:"):
             since_ms = self._context.clock.wall_ms() - _duration_ms(reset.partition(":")[2])
-            found = view.offset_for_time(since_ms)
-            return view.state.high_watermark if found is None else found[0]
+            wait_ms = self._context.settings.remote_fetch_max_wait_ms
+            search = TimeLookup(self._context, view, self.place[1:], wait_ms)
+            if search.may_need_store and not may_wait:
+                return UNKNOWN_START
+            end = view.state.high_watermark
+            found = await search.offset_for_time(since_ms)
+            return end if found is None else found[0]
         return view.state.high_watermark
 
 

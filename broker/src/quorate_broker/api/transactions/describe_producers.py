@@ -94,11 +94,11 @@ def _priority(one: ProducerState) -> tuple[bool, int]:
 
 
 async def _last_time_ms(view: PartitionView, offset: int) -> int:
-    """Return the timestamp of the batch at `offset`, or -1 if it is no longer in the log."""
-    warming = view.prefetch(offset, 1) if offset >= view.state.start_offset else None
+    """Return the timestamp of the batch at `offset`, or -1 if it is no longer on disk."""
+    warming = view.prefetch(offset, 1) if offset >= view.state.local_start_offset else None
     if warming is not None:
         await warming
-    if not view.state.start_offset <= offset < view.state.next_offset:
+    if not view.state.local_start_offset <= offset < view.state.next_offset:
         return -1
     found = view.read(offset, 1, committed=False)
     return batch.parse_header(found[0]).max_timestamp if found else -1

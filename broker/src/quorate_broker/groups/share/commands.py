@@ -59,6 +59,9 @@ class ShareGroupDescription:
     members: tuple[DescribedMember, ...]
 
 
+UNKNOWN_START = -1
+
+
 class OpenShareState(msgspec.Struct, GroupCommand["ShareState"], frozen=True, tag=True):
     """Load a group's share state. A partition's leader sends this before it serves the group.
 
@@ -72,7 +75,8 @@ class OpenShareState(msgspec.Struct, GroupCommand["ShareState"], frozen=True, ta
     partition: int
     leader_epoch: int
     start: int
-    """The start offset to use if the group has no state for this partition."""
+    """The start offset to use if the group has no state for this partition. With `UNKNOWN_START`,
+    the coordinator creates no state, and replies with that start offset instead."""
     is_check: bool = False
     """Whether the leader only wants to verify its cached state. In that case the coordinator writes
     no record."""

@@ -18,6 +18,7 @@ from quorate_broker.groups.offsets import Offsets as Offsets
 from quorate_broker.groups.outcome_builder import OutcomeBuilder
 from quorate_broker.groups.records import OffsetKey, OffsetValue
 from quorate_broker.groups.share.commands import (
+    UNKNOWN_START,
     DeleteShareOffsets,
     FetchShareOffsets,
     MoveShareOffsets,
@@ -38,6 +39,8 @@ def handle(result: OutcomeBuilder, offsets: Offsets, command: StateCommand) -> S
             f"{command.topic}-{command.partition} has a leader of epoch {known.leader_epoch}",
         )
     match command:
+        case OpenShareState() if known is None and command.start == UNKNOWN_START:
+            return ShareState(UNKNOWN_START)
         case OpenShareState():
             if (
                 command.is_check

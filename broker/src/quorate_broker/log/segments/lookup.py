@@ -37,7 +37,7 @@ def first_not_older(log: IndexedLog, timestamp_ms: int, end_offset: int) -> tupl
         for header, data in _record_batches(log, entry.raft_index, min(end, end_offset)):
             if _is_older(header, timestamp_ms) or header.next_offset <= log.start_offset:
                 continue
-            for offset, time in _times(header, data):
+            for offset, time in record_times(header, data):
                 if time >= timestamp_ms and log.start_offset <= offset < end_offset:
                     return offset, time
         if end >= end_offset:
@@ -91,7 +91,7 @@ def _is_older(header: BatchHeader, timestamp_ms: int) -> bool:
     return header.count == 0 or NO_TIME != header.max_timestamp < timestamp_ms
 
 
-def _times(header: BatchHeader, data: memoryview) -> Iterator[tuple[int, int]]:
+def record_times(header: BatchHeader, data: memoryview) -> Iterator[tuple[int, int]]:
     """(offset, timestamp) of each record."""
     if header.attributes & LOG_APPEND_TIME:
         yield header.base_offset, header.max_timestamp

@@ -82,6 +82,7 @@ class Attempt:
                 end_offset=mark.end_offset,
                 leader_epoch=mark.leader_epoch,
                 extents=tuple(self._uploads.extents[topic_id, index]),
+                local_start_offset=mark.local_start_offset,
             )
             for (topic_id, index), mark in sorted(self._marks.items())
         )

@@ -16,6 +16,7 @@ from quorate_broker.cluster.records import Member
 from quorate_broker.log.disk import Disk
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.log.remote_log import UNUSED, RemoteLog
 from quorate_broker.log.segments import control_state
 from quorate_broker.log.segments.layout import Prefix
 from quorate_broker.partition import hosted
@@ -43,11 +44,12 @@ class LogBuilder:
         self._log = Log.open(disk, path, settings, wall_ms, founding=self._voters)
         self._derived = DerivedState()
         self._start_offset = 0
+        self._remote = UNUSED
 
-    def begin(self, start_offset: int, end_offset: int) -> int:
+    def begin(self, start_offset: int, end_offset: int, remote: RemoteLog = UNUSED) -> int:
         """Return the first offset that is still needed. The batches of an interrupted restore are
-        kept, unless that restore may have begun to `finish`."""
-        self._start_offset = start_offset
+        kept, unless that restore may have begun to `finish`. `remote` has the earlier records."""
+        self._start_offset, self._remote = start_offset, remote
         log = self._log
         if log.corrupt is None and log.last_index < 0:
             return start_offset
@@ -103,7 +105,7 @@ class LogBuilder:
     def _skip_to(self, offset: int, term: int) -> None:
         """Make an empty log begin at `offset`."""
         if self._log.last_index < 0 < offset:
-            self._log.reset(Prefix(offset - 1, term, offset, 0, offset, self._voters))
+            self._log.reset(Prefix(offset - 1, term, offset, 0, offset, self._voters, self._remote))
             self._derived = DerivedState(offset - 1)
             self._write()
 

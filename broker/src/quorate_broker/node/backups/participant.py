@@ -13,6 +13,7 @@ from quorate_broker.backup.cut import Action, Mark, PartitionId
 from quorate_broker.backup.formats import BackupError
 from quorate_broker.node.backups import messages
 from quorate_broker.node.backups.messages import Reply
+from quorate_broker.node.backups.tiered_source import TieredSource
 from quorate_broker.node.backups.uploader import Range, Source, Uploader
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.coordinators.commit_hold import CommitHold
@@ -29,6 +30,7 @@ class _Pin(NamedTuple):
     term: int
     start_offset: int
     is_compacted: bool
+    local_start_offset: int
 
     def check_leads(self) -> None:
         partition = self.source.partition
@@ -124,7 +126,8 @@ class Participant:
         compacts = topic.effective_config(self._parts.settings).compacts
         is_compacted = compacts or partition.replica.log.clean_to > 0
         state = partition.state
-        return _Pin(Source(partition), state.term, state.start_offset, is_compacted)
+        source = TieredSource(partition, lambda: self._parts.remote_partition(*one))
+        return _Pin(source, state.term, state.start_offset, is_compacted, state.local_start_offset)
 
     async def _release(self, pins: dict[PartitionId, _Pin]) -> None:
         if not self._release_hold():
@@ -161,7 +164,14 @@ async def _confirm_leadership(pins: dict[PartitionId, _Pin]) -> None:
 async def _mark(pins: dict[PartitionId, _Pin]) -> tuple[Mark, ...]:
     await _confirm_leadership(pins)
     marks = tuple(
-        Mark(one, pin.start_offset, _visible_end(pin), pin.term, pin.is_compacted)
+        Mark(
+            one,
+            pin.start_offset,
+            _visible_end(pin),
+            pin.term,
+            pin.is_compacted,
+            pin.local_start_offset,
+        )
         for one, pin in pins.items()
     )
     for mark in marks:

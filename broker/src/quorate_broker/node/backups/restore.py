@@ -17,8 +17,10 @@ import asyncio
 import contextlib
 import dataclasses
 import functools
+import itertools
 import logging
 import uuid
+from bisect import bisect_right
 from collections.abc import Awaitable, Callable, Iterator
 from typing import NamedTuple, TypeVar
 
@@ -37,9 +39,10 @@ from quorate_broker.cluster.records import Member
 from quorate_broker.config import dynamic_config
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.log import LogSettings
+from quorate_broker.log.remote_log import UNUSED, RemoteLog
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node import pod_info
-from quorate_broker.node.backups import RESTORE_METHOD
+from quorate_broker.node.backups import RESTORE_METHOD, tiered_restore
 from quorate_broker.node.backups.log_builder import LogBuilder
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, METADATA_TOPIC, group_name
 from quorate_broker.node.resources import BrokerResources
@@ -47,6 +50,7 @@ from quorate_broker.node.settings.component_settings import metadata_log, topic_
 from quorate_broker.object_store.store import ObjectStore, StoreError, StoreUnavailableError
 from quorate_broker.raft.messages import HardState
 from quorate_broker.raft.quorum_recovery import TERMS_PER_RECOVERY
+from quorate_broker.tiering import keys
 
 log = logging.getLogger(__name__)
 
@@ -98,12 +102,21 @@ class Restorer:
         """The restored bytes of each Raft group."""
         self._topics: dict[uuid.UUID, str] = {}
         self._wall_ms = 0
+        self._cluster_id = ""
+        self._has_object_store = False
 
     @functools.cached_property
     def _store(self) -> ObjectStore:
         location, environment = self._settings.restore_store, self._resources.environment
         if location is None:
             raise BackupError("the cluster is being restored from a backup: set restore.store.url")
+        return environment.open_store(location, environment.random)
+
+    @functools.cached_property
+    def _own_store(self) -> ObjectStore:
+        location, environment = self._settings.object_store, self._resources.environment
+        if location is None:
+            raise BackupError("the backup has tiered topics: set object.store.url on all brokers")
         return environment.open_store(location, environment.random)
 
     def serve(self) -> bytes:
@@ -175,6 +188,7 @@ class Restorer:
             racks=tuple(racks.items()) if all(racks.values()) else (),
             settings=tuple(dynamic_config.seeds(self._resources.dynamic_config.file).items()),
             has_bootstrap_users=bool(settings.bootstrap_users_location),
+            has_object_store=settings.object_store is not None,
         )
 
     # -- restoring
@@ -209,7 +223,8 @@ class Restorer:
     async def _restore(self, genesis: Genesis, plan: RestorePlan, me: Member) -> None:
         contents, old = await self._retry(lambda: self._load(plan))
         state = restored_metadata.derive(old, genesis, plan)
-        self._wall_ms = plan.wall_ms
+        self._wall_ms, self._has_object_store = plan.wall_ms, plan.has_object_store
+        self._cluster_id = genesis.cluster_id
         self._topics = {uuid.UUID(topic.topic_id): topic.name for topic in state.topics}
         replicas = [one for one in self._list_replicas(state, contents) if me in one.voters]
         total = sum(one.size for one in replicas)
@@ -305,8 +320,30 @@ class Restorer:
 
     async def _fill_records(self, replica: _Replica, builder: LogBuilder) -> None:
         start, end = replica.contents.start_offset, replica.contents.end_offset
-        offset = await self._disks.call(lambda: builder.begin(start, end))
+        remote = UNUSED
+        if self._has_object_store and start < replica.contents.local_start_offset:
+            remote = await self._retry(lambda: self._restore_remote(replica))
+            start = remote.next_offset
+        offset = await self._disks.call(lambda: builder.begin(start, end, remote))
         await self._download(replica, offset, builder.append)
+
+    async def _restore_remote(self, replica: _Replica) -> RemoteLog:
+        contents = replica.contents
+        sizes = list(itertools.accumulate((one.size for one in contents.extents), initial=0))
+
+        def report(offset: int) -> None:
+            done = bisect_right(contents.extents, offset, key=lambda one: one.next_offset)
+            self._count(replica, sizes[done])
+
+        def fetch(extent: Extent) -> Awaitable[bytes]:
+            return self._retry(functools.partial(self._fetch, extent))
+
+        ports = tiered_restore.Ports(self._own_store, self._disks, fetch, report)
+        folder = keys.partition_folder(
+            self._cluster_id, uuid.UUID(contents.topic_id), contents.index
+        )
+        rank = [one.node_id for one in replica.voters].index(self._settings.node_id)
+        return await tiered_restore.TieredRestore(ports, contents, folder, self._wall_ms).run(rank)
 
     async def _fill_groups(self, replica: _Replica, builder: LogBuilder) -> None:
         def write() -> None:

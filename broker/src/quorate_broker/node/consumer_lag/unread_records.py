@@ -10,12 +10,14 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import itertools
 import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import msgspec
 
+from quorate_broker.api.context import is_remote
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents
@@ -26,6 +28,7 @@ from quorate_broker.wire import batch
 
 METHOD = "unread-records"
 TIMEOUT_MS = 5_000
+STORE_TIMEOUT_MS = 2_000
 MAX_QUERIES = 250
 """The maximum number of queries per request. All of them are answered in one event loop
 iteration."""
@@ -54,7 +57,7 @@ class UnreadRecords(NamedTuple):
     """The largest record timestamp in the newest segment."""
     kept_until_ms: int
     """The earliest time at which retention deletes the record at the queried offset, or -1 if
-    retention is unlimited."""
+    retention is unlimited. For a record in the object store, the query needs `with_time`."""
     first_ms: int = -1
     """The timestamp of the first unread record."""
 
@@ -68,7 +71,20 @@ async def serve(parts: BrokerComponents, body: bytes) -> bytes:
     queries = msgspec.msgpack.decode(body, type=list[Query])
     if len(queries) > MAX_QUERIES or sum(one.with_time for one in queries) > MAX_TIMES:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"more than {MAX_QUERIES} queries")
-    return msgspec.msgpack.encode([await _answer(parts, query) for query in queries])
+    async with asyncio.TaskGroup() as tasks:
+        remote = {
+            query: tasks.create_task(_answer(parts, query))
+            for query in queries
+            if query.with_time and _is_remote(parts, query)
+        }
+        answers = [await (remote.get(query) or _answer(parts, query)) for query in queries]
+    return msgspec.msgpack.encode(answers)
+
+
+def _is_remote(parts: BrokerComponents, query: Query) -> bool:
+    """Whether the first unread record is only in the object store."""
+    found = parts.replica_manager.get(uuid.UUID(query.topic_id), query.partition)
+    return found is not None and is_remote(found.state, max(query.offset, found.state.start_offset))
 
 
 async def _answer(parts: BrokerComponents, query: Query) -> UnreadRecords | None:
@@ -76,36 +92,53 @@ async def _answer(parts: BrokerComponents, query: Query) -> UnreadRecords | None
     partition = topic and parts.replica_manager.get(topic.id, query.partition)
     if topic is None or not partition or not partition.is_leader:
         return None
-    log = partition.replica.log
-    offset = max(query.offset, log.start_offset)
-    kept_until_ms = YEAR_3000_MS
+    log, state = partition.replica.log, partition.state
+    offset = max(query.offset, state.start_offset)
     retention_ms = topic_retention(topic.effective_config(parts.settings)).ms
-    if retention_ms >= 0 and offset < partition.state.high_watermark:
-        kept_until_ms = log.newest_ms_around(offset) + retention_ms
+    kept_until_ms = -1
+    if retention_ms >= 0 and state.local_start_offset <= offset < state.high_watermark:
+        kept_until_ms = _kept_until_ms(log.newest_ms_around(offset), retention_ms)
     found = UnreadRecords(
-        start_offset=log.start_offset,
-        high_watermark=partition.state.high_watermark,
+        start_offset=state.start_offset,
+        high_watermark=state.high_watermark,
         newest_ms=log.segments[-1].max_timestamp if log.segments else -1,
-        kept_until_ms=kept_until_ms if kept_until_ms < YEAR_3000_MS else -1,
+        kept_until_ms=kept_until_ms,
     )
     if not query.with_time or not found.behind(offset):
         return found
     try:
-        return found._replace(first_ms=await _find_first_ms(partition, offset))
-    except KafkaError:  # this broker has just lost the leadership, or the record was deleted
+        if not is_remote(state, offset):
+            return found._replace(first_ms=_find_first_ms(await _read_local(partition, offset)))
+        remote = parts.remote_partition(topic.id, query.partition)
+        async with asyncio.timeout(STORE_TIMEOUT_MS / 1000):
+            span = await remote.load_span(offset)
+            first_ms = _find_first_ms([await remote.load_block(span, offset)])
+    except (KafkaError, TimeoutError):  # the leader has changed, or the record is not available
         return None
+    return found._replace(
+        first_ms=span.max_timestamp if first_ms < 0 else first_ms,  # a block may end with markers
+        kept_until_ms=_kept_until_ms(span.newest_ms, retention_ms),
+    )
 
 
-async def _find_first_ms(partition: Partition, offset: int) -> int:
-    """Return the timestamp of the first batch of records at or after `offset`.
+def _kept_until_ms(newest_ms: int, retention_ms: int) -> int:
+    until_ms = newest_ms + retention_ms
+    return until_ms if retention_ms >= 0 and until_ms < YEAR_3000_MS else -1
 
-    The batch's timestamp is precise enough, because its records all have about the same age.
-    """
+
+async def _read_local(partition: Partition, offset: int) -> list[memoryview]:
     loading = partition.prefetch(offset, READ_BYTES)
     if loading is not None:
         await loading
-    for data in partition.read(offset, READ_BYTES):
-        header = batch.parse_header(data)
+    return partition.read(offset, READ_BYTES)
+
+
+def _find_first_ms(buffers: Sequence[memoryview]) -> int:
+    """Return the timestamp of the first batch that has records.
+
+    The batch's timestamp is precise enough, because its records all have about the same age.
+    """
+    for _, header in itertools.chain.from_iterable(map(batch.headers, buffers)):
         if header.is_control or header.count == 0:
             continue
         is_first = not header.attributes & (batch.LOG_APPEND_TIME | batch.DELETE_HORIZON)

@@ -5,7 +5,7 @@ returns the connection. A log can be lent too, which means that the extension ap
 
 When a consumer's connection is lent, the extension gets a copy of each partition's state. If
 that state changes, this module revokes the loan in the same event loop iteration. The state
-consists of the leader, the log start offset and the current loan of the log. If the log is not
+consists of the leader, the start offsets and the current loan of the log. If the log is not
 lent, the state also includes the high watermark and the last stable offset. Next:
 `net.clients.connection_loan`, `api.grants`.
 """
@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker import native
 from quorate_broker.api import grants
+from quorate_broker.api.context import is_remote
 from quorate_broker.api.current_leaders import CurrentLeaders
 from quorate_broker.api.fetch import fetch_sessions
 from quorate_broker.net.clients.connection_loan import ConnectionLoan, Offsets
@@ -139,7 +140,10 @@ class ClientLending:
         sources, partitions = [], []
         for (topic_id, index), offset in offsets.items():
             partition = self._context.partition(topic_id, index) if topic_id in numbers else None
-            if partition is not None and partition.is_leader:
+            if partition is None or not partition.is_leader:
+                continue
+            # The extension returns a request to Python if it names a partition without a source.
+            if not is_remote(partition.state, offset):
                 sources.append(_make_source(partition, numbers[topic_id], index, offset))
                 partitions.append(partition)
         files = sum(source.cursor is not None for source in sources)
@@ -226,4 +230,5 @@ def _read_state(partition: Partition) -> object:
         if loan is None
         else loan.id
     )
-    return partition.is_leader, partition.state.term, partition.state.start_offset, end
+    starts = partition.state.start_offset, partition.state.local_start_offset
+    return partition.is_leader, partition.state.term, starts, end

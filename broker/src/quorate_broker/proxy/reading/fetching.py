@@ -123,7 +123,7 @@ class Fetcher:
             access.check()
             before = dict(page.positions)
             try:
-                await self._visit_leaders(gateway, page)
+                await self._read_existing(access, page, give_up_ms)
                 if page.count or now_ms() >= give_up_ms:
                     return
                 if page.positions != before:  # there were only aborted records or markers
@@ -142,6 +142,19 @@ class Fetcher:
                     raise
                 await asyncio.sleep(min(throttled.wait_ms / 1000, POLL_S))
         raise Refusal(503, "this node is stopping; try again")
+
+    async def _read_existing(self, access: Access, page: Page, give_up_ms: int) -> None:
+        """Fetch records that already exist, and wait for them if they are in the object store.
+        The client would take an empty page for the end of the topic."""
+        before = dict(page.positions)
+        while True:
+            page.awaits_store = False
+            await self._visit_leaders(access.gateway, page)
+            if not page.awaits_store or page.positions != before:
+                return
+            if not await self._wait(access.gateway, page, give_up_ms):
+                raise Refusal(503, "the object store does not respond; try again", 1)
+            access.check()
 
     async def _visit_leaders(self, gateway: Gateway, page: Page) -> None:
         """Fetch from each leader once. A failure is raised only if the page stays empty."""
@@ -185,6 +198,8 @@ class Fetcher:
         for partition, one in answers:
             if one.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
                 raise OutOfRange(partition, positions[partition])
+            if not one.records and positions[partition] < one.last_stable_offset:
+                page.awaits_store = True
             if one.records and not page.is_full:
                 async with self._decoding:
                     await page.add(partition, one)
@@ -250,7 +265,8 @@ class _Throttled(Refusal):
 async def _build_request(
     gateway: Gateway, positions: Positions, max_bytes: int, read_committed: bool
 ) -> tuple[fetch.FetchRequest, dict[uuid.UUID, str]]:
-    """Return a request that does not wait, and the names of its topics."""
+    """Return a request that waits neither for new records nor for the object store, and the
+    names of its topics."""
     names, topics = {}, []
     for name, listed in by_topic(positions).items():
         topic_id = (await gateway.topic(name)).id
@@ -263,7 +279,10 @@ async def _build_request(
         ]
         topics.append(fetch.FetchTopic(topic_id=topic_id, partitions=partitions))
     level = int(read_committed)
-    return fetch.FetchRequest(max_bytes=max_bytes, isolation_level=level, topics=topics), names
+    request = fetch.FetchRequest(
+        max_wait_ms=-1, max_bytes=max_bytes, isolation_level=level, topics=topics
+    )
+    return request, names
 
 
 def _split(

@@ -83,6 +83,8 @@ class Page:
         self.positions = dict(positions)
         self.wanted = wanted
         self.is_full = False
+        self.awaits_store = False
+        """Whether a leader has records that it must first download from the object store."""
         self._budget = budget
 
     def __enter__(self) -> Self:

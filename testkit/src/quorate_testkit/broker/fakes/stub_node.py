@@ -13,7 +13,7 @@ import random
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar, cast
+from typing import Any, NoReturn, TypeVar, cast
 
 from quorate_broker import config
 from quorate_broker.api import dispatch
@@ -43,6 +43,7 @@ from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.quorum_status import QuorumStatus, ReplicaStatus
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.share.commands import OpenShareState, ShareState, StateCommand
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.node.security.authentication import Authentication
 from quorate_broker.quotas.quota_manager import QuotaManager
 from quorate_broker.quotas.rates import Windows
@@ -114,6 +115,14 @@ class MemoryPartition:
     @property
     def state(self) -> MemoryPartition:
         return self
+
+    @property
+    def local_start_offset(self) -> int:
+        return self.start_offset
+
+    @property
+    def remote(self) -> RemoteLog:
+        return RemoteLog()
 
     @property
     def term(self) -> int:
@@ -383,6 +392,9 @@ class StubNode:
 
     def partition(self, topic_id: uuid.UUID, index: int) -> MemoryPartition | None:
         return self.partitions.get((topic_id, index))
+
+    def remote_partition(self, topic_id: uuid.UUID, index: int) -> NoReturn:
+        raise AssertionError("all records of this node are local")
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership:
         return self.leaders.get((topic_id, index), Leadership())

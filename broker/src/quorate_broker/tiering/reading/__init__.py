@@ -1,0 +1,4 @@
+"""Reads the records of tiered partitions from the object store.
+
+Read next: `remote_partition`, then `reader`, `cache`, `chunks` and `time_search`.
+"""

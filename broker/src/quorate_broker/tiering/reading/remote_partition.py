@@ -1,0 +1,176 @@
+"""Reads the records of one partition that are only in the object store.
+
+A record is reached in up to three kinds of downloads: list objects, the index of a data object, and
+a chunk. `prefetch` and `read` never wait for a download, so a request can serve its other
+partitions meanwhile. A reader that reaches the end of a chunk counts as sequential, and the
+following chunks are then downloaded in advance. Read next: `reader`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from bisect import bisect_left, bisect_right
+from collections.abc import Hashable, Iterator, Sequence
+from operator import attrgetter
+from typing import Any, NamedTuple, TypeGuard, TypeVar
+
+from quorate_broker.log.remote_log import RemoteLog, Span
+from quorate_broker.tiering.objects import Aborted, ObjectIndex
+from quorate_broker.tiering.reading import chunks
+from quorate_broker.tiering.reading.cache import Need
+from quorate_broker.tiering.reading.chunks import Chunk
+from quorate_broker.tiering.reading.reader import RemoteReader
+from quorate_broker.tiering.reading.time_search import Found, TimeSearch
+from quorate_broker.wire import batch
+
+READ_AHEAD_BYTES = 12 << 20
+READ_AHEAD_CHUNKS = 12
+"""Limits the read-ahead in a partition with small objects."""
+
+T = TypeVar("T")
+
+
+class RemoteRecords(NamedTuple):
+    """Each buffer holds whole batches. `aborted` lists the transactions that overlap them."""
+
+    buffers: Sequence[memoryview]
+    aborted: Sequence[Aborted]
+    next_offset: int
+
+
+class _Progress(NamedTuple):
+    """The last download on the way to an offset, and the records that depend on that download."""
+
+    future: asyncio.Future[Any] | None
+    size: int
+    next_offset: int
+    key: Hashable = None
+    aborted: Sequence[Aborted] = ()
+
+
+class RemotePartition:
+    """The records from the log start offset to `end_offset`, where the local log starts.
+
+    An instance describes one moment, and serves one request. All methods raise KafkaError.
+    """
+
+    def __init__(
+        self, reader: RemoteReader, folder: str, remote: RemoteLog, end_offset: int
+    ) -> None:
+        self._reader = reader
+        self._folder = folder
+        self._spans = remote.spans
+        self.offsets = range(remote.start_offset, min(end_offset, remote.next_offset))
+
+    def ending_at(self, offset: int) -> RemotePartition:
+        remote = RemoteLog(self.offsets.start, self._spans)
+        return RemotePartition(self._reader, self._folder, remote, min(offset, self.offsets.stop))
+
+    # -- without waiting
+
+    def is_cached(self, offset: int) -> bool:
+        """Whether `read` would return records."""
+        return _has_result(self._advance(offset, Need.IF_CACHED).future)
+
+    def prefetch(self, offset: int) -> asyncio.Future[Any] | None:
+        """Start the next download that `read` needs, and return its shared future. When the future
+        is done, call this method again. Returns None if there is nothing to wait for."""
+        future = self._advance(offset, Need.NOW).future
+        return None if future is None or future.done() else future
+
+    def read(self, offset: int, max_bytes: int) -> RemoteRecords:
+        """Return the cached batches from `offset` on, if any. Only the first batch that has records
+        may exceed `max_bytes`. Raises the error of a recent download of the first batch."""
+        buffers: list[memoryview] = []
+        aborted: dict[int, Aborted] = {}
+        has_records = is_sequential = False
+        while offset in self.offsets and (max_bytes > 0 or not has_records):
+            future, _, chunk_end, key, listed = self._advance(offset, Need.IF_CACHED)
+            if future is None or not future.done() or (buffers and future.exception()):
+                break
+            chunk: Chunk = future.result()
+            data, next_offset = chunk.read(offset, self.offsets.stop, max_bytes)
+            if has_records and len(data) > max_bytes:
+                break
+            buffers.append(data)
+            for one in _overlapping(listed, offset, next_offset):
+                # If a transaction were listed twice, librdkafka would also skip the next one.
+                aborted.setdefault(one.last_offset, one)
+            has_records = has_records or any(header.count for _, header in batch.headers(data))
+            offset, max_bytes = next_offset, max_bytes - len(data)
+            if offset >= min(chunk_end, self.offsets.stop):
+                self._reader.records.mark_read(key)
+                is_sequential = True
+        if is_sequential:
+            self._read_ahead(offset)
+        return RemoteRecords(buffers, list(aborted.values()), offset)
+
+    def _read_ahead(self, offset: int) -> None:
+        size = 0
+        for _ in range(READ_AHEAD_CHUNKS):
+            if offset not in self.offsets or size >= READ_AHEAD_BYTES:
+                return
+            progress = self._advance(offset, Need.SOON)
+            offset, size = progress.next_offset, size + progress.size
+
+    def _advance(self, offset: int, need: Need) -> _Progress:
+        """Follow the cached results towards `offset`, and request the first missing one."""
+        reader, folder = self._reader, self._folder
+        span = _find_span(self._spans, offset)
+        while span.height:
+            listed = reader.indexes.get(reader.list_of(folder, span), need)
+            if not _has_result(listed):
+                return _Progress(listed, span.size, span.next_offset)
+            span = _find_span(listed.result(), offset)
+        indexed = reader.indexes.get(reader.index_of(folder, span), need)
+        if not _has_result(indexed):
+            return _Progress(indexed, span.size, span.next_offset)
+        index = indexed.result()
+        wanted = chunks.find_blocks(span, index.blocks, offset, chunks.CHUNK_BYTES)
+        download = reader.chunk_of(folder, wanted, is_protected=True)
+        future = reader.records.get(download, need)
+        return _Progress(future, wanted.size, wanted.next_offset, download.key, index.aborted)
+
+    # -- waiting for the store
+
+    async def load_span(self, offset: int) -> Span:
+        """Return the span of the data object that holds `offset`."""
+        span = _find_span(self._spans, offset)
+        while span.height:
+            span = _find_span(await self.load_list(span), offset)
+        return span
+
+    async def load_list(self, span: Span) -> Sequence[Span]:
+        return await self._reader.indexes.load(self._reader.list_of(self._folder, span))
+
+    async def load_index(self, span: Span) -> ObjectIndex:
+        return await self._reader.indexes.load(self._reader.index_of(self._folder, span))
+
+    async def load_block(self, span: Span, offset: int) -> memoryview:
+        """Return the batches from `offset` to the end of their block, without any read-ahead."""
+        wanted = chunks.find_blocks(span, (await self.load_index(span)).blocks, offset, size=1)
+        download = self._reader.chunk_of(self._folder, wanted, is_protected=False)
+        chunk = await self._reader.records.load(download)
+        return chunk.read(offset, self.offsets.stop, wanted.size)[0]
+
+    async def offset_for_time(self, timestamp_ms: int) -> Found | None:
+        """Return the first record at or after `timestamp_ms`."""
+        return await TimeSearch(self).first_not_older(self._spans, timestamp_ms)
+
+    async def max_timestamp(self, local: Found | None) -> Found | None:
+        """Return the first record with the greatest timestamp, given that of the local log."""
+        return await TimeSearch(self).newest(self._spans, local)
+
+
+def _has_result(future: asyncio.Future[T] | None) -> TypeGuard[asyncio.Future[T]]:
+    return future is not None and future.done() and future.exception() is None
+
+
+def _find_span(spans: Sequence[Span], offset: int) -> Span:
+    return spans[bisect_right(spans, offset, key=attrgetter("next_offset"))]
+
+
+def _overlapping(aborted: Sequence[Aborted], begin: int, end: int) -> Iterator[Aborted]:
+    first = bisect_left(aborted, begin, key=attrgetter("last_offset"))
+    return (one for one in itertools.islice(aborted, first, None) if one.first_offset < end)
