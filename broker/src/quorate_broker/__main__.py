@@ -178,6 +178,10 @@ def dev(chosen: argparse.Namespace) -> NoReturn:
     """
     from quorate_broker import dev as development
 
+    # Clusters that run side by side have their own ports, and must not compete for this one.
+    has_usual_ports = (
+        chosen.proxy_port == development.Options().proxy_port and not chosen.registry_port
+    )
     options = development.Options(
         nodes=chosen.nodes,
         flanking=chosen.flanking,
@@ -185,6 +189,8 @@ def dev(chosen: argparse.Namespace) -> NoReturn:
         admin_port=chosen.admin_port + chosen.port_offset,
         proxy_port=chosen.proxy_port + chosen.port_offset,
         rpc_port=chosen.rpc_port + chosen.port_offset,
+        registry_port=chosen.registry_port and chosen.registry_port + chosen.port_offset,
+        preferred_registry_port=8081 + chosen.port_offset if has_usual_ports else 0,
         host=chosen.host,
         advertise=chosen.advertise or _name_of_machine(chosen.host),
         data=chosen.data,
@@ -531,6 +537,11 @@ def _add_dev(add: Add) -> None:
     }
     for name, (port, what) in ports.items():
         add(name, metavar="PORT", type=int, default=port, help=f"{what} (default: {port}).")
+    registry = (
+        "Schema registry port of node 1; each further node uses the next port (default: 8081 for "
+        "node 1 unless it is in use or --proxy-port is set, and free ports otherwise)."
+    )
+    add("--registry-port", metavar="PORT", type=int, default=0, help=registry)
     add("--port-offset", metavar="N", type=int, default=0, help="Add N to all ports (default: 0).")
     host = "Bind address of the client ports (default: 127.0.0.1); 0.0.0.0 for all interfaces."
     add("--host", metavar="HOST", default="127.0.0.1", help=host)

@@ -1,4 +1,4 @@
-"""A flanking node: runs the HTTP Proxy as a client of the brokers, and stores no data.
+"""A flanking node: serves the HTTP Proxy and the schema registry, and stores no data.
 
 The node also has a small Admin API. No broker depends on the node, so the node may start and stop
 at any time. Every 3 s the node registers through the Admin API of any broker, which forwards the
@@ -45,6 +45,7 @@ from quorate_broker.proxy.consumers import entry as consumer_entry
 from quorate_broker.proxy.reading.entry import AwaitSettings, Loader
 from quorate_broker.proxy.remote import RemotePort
 from quorate_broker.proxy.remote_users import RemoteIdentity, RemoteUsers
+from quorate_broker.registry import entry as registry_entry
 from quorate_broker.tcp import listening
 from quorate_broker.tcp.certificates import CertificateError
 from quorate_broker.tcp.reloading import CHECK_INTERVAL_S
@@ -55,6 +56,7 @@ from quorate_broker.web.other_sites import RebindingGuard
 if TYPE_CHECKING:
     from quorate_broker.proxy.consumers.remote import RemoteCluster
     from quorate_broker.proxy.reading.remote import RemoteBackend
+    from quorate_broker.registry.remote import RemoteRegistry
 
 log = logging.getLogger(__name__)
 
@@ -110,6 +112,7 @@ class FlankingNode:
         # many flanking nodes do not all use the same broker.
         self._urls = list(settings.admin_urls)
         source.shuffle(self._urls)
+        self.registry = registry_entry.Loader(lambda: self.settings, self._load_registry)
 
     @property
     def ready(self) -> bool:
@@ -131,6 +134,7 @@ class FlankingNode:
         async with contextlib.AsyncExitStack() as stack:
             stack.callback(self._port.close)
             stack.callback(self._users.close)
+            stack.push_async_callback(self.registry.close)
             sign_in = self._make_sign_in()
             admin = flanking_app.build(self, self._may_read, sign_in)
             admin.add_middleware(RebindingGuard, lambda: settings, admin_app.error_response)
@@ -146,6 +150,8 @@ class FlankingNode:
             await self._open_proxy(
                 stack, await stack.enter_async_context(serve.task_group()), sign_in
             )
+            if settings.registry_enable:
+                await self._open_registry(stack, sign_in)
             session = await stack.enter_async_context(_session())
             async with asyncio.TaskGroup() as group:
                 connecting = group.create_task(self._connect(), name="connect")
@@ -165,6 +171,7 @@ class FlankingNode:
             settings.proxy_request_max_bytes,
             middleware=authentication.middleware(sign_in, proxy_app.error_response),
         )
+        proxy.state.registry = self.registry
         reading = Loader(self._load_backend, tasks)
         reading.add_to(proxy, lambda: self.settings)
         stack.callback(reading.close)
@@ -179,6 +186,26 @@ class FlankingNode:
             serve.serving(proxy, settings.proxy_host, settings.proxy_port, https)
         )
         stack.callback(reading.end_reads)
+
+    async def _open_registry(
+        self, stack: contextlib.AsyncExitStack, sign_in: SignIn | None
+    ) -> None:
+        """The brokers authenticate the forwarded requests, so this node only does so on demand."""
+        settings = self.settings
+        app = self.registry.build_app(
+            sign_in if settings.registry_authentication_required else None
+        )
+        https = make_https("Schema registry", settings.registry_tls, self._clock)
+        await stack.enter_async_context(
+            serve.serving(app, settings.registry_host, settings.registry_port, https)
+        )
+
+    def _load_registry(self, _: registry_entry.Loader) -> RemoteRegistry:
+        from quorate_broker.registry.remote import RemoteRegistry
+
+        urls = list(self.settings.broker_registry_urls)
+        self._brokers.source.shuffle(urls)
+        return RemoteRegistry(urls, lambda: self._tls.registry)
 
     def _load_backend(self) -> RemoteBackend:
         from quorate_broker.proxy.reading.remote import RemoteBackend

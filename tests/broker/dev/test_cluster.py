@@ -34,6 +34,8 @@ def test_three_nodes_are_ready_serve_and_are_gone_after_ctrl_c(
         proxy = f"http://127.0.0.1:{dev.proxy_port + node_id - 1}"
         assert httpx.get(f"{proxy}/topics", timeout=30).json() == []
     assert len(leaders) == 1
+    registry = line.partition(" registry=")[2].split()[0]
+    assert httpx.get(f"{registry}/subjects", timeout=30).json() == []
     assert dev.get(1, "/ui/api/views/session")["changes_refusal"] is None
     code, said = dev.stop(signal.SIGINT)
     assert code == 0

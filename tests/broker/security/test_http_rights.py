@@ -178,6 +178,7 @@ OWN_NAME = {
     "recovery-survey",
     "replica-sizes",
     "restore-status",
+    "schema-log",
     "share-state",
     "transfer-leadership",
     "unread-records",

@@ -16,14 +16,13 @@ from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate_broker.security.principal import (
-    ANONYMOUS,
     CLUSTER_NAME,
     Authorizer,
-    Client,
     Operation,
     Principal,
     ResourceType,
 )
+from quorate_broker.web.authentication import client_of as client_of
 
 OPEN_PATHS = frozenset({"/v1/status/ready"})
 READING = frozenset({"GET", "HEAD", "OPTIONS"})
@@ -59,10 +58,3 @@ def _is_exempt(scope: Scope) -> bool:
     registers = method in ("PUT", "DELETE") and REGISTRATION.fullmatch(path) is not None
     is_granted = registers or (method, path) == ("GET", "/v1/proxies")
     return is_granted and client_of(scope).principal in FLANKING_NODES
-
-
-def client_of(scope: Scope) -> Client:
-    """Return the client of a request, with its authenticated principal."""
-    address = scope.get("client")
-    principal = scope.get("state", {}).get("principal", ANONYMOUS)
-    return Client(principal, address[0] if address else "")

@@ -30,6 +30,7 @@ from quorate_broker.groups.departures import Reason
 from quorate_broker.partition.replica_state import NO_LEADER
 from quorate_broker.quotas import quotas
 from quorate_broker.quotas.quota_manager import QuotaReport
+from quorate_broker.registry.entry import Statistics
 
 QUOTA_NAMES = {
     quotas.PRODUCER_BYTE_RATE: ("kafka_server_produce", "byte_rate", "Bytes per second produced"),
@@ -128,6 +129,8 @@ class _SnapshotCollector:
             yield from _transactions(snapshot.counters.transactions)
         if snapshot.counters.groups is not None:
             yield from _groups(snapshot.counters.groups)
+        if snapshot.counters.registry is not None:
+            yield from _registry(snapshot.counters.registry)
         yield from client_metrics.families(snapshot.counters.clients)
 
 
@@ -394,6 +397,19 @@ def _certificates(ports: Sequence[TlsPort]) -> Iterator[Metric]:
             family.add_metric((port.area, port.detail), file.not_after.timestamp())
     yield own
     yield authorities
+
+
+def _registry(found: Statistics) -> Iterator[Metric]:
+    requests = CounterMetricFamily(
+        "quorate_registry_requests", "Requests to the schema registry", labels=["status"]
+    )
+    for status, count in sorted(found.requests.items()):
+        requests.add_metric([str(status)], count)
+    yield requests
+    yield gauge("quorate_registry_subjects", "Subjects in the schema registry", found.subjects)
+    yield gauge("quorate_registry_schemas", "Schema ids in the schema registry", found.schemas)
+    doc = "Size of the schema registry, which registry.max.bytes limits"
+    yield gauge("quorate_registry_size_bytes", doc, found.size_bytes)
 
 
 def _quotas(report: QuotaReport) -> Iterator[Metric]:

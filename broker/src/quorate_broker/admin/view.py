@@ -31,6 +31,7 @@ from quorate_broker.groups.group_report import GroupReport
 from quorate_broker.partition.replica_state import NO_LEADER
 from quorate_broker.processors.status import ProcessorStatus
 from quorate_broker.quotas.quota_manager import QuotaReport
+from quorate_broker.registry.entry import Statistics
 from quorate_broker.security.acls import Acl
 from quorate_broker.security.principal import Client
 from quorate_broker.security.verifiers import ScramMechanism, Verifier
@@ -326,6 +327,7 @@ class Counters:
     data_path: DataPathReport | None = None
     transactions: TransactionReport | None = None
     groups: ConsumerGroupCounters | None = None
+    registry: Statistics | None = None
     clients: Sequence[ClientReport] = ()
     """Metrics that clients have pushed."""
 

@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 import msgspec
 
-from quorate_broker.backup.cut import OFFSETS_TOPIC
+from quorate_broker.backup.cut import OFFSETS_TOPIC, SCHEMAS_TOPIC
 from quorate_broker.backup.formats import BackupError, Contents
 from quorate_broker.cluster import placement, records, snapshot
 from quorate_broker.cluster.genesis import Genesis, RestorePlan
@@ -80,7 +80,7 @@ def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot
 def _chosen(state: snapshot.State, names: Collection[str]) -> list[snapshot.StoredTopic]:
     """Return the topics to restore. `__transaction_state` is left out, because a restore aborts
     all open transactions."""
-    wanted = {*names, OFFSETS_TOPIC}
+    wanted = {*names, OFFSETS_TOPIC, SCHEMAS_TOPIC}
     return [
         topic
         for topic in state.topics

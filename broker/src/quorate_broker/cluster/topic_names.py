@@ -11,6 +11,9 @@ from collections.abc import Iterable
 
 from quorate_broker.errors import ErrorCode, KafkaError
 
+SCHEMAS_TOPIC = "_schemas"
+"""The topic of the schema registry. It is an ordinary topic, as for other registries."""
+
 
 class Collisions:
     """Finds names that collide with `names`. The index is built when it is first needed."""

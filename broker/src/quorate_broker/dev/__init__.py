@@ -9,16 +9,18 @@ Read next: `plan`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import os
 import pathlib
 import shutil
 import sys
 import tempfile
+from collections.abc import Iterator
 
 from quorate_broker import config, native
 from quorate_broker.clock import SystemClock
-from quorate_broker.dev import directory, plan, supervisor
+from quorate_broker.dev import directory, free_ports, plan, supervisor
 from quorate_broker.dev.plan import Options
 
 __all__ = ["Options", "main"]
@@ -40,18 +42,35 @@ def _run_locked(options: Options, base: pathlib.Path) -> int:
     wrong = plan.check_hosts(options) + plan.check_processors(options, base)
     if wrong:
         raise config.ConfigError(tuple(wrong))
-    nodes = plan.nodes(dataclasses.replace(options, enables_all_features=True), base)
+    options = dataclasses.replace(options, enables_all_features=True)
+    nodes = plan.nodes(options, base)
     try:
         with directory.lock(base):
             directory.check_size(base, options.nodes)
             for message in directory.end_leftovers(nodes):
                 supervisor.report(message)
-            return _serve(options, base, nodes)
+            with _with_registry_ports(options, nodes) as complete:
+                return _serve(complete, base, plan.nodes(complete, base))
     except directory.InUseError as error:
         sys.stderr.write(f"quorate-broker: {error}\n")
     except OSError as error:
         sys.stderr.write(f"quorate-broker: {error.filename or base}: {error.strerror}\n")
     return 1
+
+
+@contextlib.contextmanager
+def _with_registry_ports(options: Options, nodes: list[plan.Node]) -> Iterator[Options]:
+    """Without --registry-port, choose ports for the schema registry that are certainly free."""
+    if options.registry_port:
+        yield options
+        return
+    planned = {port for node in nodes for port in node.ports.values()}
+    preferred = options.preferred_registry_port
+    if preferred in planned or (preferred and directory.find_bind_error(options.host, preferred)):
+        supervisor.report(f"port {preferred} is in use, so the schema registry gets another port")
+        preferred = 0
+    with free_ports.reserved_range(len(nodes), planned | {preferred}) as first:
+        yield dataclasses.replace(options, registry_port=first, preferred_registry_port=preferred)
 
 
 def _serve(options: Options, base: pathlib.Path, nodes: list[plan.Node]) -> int:

@@ -128,18 +128,18 @@ def rotate_logs(nodes: Sequence[plan.Node]) -> None:
 def taken_ports(nodes: Sequence[plan.Node]) -> list[str]:
     """An error message for each port that cannot be bound."""
     hosts = dict.fromkeys(node.host for node in nodes)
-    if wrong := [f"--host {host}: {why}" for host in hosts if (why := _find_bind_error(host, 0))]:
+    if wrong := [f"--host {host}: {why}" for host in hosts if (why := find_bind_error(host, 0))]:
         return wrong
     return [
         f"port {port} of node {node.node_id} cannot be bound: {why}; change it with --{option}, "
         "or move all with --port-offset"
         for node in nodes
         for option, port in node.ports.items()
-        if (why := _find_bind_error(plan.HOST if option == "rpc-port" else node.host, port))
+        if (why := find_bind_error(plan.HOST if option == "rpc-port" else node.host, port))
     ]
 
 
-def _find_bind_error(host: str, port: int) -> str:
+def find_bind_error(host: str, port: int) -> str:
     """Return why this process cannot listen on the port (0 for any), or "" if it can."""
     try:
         family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]

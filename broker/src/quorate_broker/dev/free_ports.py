@@ -12,7 +12,7 @@ import itertools
 import os
 import random
 import socket
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 from quorate_broker.dev import plan
 
@@ -26,22 +26,12 @@ _single_ports = itertools.cycle(random.SystemRandom().sample(_SINGLE_PORTS, len(
 
 
 @contextlib.contextmanager
-def reserved_options(nodes: int, flanking: int = 0) -> Iterator[plan.Options]:
+def reserved_options(
+    nodes: int, flanking: int = 0, with_registry: bool = False
+) -> Iterator[plan.Options]:
     """Yield options for `quorate-broker dev`. Their ports stay reserved during the `with` block."""
     width = nodes + flanking
-    count = PORTS_PER_NODE * width
-    source = random.Random(os.urandom(8))
-    with contextlib.ExitStack() as reserved:
-        for _ in range(TRIES):
-            base = source.randrange(FIRST_PORT, LAST_PORT - count)
-            if all(_reserve(port, reserved) for port in range(base, base + count)):
-                break
-            reserved.close()
-        else:
-            raise OSError(
-                f"no {count} free ports in a row were found between {FIRST_PORT} and {LAST_PORT}: "
-                "stop programs that listen on these ports"
-            )
+    with reserved_range((PORTS_PER_NODE + with_registry) * width) as base:
         yield plan.Options(
             nodes=nodes,
             flanking=flanking,
@@ -49,7 +39,29 @@ def reserved_options(nodes: int, flanking: int = 0) -> Iterator[plan.Options]:
             admin_port=base + width,
             proxy_port=base + 2 * width,
             rpc_port=base + 3 * width,
+            registry_port=base + 4 * width if with_registry else 0,
         )
+
+
+@contextlib.contextmanager
+def reserved_range(count: int, avoided: Container[int] = ()) -> Iterator[int]:
+    """Reserve consecutive ports during the `with` block, and yield the first one."""
+    source = random.Random(os.urandom(8))
+    with contextlib.ExitStack() as reserved:
+        for _ in range(TRIES):
+            base = source.randrange(FIRST_PORT, LAST_PORT - count)
+            if all(
+                port not in avoided and _reserve(port, reserved)
+                for port in range(base, base + count)
+            ):
+                break
+            reserved.close()
+        else:
+            raise OSError(
+                f"no {count} free ports in a row were found between {FIRST_PORT} and {LAST_PORT}: "
+                "stop programs that listen on these ports"
+            )
+        yield base
 
 
 def free_port() -> int:

@@ -40,6 +40,8 @@ FIXED = {
     "admin.port": "--admin-port",
     "proxy.host": "--host",
     "proxy.port": "--proxy-port",
+    "registry.host": "--host",
+    "registry.port": "--registry-port",
     "bootstrap.servers": "--port",
     "admin.urls": "--admin-port",
 }
@@ -55,6 +57,11 @@ class Options:
     admin_port: int = 9644
     proxy_port: int = 8082
     rpc_port: int = 33145
+    registry_port: int = 0
+    """The first of the schema registry's ports. If 0, the nodes have no registry."""
+    preferred_registry_port: int = 0
+    """If not 0, node 1 uses this port instead. Only one node can use the usual port 8081, because
+    the next ports belong to the HTTP Proxy."""
     host: str = HOST
     """Bind address of the listeners for clients; the RPC listeners always use 127.0.0.1."""
     advertise: str = ""
@@ -126,6 +133,12 @@ def advertised(options: Options, index: int) -> config.Address:
         first = config.parse_address(options.advertise)
         return config.Address(first.host, first.port + index)
     return config.Address(options.advertise or options.host, options.port + index)
+
+
+def registry_port(options: Options, index: int) -> int:
+    """The port of a node's schema registry. The flanking nodes follow the brokers."""
+    is_preferred = index == 0 and options.preferred_registry_port
+    return options.preferred_registry_port if is_preferred else options.registry_port + index
 
 
 def check_hosts(options: Options) -> list[str]:
@@ -221,6 +234,8 @@ def _broker(options: Options, base: pathlib.Path, index: int) -> Node:
         "proxy-port": options.proxy_port + index,
         "rpc-port": options.rpc_port + index,
     }
+    if options.registry_port:
+        ports["registry-port"] = registry_port(options, index)
     text = _toml(
         {
             "node.role": "broker",
@@ -251,6 +266,8 @@ def _flanking(options: Options, base: pathlib.Path, index: int) -> Node:
         "admin-port": options.admin_port + options.nodes + index,
         "proxy-port": options.proxy_port + options.nodes + index,
     }
+    if options.registry_port:
+        ports["registry-port"] = registry_port(options, options.nodes + index)
     reached_at = LOOPBACKS.get(options.host, options.host)
     brokers = [config.Address(reached_at, options.port + other) for other in range(options.nodes)]
     urls = [
@@ -267,18 +284,26 @@ def _flanking(options: Options, base: pathlib.Path, index: int) -> Node:
             **_http(options, ports),
         }
     )
+    if options.registry_port:
+        others = (
+            config.Address(reached_at, registry_port(options, i)) for i in range(options.nodes)
+        )
+        text += _toml({"registry.urls": [f"http://{address}" for address in others]})
     if options.processors:
         text += _toml({"processor.status.dir": str(directory / STATUS_FOLDER)})
     return Node(node_id=node_id, directory=directory, text=text, ports=ports, host=options.host)
 
 
 def _http(options: Options, ports: dict[str, int]) -> dict[str, object]:
-    return {
+    values: dict[str, object] = {
         "admin.host": options.host,
         "admin.port": ports["admin-port"],
         "proxy.host": options.host,
         "proxy.port": ports["proxy-port"],
     }
+    if port := ports.get("registry-port"):
+        values |= {"registry.enable": True, "registry.host": options.host, "registry.port": port}
+    return values
 
 
 def _toml(values: dict[str, object]) -> str:

@@ -175,6 +175,7 @@ class Supervisor:
             f"ready bootstrap={plan.bootstrap(options)}"
             f" admin=http://{config.Address(host, options.admin_port)}"
             f" proxy=http://{config.Address(host, options.proxy_port)}"
+            f" registry=http://{config.Address(host, plan.registry_port(options, 0))}"
             f" data={self._base} seconds={seconds:.1f}\n"
         )
         write(sys.stdout, line)

@@ -51,10 +51,12 @@ from quorate_broker.node.replicas.replica_manager import (
 )
 from quorate_broker.node.replicas.replica_reconciler import ReplicaReconciler
 from quorate_broker.node.resources import BrokerResources
+from quorate_broker.node.schema_registry.loader import SchemaTopic
 from quorate_broker.node.security.users import Users
 from quorate_broker.node.settings.config_publisher import ConfigPublisher
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.messages import Peer
+from quorate_broker.registry.entry import Loader
 
 if TYPE_CHECKING:
     from quorate_broker.node.tiering.service import TieredStorage
@@ -90,6 +92,7 @@ class Broker:
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
         resources.view.attach_backups(broker.backups.load)
+        resources.view.registry = broker.registry
         return broker
 
     def __init__(
@@ -131,6 +134,10 @@ class Broker:
         self.context = NodeContext(parts, resources.authorizer)
         self.users = Users(self.context, source)
         self.backups = BackupLoader(parts, self.context.transactions, environment.open_store)
+        self.schema_topic = SchemaTopic(parts, resources.authorizer)
+        self.registry = Loader(
+            lambda: parts.settings, self.schema_topic.make_service, environment.make_schema_engine
+        )
         self.replica_reconciler = ReplicaReconciler(parts, self.context, datadir, disks)
         self._dns = DnsReadiness(controller, peers, clock, environment.resolves)
         self._membership_reconciler = MembershipReconciler(

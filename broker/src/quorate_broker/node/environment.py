@@ -25,11 +25,13 @@ from quorate_broker.net.peers.peers import Handler, Peers
 from quorate_broker.net.rate_limited_log import RateLimitedLog
 from quorate_broker.node.workers import ThreadWorkers, Workers
 from quorate_broker.raft.messages import Peer
+from quorate_broker.registry.entry import make_worker
 
 if TYPE_CHECKING:
     from quorate_native import DataPath
 
     from quorate_broker.object_store.store import ObjectStore
+    from quorate_broker.schemas.engine import SchemaEngine
 
 MIN_RESERVE_BYTES = 1 << 20
 MAX_JOURNAL_FILE_BYTES = 32 << 20
@@ -85,6 +87,7 @@ class Environment:
     native: NativeEnvironment | None = None
     """None if the broker runs without the native data path."""
     open_store: OpenStore = open_configured_store
+    make_schema_engine: Callable[[], SchemaEngine] = make_worker
 
 
 def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | None:

@@ -1,4 +1,4 @@
-"""Opens the Kafka API listeners and the HTTP Proxy, as the last step of a broker's startup.
+"""Opens the Kafka API listeners, the HTTP Proxy and the schema registry at the end of startup.
 
 Read next: `net.clients.server`, `proxy.app`.
 """
@@ -63,7 +63,27 @@ async def open_all(
     )
 
     await _open_proxy(stack, tasks, broker, security, requests)
+    if settings.registry_enable:
+        await _open_registry(stack, broker, security)
     return opened
+
+
+async def _open_registry(
+    stack: contextlib.AsyncExitStack, broker: Broker, security: SecurityState
+) -> None:
+    parts, settings = broker.parts, broker.parts.settings
+    sign_in = make_sign_in(
+        parts.dynamic_config,
+        parts.clock,
+        settings.registry_authentication_required,
+        lambda: broker.context.authenticator,
+    )
+    https = make_https("Schema registry", settings.registry_tls, parts.clock)
+    security.add_https("schema_registry", https)
+    app = broker.registry.build_app(sign_in)
+    await stack.enter_async_context(
+        http.serving(app, settings.registry_host, settings.registry_port, https)
+    )
 
 
 async def _open_proxy(
@@ -90,6 +110,7 @@ async def _open_proxy(
         ],
         client_of=access.client_of,
     )
+    proxy.state.registry = broker.registry
     reading = Loader(lambda: _load_backend(broker), tasks)
     reading.add_to(proxy, lambda: parts.settings)
     stack.callback(reading.close)

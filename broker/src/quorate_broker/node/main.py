@@ -283,6 +283,7 @@ class Node:
             member = await self._open_broker(self._founders(genesis))
             parts = member.parts
             self._start_data_path(member, stack)
+            stack.push_async_callback(member.registry.close)
             for name, work in member.background_tasks().items():
                 keeper = tasks.create_task(work, name=name)
                 stack.callback(keeper.cancel)
@@ -457,6 +458,7 @@ class Node:
     async def _open_broker(self, founders: tuple[Member, ...] | None) -> Broker:
         member = await Broker.open(self._collect_resources(), founders)
         self._requests.backups = member.backups
+        self._requests.schema_topic = member.schema_topic
         self._requests.attach(member.parts, member.context, member.flanking_nodes, member.transfers)
         self.broker = member
         member.parts.controller.follow()

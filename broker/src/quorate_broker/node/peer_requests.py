@@ -17,7 +17,7 @@ from quorate_broker.dashboard import entry as dashboard
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
-from quorate_broker.node import backups
+from quorate_broker.node import backups, schema_registry
 from quorate_broker.node.backups.loader import BackupLoader
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, unread_records
@@ -38,6 +38,7 @@ from quorate_broker.node.membership import (
 from quorate_broker.node.metadata import controller, metadata_propagation, metadata_quorum
 from quorate_broker.node.replicas import leadership_transfer, quorum_recovery, replica_removal
 from quorate_broker.node.replicas.replica_manager import group_name
+from quorate_broker.node.schema_registry.loader import SchemaTopic
 from quorate_broker.proxy.consumers import entry as consumers
 from quorate_broker.security.principal import Client, Operation, Principal, ResourceType
 from quorate_broker.wire.schema import Buffer
@@ -79,6 +80,7 @@ SERVED = frozenset(
         group_explanation.METHOD,
         dashboard.PEER_METHOD,
         consumers.PEER_METHOD,
+        schema_registry.METHOD,
         *SERVED_WITH_CONTEXT,
     }
 )
@@ -133,6 +135,7 @@ class PeerRequests:
         """`listeners` replaces this function when it opens the HTTP Proxy."""
         self._formation = forming
         self.backups: BackupLoader | None = None
+        self.schema_topic: SchemaTopic | None = None
         self.serve_restore: Callable[[], bytes] = _refuse_restore
         self._parts: BrokerComponents | None = None
         self._context: BrokerContext | None = None
@@ -185,6 +188,8 @@ class PeerRequests:
         assert self._parts is not None
         if method == metadata_propagation.METHOD:
             return await self._parts.controller.applied_offset.serve(body)
+        if method == schema_registry.METHOD and self.schema_topic is not None:
+            return await self.schema_topic.leader.serve(body)
         if method == unread_records.METHOD:
             return await unread_records.serve(self._parts, body)
         if method == group_explanation.METHOD:

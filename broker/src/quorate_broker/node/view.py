@@ -63,6 +63,7 @@ from quorate_broker.node.security.security_status import SecurityState
 from quorate_broker.node.security.users import Users
 from quorate_broker.partition.partition import Traffic
 from quorate_broker.partition.replica_state import NO_LEADER
+from quorate_broker.registry.entry import Loader
 
 SCAN_US_PER_PARTITION = 5
 APPLY_TIMEOUT_S = 5.0
@@ -99,6 +100,7 @@ class NodeView:
         self.serving = False
         self.servers: list[Server] = []
         self.restore = no_restore()
+        self.registry: Loader | None = None
         self._load_backups: Callable[[], Backups] | None = None
 
     def attach(
@@ -197,6 +199,9 @@ class NodeView:
             data_path=None if parts is None else _report_data_path(parts.replica_manager),
             transactions=None if self._context is None else self._context.transactions.report(),
             groups=self._group_counters(),
+            registry=self.registry.statistics
+            if self.registry and self.registry.is_enabled
+            else None,
             clients=() if self._context is None else self._context.client_metrics.report(now_ms),
         )
 

@@ -22,12 +22,18 @@ class ClientTls:
 
     def __init__(self, settings: config.Settings) -> None:
         files = settings.client_tls
-        self._admin = self._kafka = None
+        self._admin = self._kafka = self._registry = None
+        anonymous = dataclasses.replace(files, keystore="", key="")
+        urls = settings.broker_registry_urls if settings.registry_enable else ()
+        if any(url.lower().startswith("https:") for url in urls):
+            self._registry = FileReloader(
+                "Client of the schema registry", anonymous, client_context
+            )
         if any(url.lower().startswith("https:") for url in settings.admin_urls):
             self._admin = FileReloader("Client of the Admin API", files, client_context)
         if settings.client_security_protocol.endswith("SSL"):
             if not settings.client_uses_sasl:
-                files = dataclasses.replace(files, keystore="", key="")
+                files = anonymous
             self._kafka = FileReloader("Client of the Kafka API", files, client_context)
 
     @property
@@ -41,7 +47,12 @@ class ClientTls:
         certificate files change."""
         return self._kafka.current if self._kafka else None
 
+    @property
+    def registry(self) -> ssl.SSLContext | None:
+        """The TLS context for the schema registry, which never has the node's certificate."""
+        return self._registry.current if self._registry else None
+
     def reload_if_changed(self) -> None:
         """Read the files again if they have changed."""
-        for each in filter(None, (self._admin, self._kafka)):
+        for each in filter(None, (self._admin, self._kafka, self._registry)):
             each.reload_if_changed()

@@ -22,6 +22,7 @@ from quorate_broker.security.acls import (
     AclFilter,
     PatternType,
     Permission,
+    covering_names,
 )
 from quorate_broker.security.principal import Client, Operation, ResourceType
 
@@ -132,7 +133,11 @@ class AclIndex:
     def _find(
         self, subjects: tuple[Subject, ...], resource: ResourceType, name: str
     ) -> Operations | None:
-        known = [self._subjects[one] for one in self._matching_patterns(resource, name)]
+        known = [
+            self._subjects[one]
+            for covering in covering_names(resource, name)
+            for one in self._matching_patterns(resource, covering)
+        ]
         if not known:
             return None
         found = Operations()

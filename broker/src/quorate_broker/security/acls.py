@@ -10,6 +10,10 @@ address or `*`, never a host name.
     LITERAL    *        all resources of the type
     PREFIXED   orders   all resources whose name begins with "orders"
 
+Kafka's tools know no resource type for the schema registry's subjects. The subject `orders-value`
+is therefore the TOPIC resource `/subjects/orders-value`, a name that no topic can have. The ACLs of
+the topic `orders` also apply to the subjects `orders-key` and `orders-value`.
+
 Source: KIP-11, KIP-290. Read next: `acl_index`, which finds the ACLs of a request, then
 `authorizer`.
 """
@@ -26,6 +30,7 @@ WILDCARD = "*"
 """The wildcard, which matches every resource name or every host."""
 WILDCARD_PRINCIPAL = "User:*"
 """The wildcard principal, which matches all principals."""
+SUBJECT_PREFIX = "/subjects/"
 
 MAX_ACLS = 20_000
 """The maximum number of ACLs in a cluster. Managed Kafka services allow 10,000 or fewer."""
@@ -103,6 +108,15 @@ class AclFilter(msgspec.Struct, frozen=True):
         if self.pattern is PatternType.MATCH:
             return self.name is None or acl.covers(self.name)
         return self.name in (None, acl.name) and self.pattern in (PatternType.ANY, acl.pattern)
+
+
+def covering_names(resource: ResourceType, name: str) -> tuple[str, ...]:
+    """The names of the resources whose ACLs apply to this resource."""
+    if resource is ResourceType.TOPIC and name.startswith(SUBJECT_PREFIX):
+        topic, _, part = name.removeprefix(SUBJECT_PREFIX).rpartition("-")
+        if topic and "/" not in topic and part in ("key", "value"):
+            return name, topic
+    return (name,)
 
 
 def problem_of(acl: Acl) -> str | None:

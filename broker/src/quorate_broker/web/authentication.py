@@ -21,7 +21,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate_broker.security import oauth, plain
-from quorate_broker.security.principal import ANONYMOUS, Principal
+from quorate_broker.security.principal import ANONYMOUS, Client, Principal
 from quorate_broker.security.sasl import (
     AuthenticationFailed,
     AuthenticationUnavailable,
@@ -61,7 +61,7 @@ class SignIn:
 
 
 class Authenticate:
-    """ASGI middleware that stores the principal and identity for `admin.access.client_of`."""
+    """ASGI middleware that stores the principal and identity for `client_of`."""
 
     def __init__(self, app: ASGIApp, sign_in: SignIn, refuse: Refuse) -> None:
         self._app = app
@@ -117,6 +117,13 @@ class Authenticate:
         if accepts_tokens:
             response.headers.append("WWW-Authenticate", _challenge_token(scope))
         await response(scope, receive, send)
+
+
+def client_of(scope: Scope) -> Client:
+    """Return the client of a request, with its authenticated principal."""
+    address = scope.get("client")
+    principal = scope.get("state", {}).get("principal", ANONYMOUS)
+    return Client(principal, address[0] if address else "")
 
 
 def middleware(sign_in: SignIn | None, refuse: Refuse) -> list[Middleware]:

@@ -7,8 +7,9 @@ Such a site can send requests to a port in two ways:
 - It points its own DNS name at the port's address (DNS rebinding). `Host` then has that name.
 
 `dashboard.entry` refuses both kinds on a broker's Admin API. All other ports use `RebindingGuard`.
-On those ports, a forged request can change nothing: only the HTTP Proxy accepts writes, and its
-routes refuse other sites unless the content type requires a CORS preflight, which they never grant.
+On those ports, a forged request can change nothing: only the HTTP Proxy and the schema registry
+accept writes, and they refuse other sites unless the request requires a CORS preflight, which they
+never grant.
 """
 
 from __future__ import annotations
@@ -123,6 +124,7 @@ def _is_own_host(host: str, settings: config.Settings) -> bool:
     except ValueError:
         names = ["localhost", settings.rpc_advertised.host]
         names += [settings.admin_host, settings.proxy_host, settings.metrics_host]
+        names.append(settings.registry_host)
         names += [listener.advertised_host for listener in settings.listeners]
         names += settings.dashboard_allowed_hosts.split(",")
         return bool(host) and host in {name.strip().lower().removesuffix(".") for name in names}

@@ -76,8 +76,8 @@ class Cluster(AdminApi):
     ) -> None:
         self._reserved = ExitStack()
         weakref.finalize(self, self._reserved.close)
-        self.options = self.choose_options(nodes, flanking)
         self.settings = tuple(settings)
+        self.options = self.choose_options(nodes, flanking)
         self.switches: dict[int, dict[str, str]] = {}
         """The `broker.sabotage` environment of each node that runs under `broker.sabotaged`."""
         self.sources: dict[int, pathlib.Path] = {}
@@ -93,7 +93,9 @@ class Cluster(AdminApi):
     def choose_options(self, nodes: int, flanking: int) -> plan.Options:
         """Chooses free ports. They stay reserved while this object lives, so that tests in other
         processes do not take the ports of a stopped node. A subclass may choose specific ports."""
-        return self._reserved.enter_context(free_ports.reserved_options(nodes, flanking))
+        with_registry = "registry.enable=true" in self.settings
+        options = free_ports.reserved_options(nodes, flanking, with_registry)
+        return self._reserved.enter_context(options)
 
     def add_listener(self, name: str, **fields: str) -> str:
         """Adds a listener to each broker before the start. Returns its bootstrap addresses.
@@ -207,6 +209,10 @@ class Cluster(AdminApi):
     def bootstrap_of(self, node_id: int) -> str:
         """The bootstrap address of a single broker."""
         return f"127.0.0.1:{self.options.port + node_id - 1}"
+
+    def registry_url(self, node_id: int = 1) -> str:
+        """The URL of a node's schema registry, if the settings include `registry.enable=true`."""
+        return f"http://127.0.0.1:{self.nodes[node_id].ports['registry-port']}"
 
     def log(self, node_id: int) -> str:
         return self.nodes[node_id].log_file.read_text(errors="replace")[-4000:]

@@ -17,6 +17,7 @@ from quorate_broker.errors import KafkaError
 from quorate_broker.groups.commands import CommittedOffset, OffsetCommit, OffsetFetch
 from quorate_broker.object_store.store import StoreError
 from quorate_broker.transactions import commands as transactions
+from quorate_testkit.broker.harnesses.registry import Registry
 from quorate_testkit.broker.harnesses.single_node import consume
 from quorate_testkit.broker.harnesses.store_site import RESTORE, Site, on_site, until
 
@@ -50,6 +51,21 @@ async def test_the_extents_of_a_log_with_another_history_are_not_reused(site: Si
     assert len({key.split("/")[1] for key in site.data_keys()}) == 1
     async with site.serving(1, RESTORE):
         assert consume(await site.leader("t")) == [b"b"]
+
+
+@on_site
+async def test_schemas_and_their_highest_id_are_restored_with_any_topic(site: Site) -> None:
+    async with site.serving(3, "registry.enable=true"):
+        registry = Registry(site.cluster)
+        await site.create("t")
+        await registry.register("t-value", '"int"')
+        await registry.register("gone", '"long"')
+        await registry.purge("gone")
+        await site.back_up("first")
+    async with site.serving(1, RESTORE, "restore.topics=t", "registry.enable=true"):
+        registry = Registry(site.cluster)
+        assert await registry.get("/schemas/ids/1/schema") == "int"
+        assert await registry.register("new", '"string"') == 3
 
 
 @on_site

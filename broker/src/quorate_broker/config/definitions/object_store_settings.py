@@ -102,7 +102,10 @@ class ObjectStoreSettings(ShareGroupSettings):
         "Consider only the backups of this cluster, if several clusters share the store",
     )
     restore_topics: tuple[str, ...] = row(
-        "restore.topics", Kind.STRINGS, (), "The topics to restore. If empty, all are restored"
+        "restore.topics",
+        Kind.STRINGS,
+        (),
+        "The topics to restore, in addition to `_schemas`. If empty, all are restored",
     )
 
     @property

@@ -114,7 +114,11 @@ def _check_tls(settings: Settings) -> Iterator[str]:
         mapping_rules.parse(settings.ssl_principal_mapping_rules)
     except ValueError as error:
         yield f"ssl.principal.mapping.rules: {error}"
-    ports = {"admin.protocol": settings.admin_tls, "proxy.protocol": settings.proxy_tls}
+    ports = {
+        "admin.protocol": settings.admin_tls,
+        "proxy.protocol": settings.proxy_tls,
+        "registry.protocol": settings.registry_tls,
+    }
     for name, files in ports.items():
         if files is not None and (missing := tls_files.find_missing(files)):
             yield f"{name}: {missing}"
@@ -306,6 +310,8 @@ def _check_ports(settings: Settings) -> Iterator[Inconsistency]:
     ports.append(("rpc.port", settings.rpc_port, None))
     ports.append(("admin.port", settings.admin_port, None))
     ports.append(("proxy.port", settings.proxy_port, None))
+    if settings.registry_enable:
+        ports.append(("registry.port", settings.registry_port, None))
     if settings.metrics_port:
         ports.append(("metrics.port", settings.metrics_port, None))
     taken: dict[int, str] = {}
@@ -325,11 +331,22 @@ def _check_flanking(settings: Settings) -> Iterator[str]:
             yield f"bootstrap.servers: {error}"
     if not settings.admin_urls:
         yield "admin.urls: a flanking node needs at least one Admin API URL"
-    for url in settings.admin_urls:
-        parts = urlsplit(url)
-        if parts.scheme not in ("http", "https") or not parts.hostname:
-            yield f"admin.urls: must be http://host:port, not {_drop_user(url)!r}"
+    lists = {"admin.urls": settings.admin_urls, "registry.urls": settings.registry_urls}
+    for name, urls in lists.items():
+        for url in urls:
+            parts = urlsplit(url)
+            if parts.scheme not in ("http", "https") or not parts.hostname:
+                yield f"{name}: must be http://host:port, not {_drop_user(url)!r}"
+    if any("@" in url for url in settings.registry_urls):
+        yield "registry.urls: must not contain a user, because clients send their own credentials"
+    yield from _check_flanking_ports(settings)
+
+
+def _check_flanking_ports(settings: Settings) -> Iterator[str]:
     if settings.admin_port == settings.proxy_port:
         yield f"proxy.port: port {settings.proxy_port} is already used by admin.port"
     if settings.metrics_port in (settings.admin_port, settings.proxy_port):
         yield f"metrics.port: port {settings.metrics_port} is already used by another listener"
+    others = (settings.admin_port, settings.proxy_port, settings.metrics_port)
+    if settings.registry_enable and settings.registry_port in others:
+        yield f"registry.port: port {settings.registry_port} is already used by another listener"

@@ -61,11 +61,11 @@ prefix of the settings, the setting that enables the feature, and the end of the
 
 def find_unenforced(settings: Settings) -> Iterator[str]:
     """Yield a message for each requirement that would not be enforced on clients."""
-    for port in ("admin", "proxy"):
+    for port in ("admin", "proxy", "registry"):
         yield from _check_http_port(settings, port)
     if settings.node_role == "flanking":
         uses_tls = settings.client_security_protocol.endswith("SSL") or any(
-            url.lower().startswith("https:") for url in settings.admin_urls
+            url.lower().startswith("https:") for url in settings.admin_urls + settings.registry_urls
         )
         for name in () if uses_tls else _changed(settings, ("client.ssl.",)):
             yield (
@@ -171,7 +171,8 @@ def warn(settings: Settings) -> None:
 def _find_tls_ports(settings: Settings) -> list[TlsFiles]:
     listeners = settings.listeners if settings.node_role == "broker" else ()
     of_listeners = [listener.tls_files for listener in listeners if listener.uses_tls]
-    return [*filter(None, (settings.admin_tls, settings.proxy_tls)), *of_listeners]
+    of_http = (settings.admin_tls, settings.proxy_tls, settings.registry_tls)
+    return [*filter(None, of_http), *of_listeners]
 
 
 def _find_settings_of_other_role(settings: Settings) -> list[str]:

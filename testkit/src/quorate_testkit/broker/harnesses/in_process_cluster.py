@@ -22,6 +22,7 @@ from quorate_broker.node.main import Node
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft import encoding
 from quorate_broker.raft.messages import Message, Peer
+from quorate_broker.schemas.engine import InProcessEngine
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import InlineWorkers
@@ -185,6 +186,7 @@ class InProcessCluster:
             peers=lambda me, handler: End(self.network, me, handler),
             listens=False,
             open_store=self._open_store,
+            make_schema_engine=InProcessEngine,
         )
         return Node(config.load(None, {}, own), world, self.stop)
 

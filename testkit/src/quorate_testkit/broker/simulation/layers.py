@@ -14,6 +14,7 @@ from quorate_testkit.broker.simulation import batch
 from quorate_testkit.broker.simulation.backups import interference
 from quorate_testkit.broker.simulation.backups.run import BackupSimulation
 from quorate_testkit.broker.simulation.batch import Layer, Outcome, attempt
+from quorate_testkit.broker.simulation.registry.run import RegistrySimulation
 from quorate_testkit.broker.simulation.report import LineWriter
 from quorate_testkit.broker.simulation.whole import faults, options
 from quorate_testkit.broker.simulation.whole.run import WholeSimulation
@@ -87,6 +88,11 @@ def run_backups(seed: int, write_line: LineWriter | None = None) -> Outcome:
     return _run_without_collector(seed, lambda: BackupSimulation(seed, write_line))
 
 
+def run_registry(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of whole brokers that serve the schema registry."""
+    return _run_without_collector(seed, lambda: RegistrySimulation(seed, write_line))
+
+
 def _run_without_collector(seed: int, make: Callable[[], WholeSimulation]) -> Outcome:
     gc.disable()  # a collection at a random moment would make runs differ
     gc.freeze()  # the final collection then visits only this run's objects, unused by then
@@ -127,6 +133,13 @@ BACKUPS = Layer(
         ),
     },
 )
+REGISTRY = Layer(
+    run_registry,
+    {
+        20: ("schema registered", "subject purged", "highest id compacted", "no registry answer"),
+        200: faults.KINDS,
+    },
+)
 LAYERS = {
     "core": batch.CORE,
     "caching": batch.CACHING,
@@ -135,4 +148,5 @@ LAYERS = {
     "whole": WHOLE,
     "transactions": TRANSACTIONS,
     "backups": BACKUPS,
+    "registry": REGISTRY,
 }

@@ -30,6 +30,7 @@ from quorate_broker.node.main import Node
 from quorate_broker.node.workers import WorkQueue
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.messages import Message, Peer
+from quorate_broker.schemas.engine import InProcessEngine
 from quorate_testkit.broker.fakes.simdisk import PowerCutError, SimDisk
 from quorate_testkit.broker.simulation.checkers import ViolationError, must
 from quorate_testkit.broker.simulation.clock import HostClock
@@ -193,6 +194,7 @@ class Machine:
             native=native_path.make_environment(cluster, self) if self.is_native else None,
             ballast_bytes=BALLAST_BYTES,
             open_store=cluster.open_store,
+            make_schema_engine=InProcessEngine,
             least_reserve_bytes=(
                 RESERVE_BYTES if cluster.options.short_disk else MIN_RESERVE_BYTES
             ),

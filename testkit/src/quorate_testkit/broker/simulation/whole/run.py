@@ -483,7 +483,9 @@ def _was_compacted(partition: Partition) -> bool:
     log = partition.replica.log
     if log.clean_to:
         return True
-    may_be = partition.name.startswith((f"{COMPACTED}-", "__consumer_offsets", "__transaction"))
+    may_be = partition.name.startswith(
+        (f"{COMPACTED}-", "__consumer_offsets", "__transaction", "_schemas")
+    )
     headers = (header for _, header, _ in log.walk(log.first_index, STEP))
     return may_be and any(header.count <= header.last_offset_delta for header in headers)
 

@@ -1,0 +1,84 @@
+"""Lists subjects, versions and schemas. A list omits the subjects that the client may not read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from quorate_broker.registry import errors, names
+from quorate_broker.registry.errors import RegistryError
+from quorate_broker.registry.operations.request import Request
+from quorate_broker.schemas.model import SchemaType
+
+MAX_LISTED_BYTES = 32 << 20
+
+
+async def root(request: Request) -> object:
+    return {}
+
+
+async def types(request: Request) -> object:
+    return list(SchemaType.__members__)
+
+
+async def contexts(request: Request) -> object:
+    found = {names.DEFAULT_CONTEXT, *map(names.context_of, _subjects(request, names.ALL_CONTEXTS))}
+    return request.page(sorted(found))
+
+
+async def subjects(request: Request) -> object:
+    is_listed, by_subject = _filter_of(request), request.state.by_subject
+    found = _subjects(request, names.ALL_CONTEXTS)
+    return request.page(
+        [name for name in found if is_listed(all(one.is_deleted for one in by_subject[name]))]
+    )
+
+
+async def versions(request: Request) -> object:
+    subject, is_listed = request.subject(), _filter_of(request)
+    found = request.state.versions(subject, with_deleted=is_listed(True))
+    if not found:
+        raise errors.no_subject(subject)
+    sign = -1 if request.flag("deletedAsNegative") else 1
+    listed = (one for one in found if is_listed(one.is_deleted))
+    return request.page([sign * one.number if one.is_deleted else one.number for one in listed])
+
+
+async def schemas(request: Request) -> object:
+    with_deleted, first = request.flag("deleted"), -1 if request.flag("latestOnly") else 0
+    found = [
+        one
+        for subject in _subjects(request, "")
+        for one in request.state.versions(subject, with_deleted)[first:]
+    ]
+    encoded, size = [], 0
+    for one in request.page(found):
+        more = {"deleted": one.is_deleted} if with_deleted else {}
+        encoded.append(msgspec.json.encode(one.describe() | more))
+        size += len(encoded[-1])
+        if size > MAX_LISTED_BYTES:
+            problem = f"The list has more than {MAX_LISTED_BYTES} bytes"
+            raise RegistryError(422, f"{problem}: read it in pages, with offset and limit")
+    return b"[%b]" % b",".join(encoded)
+
+
+async def referrers(request: Request) -> object:
+    found = request.state.referrers[request.version(with_deleted=True).key]
+    is_listed, sees = _filter_of(request), request.permissions.sees
+    ids = {one.id for one in found if is_listed(one.is_deleted) and sees(one.subject)}
+    return request.page(sorted(ids))
+
+
+def _subjects(request: Request, default_prefix: str) -> list[str]:
+    prefix = request.text("subjectPrefix") or default_prefix
+    if "context" in request.parameters:
+        prefix = request.qualify(prefix.removeprefix(names.ALL_CONTEXTS))
+    found = (one for one in request.state.by_subject if names.has_prefix(one, prefix))
+    return sorted(filter(request.permissions.sees, found))
+
+
+def _filter_of(request: Request) -> Callable[[bool], bool]:
+    """Return a function that takes whether an item is soft-deleted, and says if it is listed."""
+    only_deleted, with_deleted = request.flag("deletedOnly"), request.flag("deleted")
+    return lambda is_deleted: is_deleted if only_deleted else with_deleted or not is_deleted

@@ -1,0 +1,179 @@
+"""The records of the topic `_schemas`, in the JSON format that other registries also use.
+
+    key type         value
+    SCHEMA           one version of a subject; a tombstone deletes it permanently
+    DELETE_SUBJECT   the version up to which a subject is soft-deleted
+    CLEAR_SUBJECT    removes soft-deleted versions; only other registries write it
+    CONFIG, MODE     of a subject, a context or the whole registry
+    NOOP             the highest id of a context; other registries skip this key type
+
+Compaction compares the bytes of keys, so the order of a key's fields is fixed. Read next: `state`.
+"""
+
+from __future__ import annotations
+
+import enum
+import hashlib
+import uuid
+from typing import Annotated, NamedTuple
+
+import msgspec
+
+from quorate_broker.registry.contracts import Metadata, RuleSet
+
+MAX_NUMBER = (1 << 31) - 1
+LATEST = -1
+Number = Annotated[int, msgspec.Meta(ge=LATEST, le=MAX_NUMBER)]
+HIGHEST_ID = "__quorate_highest_id"
+"""The subject of the NOOP record that keeps the highest id after its schema is deleted."""
+
+
+class KeyType(enum.StrEnum):
+    SCHEMA = "SCHEMA"
+    DELETE_SUBJECT = "DELETE_SUBJECT"
+    CLEAR_SUBJECT = "CLEAR_SUBJECT"
+    CONFIG = "CONFIG"
+    MODE = "MODE"
+    NOOP = "NOOP"
+
+
+class Key(msgspec.Struct, frozen=True, gc=False):
+    keytype: str
+    subject: str | None = None
+    version: int | None = None
+
+    def encode(self) -> bytes:
+        is_schema = self.keytype == KeyType.SCHEMA
+        rest = {"version": self.version, "magic": 1} if is_schema else {"magic": 0}
+        return msgspec.json.encode({"keytype": self.keytype, "subject": self.subject, **rest})
+
+
+class Entry(NamedTuple):
+    """A record to write. The value is encoded as JSON, and None is a tombstone."""
+
+    key: Key
+    value: object = None
+
+
+class Reference(msgspec.Struct, frozen=True, order=True, gc=False):
+    name: str
+    subject: str
+    version: Number
+
+
+class Content(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
+    """Everything that an id stands for."""
+
+    schema: str
+    schema_type: str | None = None
+    references: tuple[Reference, ...] | None = None
+    metadata: Metadata | None = None
+    rule_set: RuleSet | None = None
+
+    @property
+    def type(self) -> str:
+        return self.schema_type or "AVRO"
+
+    def without_defaults(self) -> Content:
+        """Return the one form in which equal contents compare as equal."""
+        schema_type = None if self.type == "AVRO" else self.type
+        references = self.references or None
+        return Content(self.schema, schema_type, references, self.metadata, self.rule_set)
+
+    def compute_guid(self) -> str:
+        digest = hashlib.md5(self.schema.encode(), usedforsecurity=False)
+        for one in self.references or ():
+            digest.update((one.name + one.subject).encode() + one.version.to_bytes(4, signed=True))
+        if self.metadata is not None:
+            digest.update("".join(self.metadata.texts()).encode())
+        if self.rule_set is not None:
+            digest.update(msgspec.json.encode(self.rule_set, order="sorted"))
+        return str(uuid.UUID(bytes=digest.digest()))
+
+
+class SchemaValue(Content, frozen=True, kw_only=True):
+    id: Number
+    guid: str | None = None
+    deleted: bool = False
+
+
+class Version(msgspec.Struct, frozen=True, gc=False):
+    """One version of a subject."""
+
+    subject: str
+    number: int
+    id: int
+    guid: str
+    content: Content
+    is_deleted: bool = False
+    unknown: dict[str, msgspec.Raw] | None = None
+    """The fields that another registry has added. They are kept when the record is rewritten."""
+
+    @classmethod
+    def decode(cls, key: Key, value: bytes) -> Version:
+        """Raises ValueError."""
+        if not key.subject or not 0 < (key.version or 0) <= MAX_NUMBER:
+            raise ValueError("the key lacks a subject or a valid version")
+        found, fields = _SCHEMA_VALUE.decode(value), _FIELDS.decode(value)
+        content = found.without_defaults()
+        guid = found.guid or content.compute_guid()
+        unknown = {name: raw.copy() for name, raw in fields.items() if name not in _KNOWN} or None
+        return cls(key.subject, key.version or 0, found.id, guid, content, found.deleted, unknown)
+
+    @property
+    def key(self) -> Key:
+        return Key(KeyType.SCHEMA, self.subject, self.number)
+
+    def describe(self) -> dict[str, object]:
+        """Return the fields that the record shares with the responses of the API."""
+        place = {"subject": self.subject, "version": self.number, "id": self.id, "guid": self.guid}
+        return {**place, **msgspec.to_builtins(self.content)}
+
+    def to_entry(self, is_deleted: bool = False) -> Entry:
+        return Entry(self.key, {**self.describe(), **(self.unknown or {}), "deleted": is_deleted})
+
+
+class Config(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
+    """A configuration. A field that is None is inherited."""
+
+    compatibility_level: str | None = None
+    alias: str | None = None
+    normalize: bool | None = None
+    validate_fields: bool | None = None
+    validate_rules: bool | None = None
+    compatibility_group: str | None = None
+    default_metadata: Metadata | None = None
+    override_metadata: Metadata | None = None
+    default_rule_set: RuleSet | None = None
+    override_rule_set: RuleSet | None = None
+
+    def updated(self, other: Config) -> Config:
+        fields = ((name, getattr(other, name)) for name in Config.__struct_fields__)
+        given = {name: value for name, value in fields if value is not None}
+        return msgspec.structs.replace(self, **given)
+
+
+class Mode(enum.StrEnum):
+    READWRITE = "READWRITE"
+    READONLY = "READONLY"
+    READONLY_OVERRIDE = "READONLY_OVERRIDE"
+    IMPORT = "IMPORT"
+
+
+class ModeValue(msgspec.Struct, frozen=True, omit_defaults=True):
+    mode: Mode
+    subject: str | None = None
+
+
+class DeleteSubjectValue(msgspec.Struct, frozen=True):
+    subject: str
+    version: int
+
+
+class HighestIdValue(msgspec.Struct, frozen=True):
+    id: Number
+
+
+_SCHEMA_VALUE = msgspec.json.Decoder(SchemaValue)
+_FIELDS = msgspec.json.Decoder(dict[str, msgspec.Raw])
+_KNOWN = {"subject", "version", *(one.encode_name for one in msgspec.structs.fields(SchemaValue))}

@@ -1,0 +1,1 @@
+"""Simulates the schema registry on whole brokers. Read next: `run`."""

@@ -1,0 +1,67 @@
+"""The schema registry stays consistent under faults, and each of its rules is needed."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+import pytest
+
+from quorate_testkit.broker.simulation.batch import Batch, run_twice
+from quorate_testkit.broker.simulation.layers import REGISTRY
+from quorate_testkit.broker.simulation.registry import mutations
+
+MANY, AT_A_TIME = 500, 250
+MOST_SEEDS = 100
+TWICE, MISSED, DELETED = "was given twice", "misses a write", "the deleted id"
+
+
+class Mutation(NamedTuple):
+    apply: Callable[[pytest.MonkeyPatch], None]
+    words: str
+    seed: int
+    """A seed that detects it. After a change of the code, later seeds are tried."""
+
+
+FREQUENT = [
+    Mutation(mutations.appends_ignore_the_position, TWICE, 0),
+    Mutation(mutations.the_highest_id_is_not_stored, TWICE, 0),
+    Mutation(mutations.compaction_is_not_noticed, DELETED, 0),
+    Mutation(mutations.deletions_do_not_wait_for_leases, DELETED, 0),
+    Mutation(mutations.leases_cover_unknown_ids, MISSED, 0),
+]
+RARE = [
+    Mutation(mutations.leadership_is_not_confirmed, MISSED, 0),
+    Mutation(mutations.repeated_appends_are_not_recognized, "ran twice", 0),
+]
+
+
+def test_a_seed_with_the_registry_is_consistent_and_replays_exactly() -> None:
+    outcome = run_twice(REGISTRY, 0)
+    assert outcome.error == ""
+    assert outcome.seen["highest id compacted"] > 0
+
+
+@pytest.mark.full
+@pytest.mark.timeout(7_200)
+@pytest.mark.parametrize("first", range(0, MANY, AT_A_TIME))
+def test_many_seeds_give_no_id_twice_and_show_every_write(first: int) -> None:
+    batch = Batch()
+    for seed in range(first, first + AT_A_TIME):
+        batch.add(REGISTRY.run(seed, None))
+    found = [f"seed {each.seed}: {each.error}\n{each.options}" for each in batch.failures]
+    assert not found, "\n".join(found)
+    assert batch.unseen(REGISTRY) == []
+
+
+@pytest.mark.timeout(1_800)
+@pytest.mark.parametrize(
+    "mutation",
+    [*FREQUENT, *(pytest.param(one, marks=pytest.mark.full) for one in RARE)],
+    ids=lambda one: one.apply.__name__,
+)
+def test_a_registry_without_one_of_its_rules_is_caught(
+    mutation: Mutation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mutation.apply(monkeypatch)
+    seeds = range(mutation.seed, mutation.seed + MOST_SEEDS)
+    errors = (REGISTRY.run(seed, None).error.strip().rpartition("\n")[2] for seed in seeds)
+    assert any(mutation.words in error for error in errors)
