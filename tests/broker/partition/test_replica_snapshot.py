@@ -335,7 +335,7 @@ class TieredGroup(Group):
                 leader.replace_remote(RemoteLog(leader.log.planned_start), self.now_ms)
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", [*range(10), 25, 66])  # the last two replay a disabling
 def test_replicas_agree_on_the_remote_log_after_crashes_and_snapshots(seed: int) -> None:
     group, dice = TieredGroup(), random.Random(seed)
     for _ in range(6):

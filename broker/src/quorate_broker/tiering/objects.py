@@ -95,7 +95,7 @@ def pack(
 def _divide(chunks: Sequence[Buffer]) -> Iterator[tuple[Block, int]]:
     """Yields each block with the offset at which it ends. No block spans two chunks."""
     position = 0
-    for chunk in map(memoryview, chunks):
+    for chunk in (memoryview(one) for one in chunks):
         begin, newest_ms = 0, -1
         for at, header in batch.headers(chunk):
             end = at + header.size
@@ -132,7 +132,8 @@ def decode_index(span: Span, data: Buffer) -> ObjectIndex:
 
 def decode_list(span: Span, data: Buffer) -> tuple[Span, ...]:
     """Parses a list object. The result ends where `span` ends. Raises DamagedObjectError."""
-    return spans_before(_decode(span, data, _lists), span.next_offset)
+    listed = _decode(span, data, _lists)
+    return spans_before(listed, span.next_offset)
 
 
 def _decode(span: Span, data: Buffer, decoder: msgspec.msgpack.Decoder[_T]) -> _T:

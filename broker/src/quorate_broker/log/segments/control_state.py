@@ -65,8 +65,9 @@ class ControlState:
         """
         found = self.remote
         for entry_index, remote in self.remotes:
-            if entry_index <= index and remote.next_offset >= local_start:
-                found = remote.starting_at(found.earliest_offset(local_start))
+            trimmed = remote.starting_at(found.earliest_offset(local_start))
+            if entry_index <= index and trimmed.next_offset >= local_start:
+                found = trimmed
         return found
 
     def commit_remote(self, index: int, local_start: int) -> None:

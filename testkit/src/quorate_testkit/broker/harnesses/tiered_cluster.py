@@ -141,7 +141,7 @@ class TieredCluster(InProcessCluster):
         one = partition or self.led
         state = one.state
         assert (state.start_offset, state.high_watermark) == (start, end)
-        offset, local = max(start, state.remote.next_offset), []
+        offset, local = max(start, state.remote.next_offset), list[bytes]()
         while offset < end:
             local += map(bytes, one.scan(offset, 1 << 20, end))
             offset = batch.parse_header(local[-1]).next_offset
