@@ -11,9 +11,7 @@ Both ends of the root are data objects, so uploads and retention rarely need a l
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from operator import attrgetter
 from random import Random
 
 from msgspec import structs
@@ -66,15 +64,6 @@ async def unfold(remote: RemoteLog, load: Load) -> RemoteLog:
         kept = (span for span in listed if span.next_offset > remote.start_offset)
         remote = structs.replace(remote, spans=(*kept, *remote.spans[1:]))
     return remote
-
-
-async def find(remote: RemoteLog, offset: int, load: Load) -> Span:
-    """Returns the span of the data object that holds `offset`."""
-    assert remote.start_offset <= offset < remote.next_offset, "the offset must be in the store"
-    spans = remote.spans
-    while (span := spans[bisect_right(spans, offset, key=attrgetter("next_offset"))]).height:
-        spans = await load(span)
-    return span
 
 
 async def walk(

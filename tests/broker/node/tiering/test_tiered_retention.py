@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 
 import pytest
 
@@ -212,3 +213,32 @@ async def test_segments_of_tiered_topics_fit_a_small_disk(cluster: TieredCluster
     led = await cluster.create(segment_bytes=str(1 << 30))
     await until(lambda: led.replica.log.settings.segment_bytes == 16 << 20)
     assert plain.replica.log.settings.segment_bytes == 1 << 30
+
+
+@on_tiered_cluster(3, "storage.min.free.bytes=1000000")
+async def test_disks_that_filled_up_in_an_outage_recover_without_loss(
+    cluster: TieredCluster,
+) -> None:
+    async def write_up_to(end: int) -> None:
+        while cluster.led.state.next_offset < end:
+            with contextlib.suppress(KafkaError):
+                await cluster.write(1)
+            await asyncio.sleep(0.05)
+
+    await cluster.create(local_retention_bytes="-2")
+    spaces = {node_id: cluster.broker(node_id).disk_space for node_id in cluster.nodes}
+    for node_id, space in spaces.items():
+        cluster.disks[node_id].capacity = 1 << 30
+        await space.measure()
+        used = (1 << 30) - space.free_bytes
+        cluster.disks[node_id].capacity = used + space.reserve_bytes + 300_000 + 40_000 * node_id
+    cluster.store.is_down = True
+    writing = asyncio.create_task(write_up_to(200))
+    await asyncio.sleep(10)
+    assert 20 < cluster.led.state.high_watermark < 60
+    cluster.store.is_down = False
+    await writing
+    await until(
+        lambda: all(one.state.high_watermark == 200 for one in cluster.replicas("t").values())
+    )
+    await cluster.check(0, 200)
