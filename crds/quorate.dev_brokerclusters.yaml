@@ -1000,7 +1000,8 @@ spec:
                     it'
                   rule: '!has(self.type) || self.type != ''ephemeral'' || !has(self.volumeAttributesClass)'
               objectStore:
-                description: Object store for backups. A change restarts the brokers one at a time.
+                description: Object store for backups and tiered topics. A change restarts the brokers
+                  one at a time, and moves no objects.
                 type: object
                 properties:
                   url:

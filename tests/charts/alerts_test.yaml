@@ -336,3 +336,19 @@ tests:
               description: >-
                 The status of resources may be outdated. The operator retries automatically. To see the errors, run
                 kubectl logs -n quorate-system deploy/quorate-operator
+  - name: a short outage of the object store raises no alert, and a long one does
+    interval: 1m
+    input_series:
+      - series: quorate_tiered_failing{namespace="shop", quorate_dev_cluster="orders", pod="orders-broker-0"}
+        values: 1x3 0x3 1x10
+    alert_rule_test:
+      - {eval_time: 10m, alertname: QuorateTieredStorageFailing}
+      - eval_time: 15m
+        alertname: QuorateTieredStorageFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, quorate_dev_cluster: orders}
+            exp_annotations:
+              summary: Tiered storage of shop/orders cannot use its object store
+              description: >-
+                Disks may fill up, and consumers of old records may wait. To see the error, run
+                kubectl quorate explain orders -n shop

@@ -1,12 +1,13 @@
 """A secured cluster loses its namespace, and is restored as the guides describe.
 
 SeaweedFS runs in another namespace. It and the brokers' S3 clients use only loopback addresses, and
-a relay in each pod connects them.
+a relay in each pod connects them. The topics are tiered.
 """
 
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import pathlib
 import shlex
@@ -21,6 +22,7 @@ from quorate_testbed import binaries, images, install, kube, pages, paths, produ
 from quorate_testbed.cluster import Cluster
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import Api, BrokerCluster, Json
+from quorate_testbed.terminal import Shell
 from quorate_testkit.broker import s3_server
 
 EXAMPLES = paths.REPOSITORY / "examples"
@@ -105,7 +107,8 @@ class Site:
 
     def declare(self) -> Json:
         """Applies the topics and a user, and returns the user's password and CA."""
-        topic = {**OF_ORDERS, "partitions": 3}
+        topic = yaml.safe_load((EXAMPLES / "tiered-topic.yaml").read_text())["spec"]
+        topic["config"] |= {"local.retention.ms": 1, "segment.ms": 2_000}
         self.kubectl.apply(
             *(resource("BrokerTopic", name, topic) for name in ("input", "output")),
             resource(
@@ -121,6 +124,12 @@ class Site:
     def pipeline(self, mode: str) -> Json:
         script = kube.script("pipeline.py")
         return self.orders.client.python(script, self.orders.bootstrap, mode, timeout_s=2 * WAIT_S)
+
+    def has_remote_input(self) -> bool:
+        """Whether the first records of the input are only in the store."""
+        command = "quorate --cluster orders topics storage input -o json"
+        found = json.loads(Shell(self.kubectl, self.folder).run(command))
+        return any(one["local_start_offset"] > one["start_offset"] for one in found["partitions"])
 
     def wait_for_backups(self, count: int) -> Json:
         def stored() -> Json:
@@ -139,6 +148,7 @@ def back_up_during_the_pipeline(site: Site) -> str:
         try:
             copying = 'until [ "0$(cat /tmp/copied)" -ge 5 ]; do sleep 0.5; done'
             client.run("sh", "-c", copying, timeout_s=WAIT_S)
+            eventually(site.has_remote_input, deadline_s=WAIT_S, what="remote records")
             listed = site.follow("backups", "brokerbackup/before-upgrade")
         finally:
             client.run("touch", "/tmp/stop")

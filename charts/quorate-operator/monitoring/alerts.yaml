@@ -94,6 +94,15 @@ groups:
           description: >-
             This forecast is based on the last six hours. Increase spec.storage.size (without a restart, if the storage class
             allows it), or reduce the retention of topics.
+      - alert: QuorateTieredStorageFailing
+        expr: max by (namespace, quorate_dev_cluster) (quorate_tiered_failing) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Tiered storage of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }} cannot use its object store'
+          description: >-
+            Disks may fill up, and consumers of old records may wait. To see the error, run
+            kubectl quorate explain {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
       - alert: QuorateCertificateExpires
         expr: >-
           (min by (namespace, quorate_dev_cluster) (redpanda_tls_certificate_expires_at_timestamp_seconds) - time()) / 86400 < 7

@@ -83,6 +83,8 @@ class Member:
     """The records that this broker recently deleted to free disk space. Only the partition leader
     that deleted the records reports them.
     """
+    tiered_storage_error: str = ""
+    """Why the broker cannot use the object store for tiered topics, or empty."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -44,6 +44,7 @@ the first."""
 ON_THEIR_OWN = {
     "backups": "tests/broker/cli/test_backup.py",
     "disaster-recovery": "tests/kube/test_backups.py",
+    "tiered-storage": "tests/broker/cli/test_topic_storage.py",
     "command-line": "tests/broker/cli/test_with_brokers.py",
     "dashboard": "tests/broker/dashboard/test_in_browser.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",

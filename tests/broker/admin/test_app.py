@@ -44,6 +44,7 @@ def test_health_overview_has_all_the_fields_a_supervisor_reads() -> None:
         "under_replicated_count": 0,
         "high_disk_usage_nodes": [],
         "bytes_in_cloud_storage": None,
+        "tiered_storage_errors": [],
         "cluster_id": "c-uuid",
         "term": 5,
     }
@@ -428,6 +429,7 @@ def test_a_watch_answers_at_once_when_the_version_is_another_one() -> None:
                     "config": STANDING if i == 1 else None,
                     "behind": 0,
                     "dropped": [],
+                    "tiered_storage_error": "",
                 }
                 for i in (1, 2, 3)
             ],

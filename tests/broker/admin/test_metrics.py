@@ -15,6 +15,7 @@ from quorate_broker.admin.view import (
     GroupLag,
     Overview,
     PartitionState,
+    TieredStorageReport,
     TlsPort,
     TransactionReport,
 )
@@ -34,6 +35,7 @@ COUNTED = Counters(
     connections=1,
     requests=1,
     data_path=DataPathReport(1, 1, 1, 1, 1),
+    tiered_storage=TieredStorageReport(True, {"orders": 1}, 1, 1, 1, 1, 1, 1, 1, {"upload": 1}),
     quotas=QuotaReport(
         {"producer_byte_rate": 2.5}, (UsageReport("producer_byte_rate", "ann", "", 70.0, 20.0),)
     ),

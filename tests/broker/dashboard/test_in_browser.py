@@ -17,6 +17,7 @@ from urllib.parse import urlencode
 import confluent_kafka
 import httpx
 import pytest
+from confluent_kafka.admin import NewTopic
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from quorate_broker.dashboard.app import ACTIONS
@@ -247,6 +248,20 @@ def test_backups_are_listed_for_users_who_may_describe_the_cluster(
     expect(page.locator("main dd").first).to_contain_text("ago")
     check_accessibility(page)
     assert api(cluster, "views/backups", auth=READER).status_code == 403
+
+
+def test_a_tiered_topic_shows_what_is_local_and_remote(page: Page, shop: Shop) -> None:
+    tiered = {"remote.storage.enable": "true", "local.retention.ms": "1"}
+    sample_shop.wait(shop.admin.create_topics([NewTopic("archive", 1, config=tiered)]))
+    shop.write("archive", bytes(5_000))
+    visit(page, "topic", name="archive")
+    expect(page.locator("main th")).to_contain_text(["Local start", "Local size", "Remote size"])
+    expect(cells(page, 6)).to_have_text(["1"])
+    expect(cells(page, 5)).to_have_text(["0"])
+    expect(cells(page, 9)).to_have_text([re.compile(r"^[45][.\d]*\s[kK]")])
+    size = cells(page, 9).inner_text()
+    visit(page, "topics")
+    expect(page.get_by_role("row", name="archive")).to_contain_text(size)
 
 
 def test_transactions_are_marked_and_listed_while_open(page: Page, shop: Shop) -> None:

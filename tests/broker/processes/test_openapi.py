@@ -65,6 +65,7 @@ def existing_objects(broker: Cluster) -> dict[str, dict[str, object]]:
         "partitions": partition,
         "raft": {"group": 0},
         "security": {"user": "alice"},
+        "tiered_storage": {"topic": "orders"},
     }
 
 

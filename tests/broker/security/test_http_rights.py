@@ -180,6 +180,7 @@ OWN_NAME = {
     "restore-status",
     "schema-log",
     "share-state",
+    "tiered-usage",
     "transfer-leadership",
     "unread-records",
     "verify-transaction",

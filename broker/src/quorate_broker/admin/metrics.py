@@ -23,6 +23,7 @@ from quorate_broker.admin.view import (
     DataPathReport,
     Overview,
     PartitionState,
+    TieredStorageReport,
     TlsPort,
     TransactionReport,
 )
@@ -122,6 +123,8 @@ class _SnapshotCollector:
         yield gauge("quorate_raft_timeout_factor", doc, snapshot.counters.timeout_factor)
         if snapshot.counters.data_path is not None:
             yield from _data_path(snapshot.counters.data_path)
+        if snapshot.counters.tiered_storage is not None:
+            yield from _tiered_storage(snapshot.counters.tiered_storage)
         yield from _certificates(snapshot.tls)
         if snapshot.counters.quotas is not None:
             yield from _quotas(snapshot.counters.quotas)
@@ -357,6 +360,35 @@ def _data_path(report: DataPathReport) -> Iterator[Metric]:
     yield counter("quorate_native_produced_bytes", doc, report.produced_bytes)
     doc = "Bytes of records that the native data path has sent to consumers"
     yield counter("quorate_native_fetched_bytes", doc, report.fetched_bytes)
+
+
+def _tiered_storage(report: TieredStorageReport) -> Iterator[Metric]:
+    doc = "1 if this broker cannot upload, read or delete the objects of tiered topics"
+    yield gauge("quorate_tiered_failing", doc, int(report.is_failing))
+    doc = "Bytes of a topic in the object store, for the partitions that this broker leads"
+    sizes = GaugeMetricFamily("quorate_tiered_remote_bytes", doc, labels=("redpanda_topic",))
+    for topic, size in report.remote_bytes.items():
+        sizes.add_metric((topic,), size)
+    yield sizes
+    doc = "Bytes of closed segments that this broker still has to upload"
+    yield gauge("quorate_tiered_pending_bytes", doc, report.pending_bytes)
+    doc = "Bytes of records that tiered storage has uploaded"
+    yield counter("quorate_tiered_uploaded_bytes", doc, report.uploaded_bytes)
+    doc = "Objects that tiered storage has uploaded"
+    yield counter("quorate_tiered_uploaded_objects", doc, report.uploaded_objects)
+    doc = "Bytes that tiered storage has read from the object store"
+    yield counter("quorate_tiered_read_bytes", doc, report.read_bytes)
+    doc = "Read requests that tiered storage has sent to the object store"
+    yield counter("quorate_tiered_read_requests", doc, report.read_requests)
+    doc = "Memory that caches records and indexes from the object store, in bytes"
+    yield gauge("quorate_tiered_cached_bytes", doc, report.cached_bytes)
+    doc = "Objects that tiered storage has deleted"
+    yield counter("quorate_tiered_deleted_objects", doc, report.deleted_objects)
+    doc = "Failures of tiered storage, by operation: upload, read or delete"
+    errors = CounterMetricFamily("quorate_tiered_errors", doc, labels=("operation",))
+    for operation, count in report.errors.items():
+        errors.add_metric((operation,), count)
+    yield errors
 
 
 def _transactions(report: TransactionReport) -> Iterator[Metric]:

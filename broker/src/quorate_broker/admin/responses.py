@@ -29,6 +29,11 @@ class Readiness(TypedDict):
     status: Literal["ready", "booting"]
 
 
+class TieredStorageError(TypedDict):
+    node_id: int
+    message: str
+
+
 class HealthOverview(TypedDict):
     """The lists of partitions may be truncated, but the counts are exact."""
 
@@ -45,6 +50,7 @@ class HealthOverview(TypedDict):
     under_replicated_count: int
     high_disk_usage_nodes: list[int]
     bytes_in_cloud_storage: int | None
+    tiered_storage_errors: list[TieredStorageError]
     cluster_id: str
     term: int
 
@@ -208,6 +214,7 @@ class WatchedBroker(TypedDict):
     config: AppliedSettings | None
     behind: int
     dropped: list[DroppedRange]
+    tiered_storage_error: str
 
 
 class ClusterState(TypedDict):

@@ -75,6 +75,11 @@ def health_overview(overview: Overview) -> responses.HealthOverview:
         "under_replicated_count": len(under_replicated),
         "high_disk_usage_nodes": [m.node_id for m in overview.members if _disk_is_full(m)],
         "bytes_in_cloud_storage": None,
+        "tiered_storage_errors": [
+            {"node_id": member.node_id, "message": member.tiered_storage_error}
+            for member in overview.members
+            if member.tiered_storage_error
+        ],
         "cluster_id": overview.cluster_id,
         "term": overview.term,
     }
@@ -276,6 +281,7 @@ def watch(overview: Overview) -> responses.ClusterState:
                 "feature_level": member.feature_level,
                 "config": _config_status(member),
                 "behind": member.behind,
+                "tiered_storage_error": member.tiered_storage_error,
                 "dropped": [
                     {
                         "topic": one.topic,

@@ -116,6 +116,8 @@ class BrokerInfo:
     dropped: tuple[DroppedRange, ...] = ()
     """The records recently deleted to free disk space. The field is empty for all brokers except
     the one that responds."""
+    tiered_storage_error: str = ""
+    """Why the broker cannot use the object store for tiered topics, or empty."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -325,11 +327,30 @@ class Counters:
     requests: int | None = None
     quotas: QuotaReport | None = None
     data_path: DataPathReport | None = None
+    tiered_storage: TieredStorageReport | None = None
     transactions: TransactionReport | None = None
     groups: ConsumerGroupCounters | None = None
     registry: Statistics | None = None
     clients: Sequence[ClientReport] = ()
     """Metrics that clients have pushed."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class TieredStorageReport:
+    """Counters of tiered storage. The sizes cover the partitions that this broker leads."""
+
+    is_failing: bool
+    remote_bytes: Mapping[str, int]
+    """The size of the records in the object store, by topic."""
+    pending_bytes: int
+    uploaded_bytes: int
+    uploaded_objects: int
+    read_bytes: int
+    read_requests: int
+    cached_bytes: int
+    deleted_objects: int
+    errors: Mapping[str, int]
+    """The number of failures, by operation."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

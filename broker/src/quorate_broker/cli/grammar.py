@@ -201,6 +201,12 @@ COMMANDS = {
         _repeated("--unset", "KEY", "Setting that returns to its default."),
         Option("-p --partitions", "N", "New total number of partitions.", type=values.number(1)),
     ),
+    "topics storage": Command(
+        "quorate_broker.cli.commands.tiered_storage:show",
+        "Show which records are on disk and in the object store.",
+        "orders",
+        Option("topic", "TOPIC", "Name of the topic (default: all tiered topics).", nargs="?"),
+    ),
     "topics delete": Command(
         "quorate_broker.cli.commands.topics:delete", "Delete a topic.", "orders", _TOPIC, _YES
     ),

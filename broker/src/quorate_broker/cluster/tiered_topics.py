@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from quorate_broker.cluster import records
-from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.image import Image, Topic
 from quorate_broker.config import Settings, TopicConfig
 from quorate_broker.config.definitions.topic_config import SAME_AS_TOTAL
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -24,6 +24,10 @@ CLUSTER_SETTINGS = (
     "remote.log.storage.system.enable",
 )
 """The dynamic broker settings that the rules depend on."""
+
+
+def is_tiered(topic: Topic) -> bool:
+    return topic.config.get(ENABLE) == "true"
 
 
 def check(

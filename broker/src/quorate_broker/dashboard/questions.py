@@ -54,6 +54,9 @@ class Log(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start: int
     end: int
     size: int
+    local_start: int = 0
+    """The first offset on the leader's disk. Earlier records are only in the object store."""
+    remote_size: int = 0
 
 
 Logs = dict[str, dict[int, Log]]

@@ -53,8 +53,9 @@ class Contents:
     """The logs and groups of the whole cluster. A lag is None if a leader did not answer."""
 
     logs: Logs
-    sizes: Mapping[str, tuple[int, int]]
-    """Each topic's size in offsets and in bytes. A topic is missing if a leader did not answer."""
+    sizes: Mapping[str, tuple[int, int, int]]
+    """Each topic's size in offsets, in bytes on disk, and in bytes in the object store. A topic is
+    missing if a leader did not answer."""
     groups: Mapping[str, Group]
     lags: Mapping[str, Mapping[str, int | None]]
     """The lag by group and topic."""
@@ -177,6 +178,7 @@ class Survey:
             name: (
                 sum(log.end - log.start for log in found.values()),
                 sum(log.size for log in found.values()),
+                sum(log.remote_size for log in found.values()),
             )
             for name, found in logs.items()
             if name in image.topics and len(found) == len(image.topics[name].partitions)

@@ -195,7 +195,7 @@ class Broker:
             first_users
             | ({} if tokens is None else {"keys for tokens": tokens.run()})
             | ({"backups": self.backups.run()} if parts.settings.object_store_url else {})
-            | ({} if self.tiering is None else {"tiered storage": self.tiering.run()})
+            | ({} if self.tiering is None else self._tiering_tasks(self.tiering))
             | ({"remote reads": parts.remote_reader.run()} if parts.remote_reader else {})
             | {
                 "ticker": self._tick(),
@@ -217,6 +217,19 @@ class Broker:
                 "consumer lag": self.context.consumer_lag.run(),
             }
         )
+
+    def _tiering_tasks(self, uploads: TieredStorage) -> dict[str, Coroutine[None, None, None]]:
+        from quorate_broker.node.tiering.cleaner import StoreCleaner
+        from quorate_broker.node.tiering.monitor import TieringMonitor
+
+        cleaner = StoreCleaner(self.parts, uploads)
+        monitor = TieringMonitor(self.parts, uploads, cleaner, self._view.refresh_soon)
+        self._view.report_tiering = monitor.report
+        return {
+            "tiered storage": uploads.run(),
+            "store cleaner": cleaner.run(),
+            "tiering monitor": monitor.run(),
+        }
 
     async def _tick(self) -> None:
         """Run the broker's periodic work. Partitions have their own timers."""

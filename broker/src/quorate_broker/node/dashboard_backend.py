@@ -126,7 +126,8 @@ class NodeBackend:
         state = partition.state
         if state.loan is not None:
             partition.refresh()
-        return Log(state.start_offset, state.high_watermark, state.size_bytes)
+        tiers = state.local_start_offset, state.remote.size_bytes
+        return Log(state.start_offset, state.high_watermark, state.size_bytes, *tiers)
 
     async def first_unread_ms(self, positions: Collection[Position]) -> dict[Position, int]:
         topics, known = self.context.image.topics, self._timestamps

@@ -134,6 +134,9 @@ class GossipService:
         if gossip.standing is not None and gossip.standing != self._leaders.standings.get(sender):
             self._leaders.standings[sender] = gossip.standing
             self._changed()
+        if (error := gossip.store_error or "") != self._leaders.store_errors.get(sender, ""):
+            self._leaders.store_errors[sender] = error
+            self._changed()
         manager = self._replica_manager
         manager.health.require_factor(gossip.timeout_factor, manager.clock.monotonic_ms())
         if gossip.full:
@@ -181,5 +184,6 @@ class GossipService:
             me in self._leaders.stopping,
             me in self._leaders.hung,
             self._sent_factor,
+            self._leaders.store_errors.get(me) or msgspec.UNSET,
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

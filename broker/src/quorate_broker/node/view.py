@@ -21,6 +21,7 @@ from quorate_broker import config
 from quorate_broker.admin.backups import Backups, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
+from quorate_broker.admin.tiered_storage import Usage
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
@@ -36,6 +37,7 @@ from quorate_broker.admin.view import (
     PartitionMove,
     PartitionState,
     SecurityStatus,
+    TieredStorageReport,
 )
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image, Topic
@@ -43,7 +45,7 @@ from quorate_broker.cluster.quorum_loss import Findings
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients.server import Server
-from quorate_broker.node import scan_interval
+from quorate_broker.node import scan_interval, tiered_usage
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, topic_lag
 from quorate_broker.node.context import NodeContext
@@ -102,6 +104,7 @@ class NodeView:
         self.restore = no_restore()
         self.registry: Loader | None = None
         self._load_backups: Callable[[], Backups] | None = None
+        self.report_tiering: Callable[[], TieredStorageReport | None] = lambda: None
 
     def attach(
         self,
@@ -197,6 +200,7 @@ class NodeView:
             timeout_factor=1 if parts is None else parts.replica_manager.health.timeout_factor,
             quotas=None if parts is None else parts.quota_manager.report(now_ms),
             data_path=None if parts is None else _report_data_path(parts.replica_manager),
+            tiered_storage=self.report_tiering(),
             transactions=None if self._context is None else self._context.transactions.report(),
             groups=self._group_counters(),
             registry=self.registry.statistics
@@ -279,6 +283,9 @@ class NodeView:
         if self._load_backups is None or not self.serving:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
         return self._load_backups()
+
+    async def tiered_usage(self, topics: Sequence[str]) -> Usage:
+        return await tiered_usage.of_cluster(self._require_parts(), topics)
 
     async def find_losses(self, lost: Collection[int]) -> Findings:
         return await quorum_recovery.survey_losses(self._require_parts(), lost)
@@ -400,11 +407,13 @@ class NodeView:
         addresses |= image.addresses
         for voter in parts.controller.members:
             broker = image.brokers.get(voter.node_id)
+            is_alive = self._is_alive(parts, voter)
+            store_error = parts.leaders.store_errors.get(voter.node_id, "")
             rpc_host, rpc_port = addresses.get(voter.node_id, ("", 0))
             yield BrokerInfo(
                 node_id=voter.node_id,
                 incarnation=voter.incarnation,
-                is_alive=self._is_alive(parts, voter),
+                is_alive=is_alive,
                 rpc_host=rpc_host,
                 rpc_port=rpc_port,
                 rack=(broker.rack or "") if broker else "",
@@ -418,6 +427,7 @@ class NodeView:
                 standing=parts.leaders.standings.get(voter.node_id),
                 behind=partition_health.round_down(behind.get(voter.node_id, 0)),
                 dropped=parts.drop_report.recent if voter.node_id == parts.settings.node_id else (),
+                tiered_storage_error=store_error if is_alive else "",
             )
 
     @staticmethod

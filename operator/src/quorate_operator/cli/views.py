@@ -22,7 +22,14 @@ from quorate_operator.plan.status import summary
 
 Json = dict[str, Any]
 GOOD_WHEN_FALSE = ("Reconciling", "Stalled")
-WARNINGS = ("Insecure", "DroppingRecords", "EvenBrokers", "Paused", "ConsentGiven")
+WARNINGS = (
+    "Insecure",
+    "DroppingRecords",
+    "TieredStorageFailing",
+    "EvenBrokers",
+    "Paused",
+    "ConsentGiven",
+)
 
 
 def conditions(cluster: Json) -> dict[str, Json]:

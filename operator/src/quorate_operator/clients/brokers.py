@@ -297,6 +297,7 @@ def _members(rows: Any) -> tuple[Member, ...]:
             bool(row.get("alive", True)),
             bool(row.get("disk_full")),
             tuple(map(_parse_dropped_range, row.get("dropped") or ())),
+            str(row.get("tiered_storage_error") or ""),
         )
         for row in rows
     )

@@ -55,7 +55,8 @@ class StoreCredentials(Model):
 
 
 class ObjectStore(Model):
-    """Object store for backups. A change restarts the brokers one at a time."""
+    """Object store for backups and tiered topics. A change restarts the brokers one at a time,
+    and moves no objects."""
 
     url: str = Field(
         max_length=400,

@@ -252,6 +252,22 @@ def test_records_that_were_deleted_for_want_of_space_are_reported_with_their_off
     assert list(events.find_events(later, later)) == list(events.find_events(later, quiet)) == []
 
 
+def test_a_failing_object_store_is_reported_and_leaves_the_cluster_ready(scene):
+    def report(error: str) -> BrokerClusterStatus:
+        members = tuple(
+            Member(n, f"inc-{n}", "0.1.0", tiered_storage_error=error * (n == 2)) for n in (1, 2, 3)
+        )
+        view = scene.view(2, 5, members=members)
+        return status_of(serving(scene, views=scene.views(view, view, view)))
+
+    working, failing = report(""), report("503 Slow Down")
+    assert working.condition("TieredStorageFailing") is None
+    assert conditions(failing)["TieredStorageFailing"] == ("True", "ObjectStoreError")
+    assert failing.condition("Ready").status == "True"
+    (event,) = events.find_events(working, failing)
+    assert event.note.endswith("credentials. orders-broker-1: 503 Slow Down")
+
+
 def test_the_lag_of_a_broker_is_reported_while_any_broker_answers(scene):
     members = tuple(Member(n, f"inc-{n}", "0.1.0", behind=100 if n == 3 else 0) for n in (1, 2, 3))
     view = scene.view(2, 5, members=members)

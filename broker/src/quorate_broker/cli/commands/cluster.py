@@ -110,6 +110,10 @@ def _findings(health: Json, brokers: list[Json]) -> list[Json]:
     for node_id in health["high_disk_usage_nodes"]:
         advice = "Enlarge the disk, or lower retention.ms with `quorate topics alter`."
         add("disk_full", f"The disk of broker {node_id} is full or almost full.", advice)
+    for one in health.get("tiered_storage_errors", ()):  # older brokers lack the field
+        message = f"Tiered storage fails on broker {one['node_id']}: {one['message']}."
+        advice = "Check the object store. Producers can continue while the disks have space."
+        add("tiered_storage", message, advice)
     for node_id in (one["id"] for one in brokers if one["state"] == "maintenance"):
         advice = f"When the work is done, run `quorate brokers resume {node_id}`."
         add("maintenance", f"Broker {node_id} is in maintenance mode.", advice)

@@ -50,6 +50,16 @@ class TieredStorageSettings(ObjectStoreSettings):
         minimum=-1,
         maximum=1024,
     )
+    remote_log_cleanup_interval_ms: int = row(
+        "remote.log.cleanup.interval.ms",
+        Kind.INTEGER,
+        60_000,
+        "How often a broker checks whether tiered topics have objects that are no longer needed."
+        " It deletes these objects one interval later, so that running reads can finish",
+        unit="ms",
+        minimum=100,
+        maximum=86_400_000,
+    )
     remote_fetch_max_wait_ms: int = broker(
         "remote.fetch.max.wait.ms",
         Kind.INTEGER,

@@ -68,6 +68,10 @@ def _of_broker(member: BrokerInfo) -> Iterator[Json]:
     if member.disk_full:
         advice = "Enlarge the disk, shorten a topic's retention, or delete a topic."
         yield finding("bad", f"{name} rejects writes because its disk is full.", advice)
+    if error := member.tiered_storage_error:
+        advice = "Check the object store. Producers can continue while the disks have space."
+        message = f"Tiered storage fails on broker {member.node_id}: {error}."
+        yield finding("warning", message, advice)
     if member.in_maintenance:
         advice = "End maintenance mode when your work on the broker is done."
         yield finding("note", f"{name} is in maintenance mode.", advice)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+from quorate_broker.cluster.tiered_topics import is_tiered
 from quorate_broker.dashboard.pacing import paced
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.dashboard.views.listing import Json, Listing
@@ -45,13 +46,17 @@ async def list_topics(user: User, query: Listing) -> Json:
             "replicas": len(topic.partitions[0].wanted),
             "records": sizes[name][0] if name in sizes else None,
             "size": sizes[name][1] if name in sizes and sees_sizes else None,
+            "remote_size": (
+                sizes[name][2] if name in sizes and sees_sizes and is_tiered(topic) else None
+            ),
             "leaderless": leaderless.get(name, 0),
             "under_replicated": behind.get(name, 0),
         }
         async for name, topic in paced(sorted(user.context.image.topics.items()))
         if (query.internal or not topic.internal) and user.sees_topic(name)
     ]
-    return query.select(rows, "name")
+    has_remote = any(row["remote_size"] is not None for row in rows)
+    return query.select(rows, "name") | {"is_tiered": has_remote}
 
 
 def _count_by_topic(paths: Iterable[str]) -> Counter[str]:
@@ -79,11 +84,14 @@ async def list_partitions(user: User, query: Listing) -> Json:
                 "start": log.start if log else None,
                 "end": log.end if log else None,
                 "size": log.size if log and sees_sizes else None,
+                "local_start": log.local_start if log else None,
+                "remote_size": log.remote_size if log and sees_sizes else None,
                 "lag": lag,
                 "group": group,
             }
         )
-    return query.select(rows, "partition") | {"may": permissions(user, topic.name)}
+    about = {"may": permissions(user, topic.name), "is_tiered": is_tiered(topic)}
+    return query.select(rows, "partition") | about
 
 
 async def _find_slowest_groups(user: User, topic: str) -> dict[int, tuple[int, str]]:

@@ -51,6 +51,7 @@ class Gossip(msgspec.Struct, frozen=True):
     - `stopping`: whether the broker is shutting down.
     - `hung`: whether the broker's disk has stopped completing writes.
     - `timeout_factor`: the multiplier for Raft's timeouts that the broker requests.
+    - `store_error`: why the broker's tiered storage fails. It is sent only during a failure.
     """
 
     leads: tuple[LeaderClaim, ...] = ()
@@ -64,6 +65,7 @@ class Gossip(msgspec.Struct, frozen=True):
     stopping: bool = False
     hung: bool = False
     timeout_factor: int = 1
+    store_error: str | msgspec.UnsetType = msgspec.UNSET
 
 
 _NO_LEADER = Leadership()
@@ -102,6 +104,8 @@ class Leaders:
         """The groups whose leadership a user moved to this broker, each with its new term."""
         self.standings: dict[int, AppliedSettings] = {}
         """The status of each broker's settings, as last received."""
+        self.store_errors: dict[int, str] = {}
+        """Why each broker's tiered storage fails. The text is empty or missing if it works."""
 
     def __len__(self) -> int:
         return len(self._table)

@@ -8,7 +8,7 @@
 - RacksKnown is present only with rack awareness, and CertificatesReady only with TLS.
 - ProcessorsReady is present only with processors.
 - Scaled=False and the warnings Drift, Insecure, DroppingRecords, EvenBrokers, Mutated, NameTaken,
-  Paused and ConsentGiven are present only while they apply.
+  TieredStorageFailing, Paused and ConsentGiven are present only while they apply.
 
 Messages contain no counters and no times, so that the status changes only when the cluster's state
 changes.
@@ -39,7 +39,7 @@ from quorate_operator.plan.objects import name_conflicts
 from quorate_operator.plan.processors import status as processor_status
 from quorate_operator.plan.rollout import config, images, rollout
 from quorate_operator.plan.rollout.rollout import Rollout
-from quorate_operator.plan.status import blockers, disks, insecure, nodes, progress
+from quorate_operator.plan.status import blockers, disks, insecure, nodes, progress, tiered_storage
 from quorate_operator.plan.volumes import volumes
 
 MAX_DEFERRED_LISTED: Final = 6
@@ -350,6 +350,8 @@ def _find_warnings(context: ReconcileContext, passed: ExecutionResult) -> list[V
         found.append(warning)
     if drops := disks.find_drops(context):
         found.append(drops)
+    if failure := tiered_storage.find_warning(context):
+        found.append(failure)
     if context.spec.replicas % 2 == 0:
         message = "Use an odd number of brokers: four tolerate no more failures than three."
         found.append(Verdict("EvenBrokers", "True", "EvenBrokerCount", message))

@@ -24,14 +24,14 @@ def find_blockers(context: ReconcileContext) -> Iterator[Blocked]:
 
 def find_full_pods(context: ReconcileContext) -> list[str]:
     """Returns the pods of the brokers that report a full disk."""
-    return [pod for pod, member in _members(context) if member.disk_full]
+    return [pod for pod, member in own_reports(context) if member.disk_full]
 
 
 def find_drops(context: ReconcileContext) -> Verdict | None:
     """Reports the records that brokers recently deleted for lack of disk space, if any."""
     found = [
         f"{one.topic}-{one.partition} offsets {one.first_offset} to {one.last_offset}"
-        for _, member in _members(context)
+        for _, member in own_reports(context)
         for one in member.dropped
     ]
     if not found:
@@ -43,7 +43,7 @@ def find_drops(context: ReconcileContext) -> Verdict | None:
     return Verdict("DroppingRecords", "True", "RecordsDropped", join_message(head, tuple(found)))
 
 
-def _members(context: ReconcileContext) -> Iterator[tuple[str, Member]]:
+def own_reports(context: ReconcileContext) -> Iterator[tuple[str, Member]]:
     """Yields the pod and the broker's own report for each responding broker."""
     for pod in sorted(context.observed.pods_of("broker"), key=lambda one: one.ordinal):
         number = node_id("broker", pod.ordinal)

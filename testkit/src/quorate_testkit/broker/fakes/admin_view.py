@@ -20,6 +20,7 @@ from quorate_broker.admin import app
 from quorate_broker.admin.backups import Backups, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
+from quorate_broker.admin.tiered_storage import Usage
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     AppliedSettings,
@@ -150,6 +151,9 @@ class FakeView:
         self.waited_for = asyncio.Event()
         self.stopped_waiting = asyncio.Event()
         self.restore = no_restore()
+
+    async def tiered_usage(self, topics: Sequence[str]) -> Usage:
+        return {}
 
     def require_backups(self) -> Backups:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "there is no object store for backups")

@@ -16,6 +16,8 @@ from quorate_testkit.broker.simulation.backups.run import BackupSimulation
 from quorate_testkit.broker.simulation.batch import Layer, Outcome, attempt
 from quorate_testkit.broker.simulation.registry.run import RegistrySimulation
 from quorate_testkit.broker.simulation.report import LineWriter
+from quorate_testkit.broker.simulation.tiering import store as unreliable_store
+from quorate_testkit.broker.simulation.tiering.run import TieringSimulation
 from quorate_testkit.broker.simulation.whole import faults, options
 from quorate_testkit.broker.simulation.whole.run import WholeSimulation
 
@@ -93,6 +95,11 @@ def run_registry(seed: int, write_line: LineWriter | None = None) -> Outcome:
     return _run_without_collector(seed, lambda: RegistrySimulation(seed, write_line))
 
 
+def run_tiering(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of whole brokers with tiered topics."""
+    return _run_without_collector(seed, lambda: TieringSimulation(seed, write_line))
+
+
 def _run_without_collector(seed: int, make: Callable[[], WholeSimulation]) -> Outcome:
     gc.disable()  # a collection at a random moment would make runs differ
     gc.freeze()  # the final collection then visits only this run's objects, unused by then
@@ -140,6 +147,19 @@ REGISTRY = Layer(
         200: faults.KINDS,
     },
 )
+TIERING = Layer(
+    run_tiering,
+    {
+        20: (
+            *memory_store.FAULTS,
+            *unreliable_store.FAULTS,
+            "list object",
+            "object deleted",
+            "read from the store",
+        ),
+        200: (*faults.KINDS, "upload failed", "uploads suspended", "tiering disabled"),
+    },
+)
 LAYERS = {
     "core": batch.CORE,
     "caching": batch.CACHING,
@@ -149,4 +169,5 @@ LAYERS = {
     "transactions": TRANSACTIONS,
     "backups": BACKUPS,
     "registry": REGISTRY,
+    "tiering": TIERING,
 }

@@ -72,7 +72,7 @@ class WholeSimulation:
 
     def __init__(self, seed: int, write_line: LineWriter | None = None) -> None:
         dice = random.Random(seed)
-        self.options = drawing.draw(dice, random.Random(~seed))
+        self.options = self._adapt(drawing.draw(dice, random.Random(~seed)))
         self.scheduler = Scheduler()
         self.seen: Counter[str] = Counter()
         self.trace = Trace(self.scheduler, write_line)
@@ -130,6 +130,10 @@ class WholeSimulation:
         self._meddled = 0
         self._failure: BaseException | None = None
         self.faults = Faults(self.cluster, self.machines, self)
+
+    def _adapt(self, options: drawing.Options) -> drawing.Options:
+        """Lets another layer change the options that the seed has drawn."""
+        return options
 
     def _add_undeleter(self) -> Undeleter:
         client = (self.cluster, self.history, self.options.nodes)

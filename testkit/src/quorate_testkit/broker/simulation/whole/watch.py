@@ -30,7 +30,7 @@ from quorate_testkit.broker.simulation.checkers import must
 
 
 @dataclass(slots=True)
-class _Seen:
+class Seen:
     """The state of a replica at the last check."""
 
     replica: Replica
@@ -65,7 +65,7 @@ class Watch:
         self._count = seen
         self._leaders: dict[tuple[str, int], int] = {}
         self._votes: dict[tuple[Peer, str, int], Peer] = {}
-        self._seen: dict[int, dict[str, _Seen]] = defaultdict(dict)
+        self._seen: dict[int, dict[str, Seen]] = defaultdict(dict)
         """The last observed state of each replica, by node and group."""
         self._commits: dict[str, _Commits] = defaultdict(lambda: _Commits({}, {}))
 
@@ -91,10 +91,10 @@ class Watch:
             if state.commit_index != seen.commit_index:
                 self._has_committed(node_id, partition, seen)
 
-    def _begin(self, replica: Replica) -> _Seen:
-        return _Seen(replica, replica._raft._state, self._commits[replica.member.group])
+    def _begin(self, replica: Replica) -> Seen:
+        return Seen(replica, replica._raft._state, self._commits[replica.member.group])
 
-    def _look_at_failed(self, node_id: int, partition: Partition, seen: _Seen) -> None:
+    def _look_at_failed(self, node_id: int, partition: Partition, seen: Seen) -> None:
         replica = partition.replica
         if not seen.has_failed:
             seen.has_failed = True
@@ -130,7 +130,7 @@ class Watch:
             f"E: {node_id} leads {group}, and at {index} it has {found}, not {term}",
         )
 
-    def _has_committed(self, node_id: int, partition: Partition, seen: _Seen) -> None:
+    def _has_committed(self, node_id: int, partition: Partition, seen: Seen) -> None:
         group, replica = partition.group, partition.replica
         index, high_watermark = replica.state.commit_index, partition.state.high_watermark
         if replica.write_caching is not None:  # only the committed part is permanent

@@ -1,0 +1,68 @@
+"""Finds the objects of tiered storage that no log needs.
+
+The store is always listed *before* the log is read. In the other order, an object that was uploaded
+in between would look unused. Objects whose names tiered storage would not choose are never garbage.
+Read next: `node.tiering.cleaner`.
+"""
+
+from __future__ import annotations
+
+import re
+import uuid
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+
+from quorate_broker.log.remote_log import RemoteLog
+from quorate_broker.object_store.store import PAGE_SIZE, ObjectStore, walk
+from quorate_broker.tiering import keys, tree
+
+ALL_OFFSETS = 1 << 63
+
+_NAME = re.compile(r"[0-9]{20}-[^/]+\.(batches|list)")
+_NAME_IN_TOPIC = re.compile(rf"[0-9]+/{_NAME.pattern}")
+_TOPIC_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+
+Settle = Callable[[], Awaitable[RemoteLog]]
+"""Returns a log that names every object that was stored before the call and will ever be needed."""
+
+
+async def list_topics(store: ObjectStore, cluster_id: str) -> list[uuid.UUID]:
+    """Returns the IDs of the cluster's topics that have objects."""
+    names = await store.folders(keys.cluster_folder(cluster_id))
+    return [uuid.UUID(name) for name in names if _TOPIC_ID.fullmatch(name)]
+
+
+async def of_topic(store: ObjectStore, folder: str) -> AsyncIterator[str]:
+    """Yields the keys of all objects of a topic."""
+    async for one in walk(store, folder):
+        if _NAME_IN_TOPIC.fullmatch(one.key.removeprefix(folder)):
+            yield one.key
+
+
+async def of_partition(
+    store: ObjectStore, folder: str, settle: Settle, up_to: int
+) -> AsyncIterator[str]:
+    """Yields the keys of a partition's unused objects that begin at or before offset `up_to`."""
+    after = ""
+    while page := await store.list(folder, after):
+        listed = [name for one in page if _NAME.fullmatch(name := one.key.removeprefix(folder))]
+        if names := [name for name in listed if _offset(name) <= up_to]:
+            for name in await _find_unused(names, await settle(), tree.loader(store, folder)):
+                yield folder + name
+        if len(page) < PAGE_SIZE or len(names) < len(listed):
+            return
+        after = page[-1].key
+
+
+async def _find_unused(names: Sequence[str], remote: RemoteLog, load: tree.Load) -> list[str]:
+    """Reads only those list objects whose offsets overlap the offsets in `names`."""
+    lowest, highest = _offset(min(names)), _offset(max(names))
+    unused = set(names)
+    async for span in tree.walk(remote, load, lambda span: span.next_offset > lowest):
+        unused.discard(span.name)
+        if not unused or (span.height == 0 and _offset(span.name) > highest):
+            break
+    return sorted(unused)
+
+
+def _offset(name: str) -> int:
+    return int(name.partition("-")[0])

@@ -1,0 +1,1 @@
+"""The layer `tiering`: whole brokers with tiered topics. Start with `run`."""

@@ -1,0 +1,59 @@
+"""An object store that also has outages, late writes and wrong bytes. Next: `clients`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import TypeVar
+
+from quorate_broker.object_store.store import StoreUnavailableError
+from quorate_testkit.broker.fakes.memory_store import MemoryStore
+from quorate_testkit.broker.simulation.clock import Scheduler
+
+T = TypeVar("T")
+
+OUTAGE, LATE_WRITE, WRONG_BYTE = FAULTS = (
+    "store: outage",
+    "store: write after its failure",
+    "store: wrong byte",
+)
+LATEST_WRITE_US = 3_000_000
+
+
+class UnreliableStore(MemoryStore):
+    """All faults end when `fault_rate` is set to 0."""
+
+    def __init__(self, scheduler: Scheduler, seed: int) -> None:
+        super().__init__(lambda: scheduler.now_us // 1_000, seed)
+        self._scheduler = scheduler
+        self._away_until_us = 0
+
+    def place(self, key: str, data: bytes) -> None:
+        self.objects[key], self.modified_ms[key] = data, self._wall_ms()
+
+    async def put(self, key: str, data: bytes) -> None:
+        if self._strikes(LATE_WRITE, 0.5):
+            delay_us = self._dice.randint(0, LATEST_WRITE_US)
+            self._scheduler.after(delay_us, lambda: self.place(key, data))
+            raise StoreUnavailableError("connection reset")
+        await super().put(key, data)
+
+    async def get(self, key: str) -> bytes:
+        data = bytearray(await super().get(key))
+        if self._strikes(WRONG_BYTE, 0.5):
+            data[self._dice.randrange(len(data))] ^= 1
+        return bytes(data)
+
+    async def _request(self, operation: Callable[[], T]) -> T:
+        now_us = self._scheduler.now_us
+        if now_us >= self._away_until_us and self._strikes(OUTAGE, 0.03):
+            self._away_until_us = now_us + self._dice.choice((500_000, 2_000_000, 5_000_000))
+        if self.fault_rate and now_us < self._away_until_us:
+            await asyncio.sleep(0.001)
+            raise StoreUnavailableError("connection refused")
+        return await super()._request(operation)
+
+    def _strikes(self, fault: str, weight: float) -> bool:
+        strikes = self._dice.random() < weight * self.fault_rate
+        self.seen[fault] += strikes
+        return strikes

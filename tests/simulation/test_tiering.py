@@ -1,0 +1,63 @@
+"""Whole brokers with tiered topics lose no record and leave no object behind, under all faults."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+import pytest
+
+from quorate_testkit.broker.simulation.batch import Batch, run_twice
+from quorate_testkit.broker.simulation.layers import TIERING
+from quorate_testkit.broker.simulation.tiering import mutations
+
+MANY, AT_A_TIME = 1_000, 250
+MOST_SEEDS = 300
+LOST = "lacks the needed object"
+
+
+class Mutation(NamedTuple):
+    apply: Callable[[pytest.MonkeyPatch], None]
+    words: str
+    seed: int
+    """A seed that detects it. After a change of the code, later seeds are tried."""
+
+
+MUTATIONS = [
+    Mutation(mutations.a_failed_upload_counts, LOST, 0),
+    Mutation(mutations.open_transactions_are_uploaded, "K: ", 0),
+    Mutation(mutations.the_log_is_read_before_the_listing, LOST, 0),
+    Mutation(mutations.a_sweep_does_not_wait_for_uploads, LOST, 0),
+    Mutation(mutations.deleted_topics_count_as_purged, LOST, 0),
+    Mutation(mutations.orphans_are_not_swept, "left behind", 0),
+    Mutation(mutations.a_sweep_does_not_confirm_the_leader, LOST, 0),
+]
+
+
+def test_a_seed_with_tiered_topics_passes_and_replays_exactly() -> None:
+    outcome = run_twice(TIERING, 3)
+    assert outcome.error == ""
+    assert outcome.seen["read from the store"] > 0
+
+
+@pytest.mark.full
+@pytest.mark.timeout(7_200)
+@pytest.mark.parametrize("first", range(0, MANY, AT_A_TIME))
+def test_many_seeds_keep_their_records_and_clean_the_store(first: int) -> None:
+    batch = Batch()
+    for seed in range(first, first + AT_A_TIME):
+        batch.add(TIERING.run(seed, None))
+    found = [f"seed {each.seed}: {each.error}\n{each.options}" for each in batch.failures]
+    assert not found, "\n".join(found)
+    assert batch.unseen(TIERING) == []
+
+
+@pytest.mark.full
+@pytest.mark.timeout(1_800)
+@pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda one: one.apply.__name__)
+def test_tiered_storage_without_one_of_its_rules_is_caught(
+    mutation: Mutation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert TIERING.run(mutation.seed, None).error == ""
+    mutation.apply(monkeypatch)
+    seeds = range(mutation.seed, mutation.seed + MOST_SEEDS)
+    errors = (TIERING.run(seed, None).error.strip().rpartition("\n")[2] for seed in seeds)
+    assert any(mutation.words in error for error in errors)
