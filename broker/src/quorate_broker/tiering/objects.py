@@ -97,15 +97,16 @@ def _divide(chunks: Sequence[Buffer]) -> Iterator[tuple[Block, int]]:
     position = 0
     for chunk in (memoryview(one) for one in chunks):
         begin, newest_ms = 0, -1
-        for at, header in batch.headers(chunk):
-            end = at + header.size
-            newest_ms = max(newest_ms, batch.newest_ms(header, chunk[at:end]))
+        for at, end, header in batch.skim(chunk, verifies=False):
+            if not 0 <= header.max_timestamp <= newest_ms:
+                newest_ms = max(newest_ms, batch.newest_ms(header, chunk[at:end]))
             if end - begin >= BLOCK_BYTES or end == len(chunk):
                 data = chunk[begin:end]
                 base_offset = batch.parse_header(data).base_offset
                 block = Block(base_offset, position, len(data), newest_ms, crc32c(data))
                 yield block, header.next_offset
                 position, begin, newest_ms = position + len(data), end, -1
+        assert begin == len(chunk), "a chunk must hold whole batches"
 
 
 def pack_list(name: str, spans: Sequence[Span]) -> tuple[bytes, Span]:

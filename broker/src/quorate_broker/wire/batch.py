@@ -218,6 +218,23 @@ def headers(buf: Buffer, partial_ok: bool = False) -> Iterator[tuple[int, BatchH
         at += header.size
 
 
+def skim(view: memoryview, verifies: bool) -> Iterator[tuple[int, int, BatchHeader]]:
+    """Yield the start, the end and the header of each batch, with less work than `headers`.
+
+    The iteration ends at a batch that is cut short or, with `verifies`, has a wrong CRC.
+    """
+    at, size = 0, len(view)
+    while at + HEADER_SIZE <= size:
+        header = BatchHeader(*_HEADER.unpack_from(view, at))
+        end = at + _LENGTH_END + header.length
+        if header.magic != MAGIC or not at + HEADER_SIZE <= end <= size:
+            return
+        if verifies and crc32c_library.crc32c(view[at + _CRC_FROM : end]) != header.crc:
+            return
+        yield at, end, header
+        at = end
+
+
 def is_empty(buf: Buffer) -> bool:
     """Whether compaction has removed all records of the batch, leaving only its offset range."""
     return buf[_COUNT_AT:HEADER_SIZE] == b"\0\0\0\0"

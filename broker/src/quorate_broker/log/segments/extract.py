@@ -37,19 +37,16 @@ class Extract:
     def _find_runs(self, data: memoryview) -> list[list[int]]:
         runs: list[list[int]] = []
         epoch, later = -1, self.epochs[::-1]
-        with suppress(batch.BatchError):  # the data usually ends inside a batch
-            for at, header in batch.headers(data):
-                base_offset, next_offset = header.base_offset, header.next_offset
-                if next_offset <= self.offset:  # an earlier batch or an internal entry
-                    continue
-                while later and later[-1][1] <= base_offset:
-                    epoch = later.pop()[0]
-                is_next = base_offset == self.offset and next_offset <= self.end_offset
-                if not is_next or header.leader_epoch != epoch:
-                    break
-                if header.crc != batch.crc_of(data, header, at):
-                    break
-                if not runs or runs[-1][1] != at:
-                    runs.append([at, at])
-                runs[-1][1], self.offset = at + header.size, next_offset
+        for at, end, header in batch.skim(data, verifies=True):
+            base_offset, next_offset = header.base_offset, header.next_offset
+            if next_offset <= self.offset:  # an earlier batch or an internal entry
+                continue
+            while later and later[-1][1] <= base_offset:
+                epoch = later.pop()[0]
+            is_next = base_offset == self.offset and next_offset <= self.end_offset
+            if not is_next or header.leader_epoch != epoch:
+                break
+            if not runs or runs[-1][1] != at:
+                runs.append([at, at])
+            runs[-1][1], self.offset = end, next_offset
         return runs
