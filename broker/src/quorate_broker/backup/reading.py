@@ -37,7 +37,7 @@ async def _read_manifest(store: ObjectStore, key: str) -> Manifest | None:
         data = await store.get_range(key, 0, formats.MAX_MANIFEST_BYTES)
     except ObjectNotFoundError:
         return None
-    return formats.decode_manifest(key, data)
+    return formats.decode_manifest(key, bytes(data))
 
 
 async def list_manifests(
@@ -80,7 +80,7 @@ async def fetch_extent(store: ObjectStore, extent: Extent) -> bytes:
     """Return bytes that the caller must pass to `formats.check_extent`, which is slow enough to
     need a thread. Raises DamagedObjectError."""
     try:
-        return await store.get_range(extent.key, extent.position, extent.size)
+        return bytes(await store.get_range(extent.key, extent.position, extent.size))
     except ObjectNotFoundError as error:
         raise DamagedObjectError(error.key, "is missing") from error
 

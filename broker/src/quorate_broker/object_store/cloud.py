@@ -2,7 +2,7 @@
 
 Each object is written with a single request, so a crash leaves no unfinished multipart upload. The
 client's own retries are disabled, because `retrying` sets the deadlines for all stores. Credentials
-are read for each operation, so that they can be rotated without a restart.
+are read again every second, so that they can be rotated without a restart.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from quorate_broker.object_store.store import StoredObject, StoreError
 MAX_FILE_BYTES = 1 << 20
 """The limit for a file with a credential or with CA certificates."""
 MAX_MESSAGE_LENGTH = 400
+RELOAD_S = 1.0
 
 _Client = S3Store | GCSStore | AzureStore
 _CLIENTS: Mapping[str, Any] = {"s3": S3Store, "gs": GCSStore, "az": AzureStore}
@@ -39,6 +40,7 @@ class CloudStore:
         self._location = location
         self._current: tuple[object, _Client] | None = None
         """The client, with the configuration that it was created from."""
+        self._reload_at_s = 0.0
 
     async def put(self, key: str, data: bytes) -> None:
         store.check_size(key, len(data))
@@ -51,7 +53,7 @@ class CloudStore:
             store.check_size(key, response.meta["size"])
             return bytes(await response.bytes_async())
 
-    async def get_range(self, key: str, start: int, length: int) -> bytes:
+    async def get_range(self, key: str, start: int, length: int) -> bytes | memoryview:
         store.check_key(key)
         store.check_size(key, length)
         async with self._client(key) as client:
@@ -62,7 +64,7 @@ class CloudStore:
                 if (await client.head_async(key))["size"] > start:
                     raise
                 return b""
-            return bytes(found)[:length]
+            return memoryview(found)[:length]
 
     async def list(self, prefix: str, after: str = "") -> tuple[StoredObject, ...]:
         page = []
@@ -92,10 +94,16 @@ class CloudStore:
     @contextlib.asynccontextmanager
     async def _client(self, key: str = "") -> AsyncIterator[_Client]:
         """Yield the client, and translate its errors. `key` is an object that may be missing."""
-        client = await asyncio.to_thread(self._configure)
+        now_s = asyncio.get_running_loop().time()
+        if self._current is not None and now_s < self._reload_at_s:
+            client = self._current[1]
+        else:
+            client = await asyncio.to_thread(self._configure)
+            self._reload_at_s = now_s + RELOAD_S
         try:
             yield client
         except (exceptions.BaseError, OSError) as error:
+            self._reload_at_s = 0.0
             is_missing = isinstance(error, FileNotFoundError)
             if key and is_missing and not re.search("NoSuchBucket|ContainerNotFound", str(error)):
                 raise store.ObjectNotFoundError(key) from None

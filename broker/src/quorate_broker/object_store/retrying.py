@@ -36,7 +36,7 @@ class RetryingStore:
     async def get(self, key: str) -> bytes:
         return await self._retry(f"read {key}", lambda: self._store.get(key))
 
-    async def get_range(self, key: str, start: int, length: int) -> bytes:
+    async def get_range(self, key: str, start: int, length: int) -> bytes | memoryview:
         return await self._retry(f"read {key}", lambda: self._store.get_range(key, start, length))
 
     async def list(self, prefix: str, after: str = "") -> tuple[StoredObject, ...]:

@@ -56,7 +56,7 @@ class ObjectStore(Protocol):
         """Read a whole object. Raises `ObjectNotFoundError`."""
         ...
 
-    async def get_range(self, key: str, start: int, length: int) -> bytes:
+    async def get_range(self, key: str, start: int, length: int) -> bytes | memoryview:
         """Read `length` bytes, or fewer if the object ends. Raises `ObjectNotFoundError`."""
         ...
 

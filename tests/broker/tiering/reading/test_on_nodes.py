@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import string
 import types
 from typing import Any, cast
 
@@ -54,6 +55,19 @@ async def test_one_fetch_serves_all_remote_partitions_within_its_limit(site: Sit
         for max_bytes, counts in ((0, [1, 0, 0]), (2_500, [2, 0, 0]), (5_000, [3, 1, 0])):
             found = await fetch_all(topic, "abc", max_bytes=max_bytes)
             assert list(map(len, found.values())) == counts
+
+
+@on_site
+async def test_a_consumer_of_more_partitions_than_the_cache_holds_gets_all(site: Site) -> None:
+    async with site.serving(1, f"remote.log.reader.cache.bytes={1 << 20}"):
+        names, value = string.ascii_lowercase, bytes(100_000)
+        topic, *_ = await asyncio.gather(*(uploaded(site, name, value) for name in names))
+        async with asyncio.timeout(1):
+            while names:
+                found = await fetch_all(topic, names)
+                names = "".join(name for name in names if found[name] != [value])
+        assert site.broker.parts.remote_reader is not None
+        assert site.broker.parts.remote_reader.stats.read_bytes < 27 * len(value)
 
 
 @on_site

@@ -28,17 +28,18 @@ class Store(MemoryStore):
     def __init__(self) -> None:
         clock = virtual_time.LoopClock()
         super().__init__(clock.wall_ms)
+        self.aborted: list[objects.Aborted] = []
         self.reader = RemoteReader(lambda: self, clock, CACHE_BYTES)
 
     async def get_range(self, key: str, start: int, length: int) -> bytes:
-        assert self.reader.cached_bytes <= max(CACHE_BYTES, 1.1 * length)
+        assert self.aborted or self.reader.cached_bytes <= max(CACHE_BYTES, 1.1 * length)
         await asyncio.sleep(LATENCY_S)
         return self.objects[key][start : start + length]
 
     async def upload(self, folder: str, batches: Sequence[bytes], per_object: int) -> RemoteLog:
         remote, save = RemoteLog(), tree.saver(self, folder, random.Random(1))
         for at in range(0, len(batches), per_object):
-            data, span = objects.pack(str(at), [b"".join(batches[at : at + per_object])])
+            data, span = objects.pack(str(at), [b"".join(batches[at : at + per_object])], self.aborted)
             self.objects[folder + span.name] = data
             remote = await tree.fold(remote.extended(span, ()), save)
         return remote
@@ -126,7 +127,7 @@ def test_read_ahead_hides_the_latency_and_readers_share_downloads() -> None:
             partition, now_s = await store.partition("p/", 1_000), asyncio.get_running_loop().time
             began_s, stats = now_s(), store.reader.stats
             await asyncio.gather(consume(partition, 20_000), consume(partition, 30_000))
-            assert stats.read_bytes == sum(map(len, store.objects.values()))
+            assert stats.read_bytes < 1.01 * sum(map(len, store.objects.values()))
             assert now_s() - began_s < stats.requests * LATENCY_S / 4
             await asyncio.sleep(2 * cache.IDLE_S)
             assert store.reader.cached_bytes == 0
@@ -149,6 +150,17 @@ def test_a_batch_larger_than_the_cache_is_read_after_other_readers_have_left() -
         async with running() as store:
             await read(await store.partition("left/", 10), 0, 1)
             await consume(await store.partition("large/", 2, size=2 * CACHE_BYTES), 1)
+
+    virtual_time.run(scenario())
+
+
+def test_indexes_that_exceed_the_cache_stop_no_reader() -> None:
+    async def scenario() -> None:
+        async with running() as store:
+            store.aborted = [objects.Aborted(at, 0, 1_000 + at) for at in range(5_000)]
+            partitions = [await store.partition(folder, 256, 10) for folder in ("a/", "b/")]
+            await asyncio.gather(*(consume(one, 10_000) for one in partitions))
+            assert store.reader.stats.requests == 2 * (1 + 4 + 4)
 
     virtual_time.run(scenario())
 

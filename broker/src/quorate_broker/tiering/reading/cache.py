@@ -26,7 +26,7 @@ PROTECTED_S = 2.0
 RETRY_S = 2.0
 """How long a failure is remembered, so that retrying clients cannot flood the store."""
 IDLE_S = 30.0
-ENTRY_BYTES = 1 << 10
+ENTRY_BYTES = 3 << 10
 """The memory of an entry, without its result."""
 
 T = TypeVar("T")

@@ -6,8 +6,9 @@ This module performs no I/O. Read next: `time_search`.
 from __future__ import annotations
 
 from array import array
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections.abc import Sequence
+from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -35,21 +36,18 @@ class BlockRange(NamedTuple):
         return self.blocks[-1].position + self.blocks[-1].size - self.position
 
 
-def find_blocks(span: Span, blocks: Sequence[Block], offset: int, size: int) -> BlockRange:
-    """Return about `size` bytes of blocks, one of which holds `offset`. The ranges of one size are
-    aligned, so that readers at different offsets can share a download."""
-    holder = blocks[bisect_right(blocks, offset, key=attrgetter("base_offset")) - 1]
-    aligned = holder.position - holder.position % size
-    begin = bisect_left(blocks, aligned, key=attrgetter("position"))
-    end = bisect_left(blocks, aligned + size, key=attrgetter("position"))
-    next_offset = blocks[end].base_offset if end < len(blocks) else span.next_offset
-    return BlockRange(span, blocks[begin:end], min(next_offset, span.next_offset))
+def divide(span: Span, blocks: Sequence[Block], size: int) -> list[BlockRange]:
+    """Divide the blocks that belong to a span into ranges of about `size` bytes."""
+    kept = (block for block in blocks if block.base_offset < span.next_offset)
+    groups = [tuple(some) for _, some in groupby(kept, lambda block: block.position // size)]
+    ends = [*(group[0].base_offset for group in groups[1:]), span.next_offset]
+    return [BlockRange(span, group, end) for group, end in zip(groups, ends, strict=True)]
 
 
 class Chunk:
     """The verified batches of a `BlockRange`. The constructor raises DamagedObjectError."""
 
-    def __init__(self, wanted: BlockRange, data: bytes) -> None:
+    def __init__(self, wanted: BlockRange, data: batch.Buffer) -> None:
         self._data = memoryview(data)
         self._range = wanted
         self._borders: dict[Block, tuple[Sequence[int], Sequence[int]]] = {}
@@ -60,9 +58,11 @@ class Chunk:
         """Return whole batches, and the offset after them. The batch that holds `offset` is always
         included. The other batches begin before `end_offset`, and fit into `max_bytes`."""
         begin, first = self._find_batch(offset)
-        _, last = self._find_batch(min(end_offset, self._range.next_offset) - 1)
-        end = last
-        if last[0] - begin > max_bytes:
+        end = len(self._data), self._range.next_offset
+        end_offset = min(end_offset, self._range.span.next_offset)
+        if end_offset <= self._range.next_offset:
+            _, end = self._find_batch(end_offset - 1)
+        if end[0] - begin > max_bytes:
             end = max(first, self._find_border(begin + max(0, max_bytes)))
         return self._data[begin : end[0]], end[1]
 

@@ -10,8 +10,8 @@ import asyncio
 import dataclasses
 import functools
 import logging
-from collections.abc import Callable
-from typing import TypeVar
+from collections.abc import Callable, Sequence
+from typing import NamedTuple, TypeVar
 
 from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.clock import Clock
@@ -21,14 +21,17 @@ from quorate_broker.log_rate_limit import LogRateLimit
 from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore
 from quorate_broker.tiering import objects
 from quorate_broker.tiering.objects import DamagedObjectError, ObjectIndex
+from quorate_broker.tiering.reading import chunks
 from quorate_broker.tiering.reading.cache import Download, DownloadCache
 from quorate_broker.tiering.reading.chunks import BlockRange, Chunk
+from quorate_broker.wire.batch import Buffer
 
 log = logging.getLogger(__name__)
 
-INDEX_SHARE = 8
-"""Indexes and lists have an eighth of the cache to themselves, so records cannot evict them."""
-DECODED_GROWTH = 10
+LARGE_INDEX_BYTES = 32 << 10
+"""An index with many aborted transactions is protected like a chunk, because only a few such
+indexes fit into the cache."""
+DECODED_GROWTH = 16
 """How many times larger an index or a list is in memory than in the store."""
 MAX_NAMED = 20
 RECENT_MS = 300_000
@@ -50,14 +53,25 @@ class ReadStats:
     """The recent failure of the store, unless a read has succeeded since then."""
 
 
+class DataObject(NamedTuple):
+    """The index of a data object, its chunks, and the offset at which each chunk ends."""
+
+    span: Span
+    contents: ObjectIndex
+    chunks: Sequence[Download[Chunk]]
+    ends: Sequence[int]
+
+
 class RemoteReader:
     """Describes downloads, and holds the caches that run them. `run` is the background task."""
 
     def __init__(self, store: Callable[[], ObjectStore], clock: Clock, cache_bytes: int) -> None:
         """`store` is called at the first read, because a cloud client needs 10 MB of memory."""
         self.stats = ReadStats()
-        self.indexes = DownloadCache(cache_bytes // INDEX_SHARE)
-        self.records = DownloadCache(cache_bytes - cache_bytes // INDEX_SHARE)
+        # A fetch needs all three kinds of results together, so they must not evict each other.
+        self.lists = DownloadCache(cache_bytes // 16)
+        self.indexes = DownloadCache(cache_bytes * 2 // 16)
+        self.records = DownloadCache(cache_bytes * 13 // 16)
         self._store = functools.cache(store)
         self._clock = clock
         self._damaged_ms: dict[str, int] = BoundedMap(MAX_NAMED)
@@ -66,12 +80,12 @@ class RemoteReader:
 
     @property
     def cached_bytes(self) -> int:
-        return self.indexes.held_bytes + self.records.held_bytes
+        return self.lists.held_bytes + self.indexes.held_bytes + self.records.held_bytes
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self.indexes.run())
-            tasks.create_task(self.records.run())
+            for cache in (self.lists, self.indexes, self.records):
+                tasks.create_task(cache.run())
             while True:
                 await asyncio.sleep(RECENT_MS / 10_000)
                 self._forget_problems(self._clock.monotonic_ms() - RECENT_MS)
@@ -87,10 +101,16 @@ class RemoteReader:
         load = functools.partial(self._read, folder, span, (0, span.index_size), decode)
         return Download((folder, span), DECODED_GROWTH * span.index_size, load)
 
-    def index_of(self, folder: str, span: Span) -> Download[ObjectIndex]:
-        decode = functools.partial(objects.decode_index, span)
+    def index_of(self, folder: str, span: Span) -> Download[DataObject]:
+        def decode(data: Buffer) -> DataObject:
+            index = objects.decode_index(span, data)
+            ranges = chunks.divide(span, index.blocks, chunks.CHUNK_BYTES)
+            downloads = [self.chunk_of(folder, one, is_protected=True) for one in ranges]
+            return DataObject(span, index, downloads, [one.next_offset for one in ranges])
+
         load = functools.partial(self._read, folder, span, (span.size, span.index_size), decode)
-        return Download((folder, span), DECODED_GROWTH * span.index_size, load)
+        is_large = span.index_size > LARGE_INDEX_BYTES
+        return Download((folder, span), DECODED_GROWTH * span.index_size, load, is_large)
 
     def chunk_of(self, folder: str, wanted: BlockRange, is_protected: bool) -> Download[Chunk]:
         place, decode = (wanted.position, wanted.size), functools.partial(Chunk, wanted)
@@ -98,7 +118,7 @@ class RemoteReader:
         return Download((folder, wanted.span, place), wanted.size, load, is_protected)
 
     async def _read(
-        self, folder: str, span: Span, place: tuple[int, int], decode: Callable[[bytes], T]
+        self, folder: str, span: Span, place: tuple[int, int], decode: Callable[[Buffer], T]
     ) -> T:
         key, (position, size) = folder + span.name, place
         self.stats.requests += 1

@@ -16,11 +16,11 @@ from operator import attrgetter
 from typing import Any, NamedTuple, TypeGuard, TypeVar
 
 from quorate_broker.log.remote_log import RemoteLog, Span
-from quorate_broker.tiering.objects import Aborted, ObjectIndex
+from quorate_broker.tiering.objects import Aborted
 from quorate_broker.tiering.reading import chunks
 from quorate_broker.tiering.reading.cache import Need
 from quorate_broker.tiering.reading.chunks import Chunk
-from quorate_broker.tiering.reading.reader import RemoteReader
+from quorate_broker.tiering.reading.reader import DataObject, RemoteReader
 from quorate_broker.tiering.reading.time_search import Found, TimeSearch
 from quorate_broker.wire import batch
 
@@ -61,6 +61,7 @@ class RemotePartition:
         self._reader = reader
         self._folder = folder
         self._spans = remote.spans
+        self._last_used: DataObject | None = None
         self.offsets = range(remote.start_offset, min(end_offset, remote.next_offset))
 
     def ending_at(self, offset: int) -> RemotePartition:
@@ -100,11 +101,18 @@ class RemotePartition:
             has_records = has_records or any(header.count for _, header in batch.headers(data))
             offset, max_bytes = next_offset, max_bytes - len(data)
             if offset >= min(chunk_end, self.offsets.stop):
-                self._reader.records.mark_read(key)
+                self._mark_read(key, offset)
                 is_sequential = True
+            elif has_records:
+                break
         if is_sequential:
             self._read_ahead(offset)
         return RemoteRecords(buffers, list(aborted.values()), offset)
+
+    def _mark_read(self, chunk_key: Hashable, offset: int) -> None:
+        self._reader.records.mark_read(chunk_key)
+        if self._last_used is not None and offset >= (span := self._last_used.span).next_offset:
+            self._reader.indexes.mark_read(self._reader.index_of(self._folder, span).key)
 
     def _read_ahead(self, offset: int) -> None:
         size = 0
@@ -116,21 +124,29 @@ class RemotePartition:
 
     def _advance(self, offset: int, need: Need) -> _Progress:
         """Follow the cached results towards `offset`, and request the first missing one."""
+        found = self._last_used
+        if found is None or not found.span.base_offset <= offset < found.span.next_offset:
+            reached = self._find_object(offset, need)
+            if isinstance(reached, _Progress):
+                return reached
+            found = self._last_used = reached
+        number = bisect_right(found.ends, offset)
+        chunk, aborted = found.chunks[number], found.contents.aborted
+        future = self._reader.records.get(chunk, need)
+        return _Progress(future, chunk.size, found.ends[number], chunk.key, aborted)
+
+    def _find_object(self, offset: int, need: Need) -> DataObject | _Progress:
         reader, folder = self._reader, self._folder
         span = _find_span(self._spans, offset)
         while span.height:
-            listed = reader.indexes.get(reader.list_of(folder, span), need)
+            listed = reader.lists.get(reader.list_of(folder, span), need)
             if not _has_result(listed):
                 return _Progress(listed, span.size, span.next_offset)
             span = _find_span(listed.result(), offset)
         indexed = reader.indexes.get(reader.index_of(folder, span), need)
         if not _has_result(indexed):
             return _Progress(indexed, span.size, span.next_offset)
-        index = indexed.result()
-        wanted = chunks.find_blocks(span, index.blocks, offset, chunks.CHUNK_BYTES)
-        download = reader.chunk_of(folder, wanted, is_protected=True)
-        future = reader.records.get(download, need)
-        return _Progress(future, wanted.size, wanted.next_offset, download.key, index.aborted)
+        return indexed.result()
 
     # -- waiting for the store
 
@@ -142,14 +158,16 @@ class RemotePartition:
         return span
 
     async def load_list(self, span: Span) -> Sequence[Span]:
-        return await self._reader.indexes.load(self._reader.list_of(self._folder, span))
+        return await self._reader.lists.load(self._reader.list_of(self._folder, span))
 
-    async def load_index(self, span: Span) -> ObjectIndex:
-        return await self._reader.indexes.load(self._reader.index_of(self._folder, span))
+    async def list_blocks(self, span: Span) -> list[chunks.BlockRange]:
+        """Return a separate range for each block of a data object."""
+        found = await self._reader.indexes.load(self._reader.index_of(self._folder, span))
+        return chunks.divide(span, found.contents.blocks, size=1)
 
     async def load_block(self, span: Span, offset: int) -> memoryview:
         """Return the batches from `offset` to the end of their block, without any read-ahead."""
-        wanted = chunks.find_blocks(span, (await self.load_index(span)).blocks, offset, size=1)
+        wanted = next(one for one in await self.list_blocks(span) if one.next_offset > offset)
         download = self._reader.chunk_of(self._folder, wanted, is_protected=False)
         chunk = await self._reader.records.load(download)
         return chunk.read(offset, self.offsets.stop, wanted.size)[0]

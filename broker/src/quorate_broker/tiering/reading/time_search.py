@@ -12,7 +12,7 @@ from typing import NamedTuple, Protocol
 
 from quorate_broker.log.remote_log import Span
 from quorate_broker.log.segments.lookup import record_times
-from quorate_broker.tiering.objects import ObjectIndex
+from quorate_broker.tiering.reading.chunks import BlockRange
 from quorate_broker.wire import batch
 
 Found = tuple[int, int]
@@ -25,7 +25,7 @@ class Objects(Protocol):
     @property
     def offsets(self) -> range: ...
     async def load_list(self, span: Span) -> Sequence[Span]: ...
-    async def load_index(self, span: Span) -> ObjectIndex: ...
+    async def list_blocks(self, span: Span) -> Sequence[BlockRange]: ...
     async def load_block(self, span: Span, offset: int) -> memoryview: ...
 
 
@@ -87,11 +87,9 @@ class TimeSearch:
     async def _children(self, node: Span | _Block | _Batch) -> Sequence[_Node]:
         match node:
             case Span(height=0):
-                blocks = (await self._objects.load_index(node)).blocks
-                ends = [*(block.base_offset for block in blocks[1:]), node.next_offset]
                 return [
-                    _Block(block.base_offset, min(end, node.next_offset), block.max_timestamp, node)
-                    for block, end in zip(blocks, ends, strict=True)
+                    _Block(block.base_offset, end, block.max_timestamp, node)
+                    for _, (block,), end in await self._objects.list_blocks(node)
                 ]
             case Span():
                 return await self._objects.load_list(node)
