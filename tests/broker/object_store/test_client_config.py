@@ -42,7 +42,12 @@ def test_missing_keys_never_fall_back_to_workload_identity(scheme, source):
 
 
 @pytest.mark.parametrize(
-    ("scheme", "expected"), [("s3", {"region": "r"}), ("gs", {}), ("az", {"account_name": "a"})]
+    ("scheme", "expected"),
+    [
+        ("s3", {"region": "r", "unsigned_payload": "true"}),
+        ("gs", {}),
+        ("az", {"account_name": "a"}),
+    ],
 )
 def test_workload_identity_passes_no_keys(scheme, expected):
     location = StoreLocation(

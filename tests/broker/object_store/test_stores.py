@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import hashlib
 import json
 import os
 import random
@@ -172,3 +173,29 @@ def test_a_refused_connection_is_temporary_and_its_message_has_no_secret(
     with pytest.raises(StoreUnavailableError, match="Connection refused") as raised:
         asyncio.run(CloudStore(location).get("a"))
     assert "secret" not in str(raised.value)
+
+
+def test_a_write_uses_no_checksum_that_other_vendors_reject(tmp_path):
+    """Reported as boto/boto3#4392. Without TLS, the signature covers the body."""
+    heads = []
+
+    async def serve(reader, writer):
+        heads.append((await reader.readuntil(b"\r\n\r\nbody")).decode().lower())
+        writer.write(b'HTTP/1.1 200 OK\r\nETag: "a"\r\nContent-Length: 0\r\n\r\n')
+        writer.close()
+
+    async def put():
+        async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+            location = StoreLocation(
+                url="s3://bucket",
+                endpoint=f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}",
+                credentials_source="files",
+                credentials_dir=str(tmp_path),
+            )
+            await CloudStore(location).put("a", b"body")
+
+    for name, value in s3_server.KEYS.items():
+        (tmp_path / name).write_text(value)
+    asyncio.run(put())
+    assert not any(word in heads[0] for word in ("checksum", "trailer", "chunked"))
+    assert hashlib.sha256(b"body").hexdigest() in heads[0]

@@ -36,6 +36,8 @@ def build(location: StoreLocation, credentials: Mapping[str, str]) -> dict[str, 
         "gs": {"base_url": endpoint},
         "az": {"endpoint": endpoint, "account_name": location.account},
     }[location.scheme]
+    if location.scheme == "s3" and not endpoint.startswith("http://"):
+        found["unsigned_payload"] = "true"  # TLS protects the body, for less CPU time than SHA-256
     if location.credentials_source != "workload-identity":
         found |= _keys(location, credentials)
     return {name: value for name, value in found.items() if value}
