@@ -10,6 +10,7 @@ import argparse
 import asyncio
 import collections
 import contextlib
+import dataclasses
 import gc
 import os
 import pathlib
@@ -27,7 +28,7 @@ from typing import Any, NamedTuple
 import confluent_kafka
 import pytest
 
-from comparison import load_programs, page, systems
+from comparison import load_programs, page, slow_link, systems
 from comparison.cases import LIBRDKAFKA
 from comparison.results import spread
 from quorate_broker.cluster import commands
@@ -108,7 +109,14 @@ def started(count: int, options: Options) -> Iterator[Setup]:
             for parent in (None, options.store_dir)
         )
         s3 = stack.enter_context(s3_server.running(binaries.program("weed"), store))
-        brokers = stack.enter_context(processes.cluster(folder, count, settings=s3.settings("b")))
+        if options.network == "tls":
+            s3 = dataclasses.replace(s3, endpoint=s3.tls_endpoint)
+        elif options.network == "gigabit":
+            link = slow_link.Link(latency_s=0.02, bytes_per_s=125e6)
+            port = stack.enter_context(link.relaying(int(s3.endpoint.rpartition(":")[2])))
+            s3 = dataclasses.replace(s3, endpoint=f"http://{slow_link.HOST}:{port}")
+        settings = [*s3.settings("b"), f"object.store.ca.file={s3.ca_file}"]
+        brokers = stack.enter_context(processes.cluster(folder, count, settings=settings))
         client = stack.enter_context(load_programs.started([LIBRDKAFKA], folder))[LIBRDKAFKA]
         yield Setup(brokers, s3, client)
 
@@ -142,7 +150,8 @@ def uploads(options: Options) -> None:
 
 async def download(s3: s3_server.S3Server, parallel: int) -> float:
     """Downloads all data objects without a broker, and returns MB/s."""
-    store = opening.open_store(s3.location("b"), random.Random())
+    location = dataclasses.replace(s3.location("b"), ca_file=str(s3.ca_file))
+    store = opening.open_store(location, random.Random())
     stored = [one async for one in walk(store, keys.ROOT) if one.key.endswith(".batches")]
     left, began_s = iter(stored), time.perf_counter()
 
@@ -311,6 +320,7 @@ VIRTUAL = {"idle": idle, "objects": many_objects}
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("measurement", choices=[*REAL, *VIRTUAL])
+    parser.add_argument("--network", choices=["plain", "tls", "gigabit"], default="plain")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=6)
     parser.add_argument("--per-s", type=int, default=1_000)

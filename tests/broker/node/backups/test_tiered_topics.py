@@ -66,6 +66,27 @@ async def test_backups_stay_incremental_while_records_leave_the_disk(site: Site)
 
 
 @on_site
+async def test_a_restored_cluster_shares_the_store_with_its_predecessor(site: Site) -> None:
+    """Reported as cloudnative-pg/cloudnative-pg#6470."""
+    site.patch.setattr(tree, "FANOUT", 2)
+    site.patch.setattr(extents, "OBJECT_BYTES", 1)
+    values, sweeps = [b"%d" % number for number in range(6)], "remote.log.cleanup.interval.ms=2000"
+    async with site.serving(1, sweeps):
+        topic = await TieredTopic.create(site)
+        await topic.upload(*values)
+        await site.back_up("old")
+        await topic.leader.move_start(5)
+        await until(lambda: len(topic.keys()) == 1)
+    before = set(site.store.objects)
+    async with site.serving(1, RESTORE, sweeps):
+        await until(lambda: not any(key.endswith("-restore.list") for key in site.store.objects))
+        await topic.upload(b"new")
+        await site.back_up("new")
+        assert await topic.consume() == [*values, b"new"]
+    assert before < site.store.objects.keys()
+
+
+@on_site
 async def test_a_backup_fails_with_the_name_of_a_missing_tiered_object(site: Site) -> None:
     async with site.serving(1):
         topic = await TieredTopic.create(site)
