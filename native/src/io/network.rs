@@ -203,6 +203,9 @@ impl Network {
         let shared = &self.tools.shared;
         let interval_us = shared.find_interval_us() * i64::from(may_pause);
         let pause_us = self.tools.pacing.end_turn(interval_us, monotonic_us());
+        if may_pause && self.tools.pacing.is_light(interval_us) {
+            return shared.act(Borrower::end_due_turns);
+        }
         if pause_us == 0 {
             return shared.end_turns(self.shard);
         }

@@ -12,6 +12,8 @@ const MANY_LOGS: usize = 40;
 const BULK_BYTES: usize = 512 << 10;
 /// After such a turn, the thread does not pause for this time.
 const BULK_US: i64 = 100_000;
+/// Below this many bytes, waking another thread costs more than doing that thread's work.
+const LIGHT_BYTES: usize = 256 << 10;
 
 /// Returns the interval between turns, or 0 if threads should not pause.
 pub fn choose_interval_us(linger_us: i64, active_logs: usize) -> i64 {
@@ -42,6 +44,11 @@ impl Pacing {
     /// Counts bytes that this turn has received, or has sent to a consumer.
     pub fn count(&mut self, size: usize) {
         self.moved_bytes += size;
+    }
+
+    /// Whether the thread should end the turns of other threads' logs itself.
+    pub fn is_light(&self, interval_us: i64) -> bool {
+        interval_us == 0 && self.moved_bytes < LIGHT_BYTES
     }
 
     /// Returns the pause in microseconds. An `interval_us` of 0 disables pauses.
@@ -85,6 +92,15 @@ mod tests {
         assert_eq!(find_block_delay_us(4_000, 5_100, 8_200), 800);
         assert_eq!(find_block_delay_us(4_000, 5_100, 9_500), 0);
         assert_eq!(find_block_delay_us(0, 5_100, 5_200), 0);
+    }
+
+    #[test]
+    fn only_a_turn_with_many_bytes_or_many_logs_wakes_other_threads() {
+        let pacing = &mut Pacing::default();
+        pacing.count(16 << 10);
+        assert!(pacing.is_light(0) && !pacing.is_light(4_000));
+        pacing.count(LIGHT_BYTES);
+        assert!(!pacing.is_light(0));
     }
 
     #[test]
