@@ -14,7 +14,7 @@ from quorate_broker.node.metadata.controller import Controller
 from quorate_broker.node.replicas.replica_reconciler import ReplicaReconciler
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
-from quorate_testkit.broker.harnesses.single_node import DATA, SingleNode, running_node
+from quorate_testkit.broker.harnesses.single_node import DATA, SingleNode, produce, running_node
 
 PARTITIONS = 8
 
@@ -51,6 +51,22 @@ def test_a_broker_serves_once_it_leads_the_partitions_of_which_it_is_the_only_vo
         disk = SimDisk(random.Random(1))
         await stopped(disk)
         assert await led_when_it_serves(disk) == PARTITIONS
+
+    virtual_time.run(test())
+
+
+def test_after_a_clean_stop_the_checkpoint_covers_all_records() -> None:
+    async def test() -> None:
+        disk = SimDisk(random.Random(1))
+        async with running_node(disk) as single:
+            topic, partition = await single.topic("quiet")
+            for _ in range(3):
+                await produce(partition, (b"key", b"value"))
+            log = partition.replica.log
+            assert log.checkpoint_index < log.last_index
+        async with running_node(disk) as single:
+            reopened = single.parts.replica_manager.get(topic.id, 0).replica.log
+            assert reopened.checkpoint_index == log.last_index
 
     virtual_time.run(test())
 

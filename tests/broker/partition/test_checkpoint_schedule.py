@@ -18,7 +18,7 @@ def list_waits_ms(logs, grown_bytes):
     return [schedule.due_ms for schedule in schedules]
 
 
-@pytest.mark.parametrize(("logs", "grown_bytes"), [(8, 1), (1_000, 1 << 20)])
+@pytest.mark.parametrize(("logs", "grown_bytes"), [(8, 1), (50, 1 << 20), (1_000, 135_000)])
 def test_few_logs_and_logs_that_have_grown_wait_five_seconds(logs, grown_bytes):
     assert set(list_waits_ms(logs, grown_bytes)) == {5_000}
 

@@ -12,6 +12,7 @@ EXEMPT = {
     "the lender recalls if the extension cannot take it": "receive propose check_marker",
     "it serves the loan": "apply_report refresh watch_commit record_read take_loan_outputs",
     "it completes disk work on entries before the loan": "job_done read_ahead",
+    "it covers only reported entries": "checkpoint",
     "it causes only heartbeats": "wake start_read_index contact_changed",
     "it sets a value that no loan uses": "set_limits record_refusal accept_uncommitted",
 }

@@ -16,8 +16,10 @@ from quorate_broker.log.log import Log
 from quorate_broker.raft.core import NEVER_MS
 from quorate_broker.raft.settings import RaftSettings
 
-SMALL_BYTES = 1 << 20
-"""A log that has grown by less than this size uses the longer checkpoint interval."""
+SHARED_BYTES = 128 << 20
+"""Each log has an equal share of this size, within the following limits. A log that has grown by
+less than its share uses the longer checkpoint interval."""
+MIN_SHARE_BYTES, MAX_SHARE_BYTES = 128 << 10, 1 << 20
 MS_PER_LOG = 600
 MAX_WAIT_MS = 300_000
 """The upper limit of the longer checkpoint interval. Each log waits between 50% and 100% of the
@@ -45,9 +47,10 @@ class CheckpointSchedule:
     @property
     def due_ms(self) -> int:
         """The time at which the checkpoint interval ends."""
-        wait_ms = self._settings.checkpoint_ms
-        if self._log.bytes_since_checkpoint < SMALL_BYTES:
-            half_ms = min(self.count_logs() * MS_PER_LOG, MAX_WAIT_MS) // 2
+        wait_ms, logs = self._settings.checkpoint_ms, max(self.count_logs(), 1)
+        share_bytes = min(max(SHARED_BYTES // logs, MIN_SHARE_BYTES), MAX_SHARE_BYTES)
+        if self._log.bytes_since_checkpoint < share_bytes:
+            half_ms = min(logs * MS_PER_LOG, MAX_WAIT_MS) // 2
             if 2 * half_ms > max(wait_ms, MS_PER_LOG):
                 wait_ms = max(wait_ms, half_ms + self._hash % half_ms)
         return self._last_ms + wait_ms

@@ -227,7 +227,7 @@ class Replica:
         `deadline_ms`. Additional calls are harmless."""
         self._raft.tick(now_ms)
         if self.checkpoints.is_due_by_time(now_ms):
-            self._checkpoint(now_ms)
+            self.checkpoint(now_ms)
 
     @keeps_loan
     def propose(self, buf: bytearray | memoryview, header: BatchHeader) -> ProposeResult:
@@ -537,6 +537,21 @@ class Replica:
         committed."""
         self._raft.accepts_uncommitted = accepts
 
+    @keeps_loan
+    def checkpoint(self, now_ms: int) -> None:
+        """Saves the producer state with the log's next write, so that a restart does not have to
+        read the committed entries again."""
+        self.checkpoints.restart(now_ms)
+        index = min(self._raft.commit_index, self.log.synced_index)
+        if self.error is not None or index <= self.checkpoints.index:
+            return
+        self._derived.settle(index)
+        self._derived.expire(now_ms, self._settings.producer_expiration_ms)
+        # Compaction has removed all records of aborted transactions from the cleaned part.
+        self._derived.transactions.drop_before(self.log.clean_to)
+        self.checkpoints.index = index
+        self.log.checkpoint(index, self._derived.snapshot())
+
     @property
     def deadline_ms(self) -> int:
         """When `tick` must be called next, at the latest."""
@@ -618,19 +633,7 @@ class Replica:
 
     def _checkpoint_if_long(self) -> None:
         if self.checkpoints.is_due_by_size(self._raft.now_ms):
-            self._checkpoint(self._raft.now_ms)
-
-    def _checkpoint(self, now_ms: int) -> None:
-        self.checkpoints.restart(now_ms)
-        index = min(self._raft.commit_index, self.log.synced_index)
-        if self.error is not None or index <= self.checkpoints.index:
-            return
-        self._derived.settle(index)
-        self._derived.expire(now_ms, self._settings.producer_expiration_ms)
-        # Compaction has removed all records of aborted transactions from the cleaned part.
-        self._derived.transactions.drop_before(self.log.clean_to)
-        self.checkpoints.index = index
-        self.log.checkpoint(index, self._derived.snapshot())
+            self.checkpoint(self._raft.now_ms)
 
 
 class CorruptReplica(Exception):

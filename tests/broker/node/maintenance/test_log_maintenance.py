@@ -69,7 +69,7 @@ async def opened(single: SingleNode, name: str) -> Partition:
 async def checkpoint(single: SingleNode, partition: Partition) -> None:
     """Write a checkpoint, so that the present records may be compacted."""
     newest = partition.replica.log.last_index
-    partition.replica._checkpoint(virtual_time.LoopClock().monotonic_ms())
+    partition.replica.checkpoint(virtual_time.LoopClock().monotonic_ms())
     partition.kick()
     await single.until(lambda: partition.replica.log.checkpoint_index >= newest)
 

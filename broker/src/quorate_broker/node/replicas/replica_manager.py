@@ -364,6 +364,7 @@ class ReplicaManager:
             return
         async with asyncio.TaskGroup() as tasks:
             for partition in partitions:
+                partition.replica.checkpoint(self._parts.clock.monotonic_ms())
                 tasks.create_task(self._close_log(partition))
 
     async def _close_log(self, partition: Partition) -> None:
