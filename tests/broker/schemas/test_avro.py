@@ -72,13 +72,13 @@ def test_a_type_can_leave_the_enclosing_namespace() -> None:
 
 
 def test_references_stay_names_unless_the_resolved_form_is_requested() -> None:
-    item, gift = record("Item", size=enum("SM")), record("Gift", size=enum("SM"))
-    schema = AVRO.schema(["Item", "Gift"], {"Item": item, "Gift": gift})
-    inlined = [item, record("Gift", size="Size")]
+    item, sample = record("Item", size=enum("SM")), record("Sample", size=enum("SM"))
+    schema = AVRO.schema(["Item", "Sample"], {"Item": item, "Sample": sample})
+    inlined = [item, record("Sample", size="Size")]
     assert AVRO.parse(schema) == AVRO.render(schema, "serialized").replace(" ", "")
     assert json.loads(AVRO.render(schema, "resolved")) == inlined
     assert AVRO.fingerprint(schema) == AVRO.fingerprint(inlined)
-    smaller = AVRO.schema(schema.text, {"Item": record("Item", size=enum("S")), "Gift": gift})
+    smaller = AVRO.schema(schema.text, {"Item": record("Item", size=enum("S")), "Sample": sample})
     assert [one.path for one in AVRO.check(schema, smaller)] == ["Item.size"]
 
 

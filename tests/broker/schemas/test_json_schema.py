@@ -181,6 +181,7 @@ def test_the_quirks_of_real_schemas_are_accepted(schema: object) -> None:
         ({"$ref": "#/missing"}, '"#/missing"'),
         ({"$ref": "#/x", "x": {"required": 1}}, "required"),
         ('{"maximum": NaN}', "NaN is not a finite number"),
+        ({"not": DRAFT_2020 | {"items": [{}]}}, "cannot use the schema"),
         ([], "is not of type"),
     ],
 )

@@ -18,6 +18,8 @@ from quorate_broker.schemas.parsed import BACKWARD, FORWARD, ParsedSchema, Recor
 
 CACHED_SCHEMAS = 128
 CACHED_CHARACTERS = 1 << 20
+_UNDECLARED_ERRORS = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
+"""The libraries raise these for some malformed input that their own checks miss."""
 
 
 class Executor:
@@ -34,6 +36,8 @@ class Executor:
             return requests.Reply(_packed(None), model.shorten(str(error)))
         except RecursionError:
             return requests.Reply(_packed(None), "the schema's types are nested too deeply")
+        except _UNDECLARED_ERRORS as error:
+            return requests.Reply(_packed(None), model.shorten(f"cannot use the schema: {error!r}"))
 
     def _result(self, request: requests.Request) -> object:
         schema = self._load(request.schema)
@@ -133,4 +137,6 @@ def _convert(records: list[bytes], convert: Callable[[bytes], object]) -> list[m
             results.append(model.shorten(str(error)))
         except RecursionError:
             results.append("the record is nested too deeply")
+        except _UNDECLARED_ERRORS as error:
+            results.append(model.shorten(f"cannot apply the schema to the record: {error!r}"))
     return results

@@ -69,6 +69,10 @@ class _KilledError(WorkerUnavailableError):
     """Another process ended the worker, possibly before the request was sent."""
 
 
+class _OutOfMemoryError(InvalidSchemaError):
+    """The schemas that the worker kept from earlier requests may be the cause."""
+
+
 class WorkerEngine(SchemaEngine):
     def __init__(self, limits: Limits | None = None) -> None:
         super().__init__()
@@ -99,8 +103,9 @@ class WorkerEngine(SchemaEngine):
         self._waiting += 1
         try:
             async with self._lock:
-                with contextlib.suppress(_KilledError):
-                    return await self._exchange(request)
+                if self._child:  # after these errors, a new child may succeed
+                    with contextlib.suppress(_KilledError, _OutOfMemoryError):
+                        return await self._exchange(request)
                 return await self._exchange(request)
         finally:
             self._waiting -= 1
@@ -183,9 +188,9 @@ def _error_of_exit(code: int, limits: Limits) -> SchemaError:
         cpu = f"more than {limits.cpu_s:g} s of CPU time"
         return InvalidSchemaError(f"the request needs {cpu}; {advice}")
     if code == worker_host.OUT_OF_MEMORY:
-        return InvalidSchemaError(f"the request needs {memory}; {advice}")
+        return _OutOfMemoryError(f"the request needs {memory}; {advice}")
     if -code in (signal.SIGABRT, signal.SIGSEGV):  # C++ and Rust abort if an allocation fails
-        return InvalidSchemaError(f"the parser crashed, and may need {memory}; {advice}")
+        return _OutOfMemoryError(f"the parser crashed, and may need {memory}; {advice}")
     if code < 0:
         return _KilledError(f"the schema worker was ended by signal {-code}; try again")
     return WorkerUnavailableError(f"the schema worker exited with code {code}; see the node's log")
