@@ -100,6 +100,7 @@ NEEDS: dict[str, tuple[Need, ...]] = {
         *(functools.partial(debian.install, debian.JAVA), kafka_jars.fetch, golang.compiler),
         *(_go("conformance/franz"), _go("conformance/golang"), CLIENTS, ISSUER, native.require),
         functools.partial(nodejs.program, paths.REPOSITORY / "tests/conformance/kafkajs"),
+        _go("conformance/registry/franz_sr"),
     ),
     "kubernetes": ON_KUBERNETES,
     "guides": ON_KUBERNETES,

@@ -24,17 +24,17 @@ def version() -> str:
     return found[1]
 
 
-def fetch() -> pathlib.Path:
-    """Returns the folder of Kafka's jars and dependencies. Maven downloads them if missing."""
+def fetch(pom: pathlib.Path = POM) -> pathlib.Path:
+    """Returns the folder of the jars that the pom lists. Maven downloads them if missing."""
     cache = os.environ.get("QUORATE_CACHE") or os.path.expanduser("~/.cache/quorate")
-    digest = zlib.crc32(POM.read_bytes())  # each version of the pom has its own folder
+    digest = zlib.crc32(pom.read_bytes())  # each version of the pom has its own folder
     folder = pathlib.Path(cache) / f"kafka-{version()}-{digest:08x}"
     if folder.is_dir():
         return folder
     folder.parent.mkdir(parents=True, exist_ok=True)
     partial = folder.with_name(f"{folder.name}.{os.getpid()}")
     goal = ("dependency:copy-dependencies", f"-DoutputDirectory={partial}")
-    command = [program("mvn"), "--batch-mode", "--quiet", "-f", str(POM), *goal]
+    command = [program("mvn"), "--batch-mode", "--quiet", "-f", str(pom), *goal]
     fetched = subprocess.run(command, capture_output=True, text=True, timeout=FETCH_S, check=False)
     if fetched.returncode != 0:
         shutil.rmtree(partial, ignore_errors=True)

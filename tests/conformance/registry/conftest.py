@@ -1,0 +1,46 @@
+"""A registry on three brokers and a flanking node, and the client programs of this folder."""
+
+import contextlib
+import functools
+import pathlib
+import sys
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from quorate_testbed import golang, nodejs
+from quorate_testkit.broker import processes
+from quorate_testkit.broker.kafka import kafka_jars
+from quorate_testkit.broker.kafka.kafka_tools import from_source
+from quorate_testkit.broker.registry_clients import Program
+
+HERE = pathlib.Path(__file__).parent
+JAVA = HERE / "java"
+COMMANDS: dict[str, Callable[[], list[str]]] = {
+    "python": lambda: [sys.executable, str(HERE / "confluent_python.py")],
+    "javascript": lambda: ["node", str(nodejs.program(HERE / "confluent_js"))],
+    "go": lambda: [str(golang.program(HERE / "franz_sr"))],
+    "java": lambda: from_source(kafka_jars.fetch(JAVA / "pom.xml"), JAVA / "Serializer.java"),
+}
+
+
+@pytest.fixture(scope="module")
+def brokers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[processes.Cluster]:
+    folder = tmp_path_factory.mktemp("registry")
+    with processes.cluster(folder, flanking=1, settings=["registry.enable=true"]) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(brokers: processes.Cluster) -> Iterator[Callable[[str], Program]]:
+    """Returns the program for a language, and starts it at the first use."""
+    # The flanking node comes last, and is never killed. Even after a 404, the JavaScript client
+    # tries all other URLs, and then reports the error of the last one.
+    urls = [brokers.registry_url(node_id) for node_id in brokers.nodes]
+    with contextlib.ExitStack() as stack:
+
+        @functools.cache
+        def start(language: str) -> Program:
+            return stack.enter_context(contextlib.closing(Program(COMMANDS[language](), urls)))
+
+        yield start
