@@ -143,6 +143,14 @@ async def test_a_deleted_topic_is_not_replaced_while_it_can_be_restored(r: Regis
     assert await r.get("/subjects") == []
 
 
+@on_brokers()
+async def test_the_numbers_of_contexts_and_ids_are_limited(r: Registry) -> None:
+    await create_topic(r)
+    await r.produce(*(stored(f":.c{n}:a", 1, (1 << 31) - 1) for n in range(1_000)))
+    for subject, words in ((":.more:a", "1000 contexts"), (":.c1:b", "highest possible id")):
+        assert (await r.register(subject, '"int"'), words in r.message) == (42205, True)
+
+
 @on_brokers(4)
 async def test_brokers_that_write_at_once_take_turns(r: Registry) -> None:
     async def write(node_id: int) -> list[int]:

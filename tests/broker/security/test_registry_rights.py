@@ -1,6 +1,7 @@
 """The permission that each route of the schema registry needs, and the quotas of its users."""
 
 import dataclasses
+from unittest import mock
 
 import pytest
 
@@ -130,3 +131,19 @@ def test_a_user_above_a_quota_is_delayed_and_then_refused(quota: str) -> None:
         assert int(response.headers["retry-after"]) > 10
 
     run(test)
+
+
+@on_brokers()
+async def test_the_time_of_parsing_counts_as_request_time(r: Registry) -> None:
+    async def parse_slowly(*_: object, **__: object) -> str:
+        end_ms = r.cluster.clock.monotonic_ms() + 500
+        await r.cluster.until(lambda: r.cluster.clock.monotonic_ms() > end_ms)
+        return '"int"'
+
+    change = commands.QuotaChange(user="ANONYMOUS", put={"request_percentage": 1.0})
+    await r.broker.context.controller(commands.AlterClientQuotas((change,)))
+    with mock.patch.object(r.broker.registry.worker, "parse", parse_slowly):
+        assert await r.register("a", '"int"') == 1
+    began_ms = r.cluster.clock.monotonic_ms()
+    assert await r.get("/subjects") == ["a"]
+    assert r.cluster.clock.monotonic_ms() - began_ms >= 1_000

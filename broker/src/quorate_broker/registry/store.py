@@ -124,9 +124,14 @@ def _is_compacted(chunk: Chunk, start: Position) -> bool:
 
 def _apply(state: State, batches: bytes) -> None:
     """Apply the batches. Any client may have written them, so invalid records are skipped."""
-    skipped = []
+    skipped: list[tuple[int, Exception]] = []
     for at, header in batch.headers(batches):
-        for record in () if header.is_control else batch.records(batches, at):
+        try:
+            records = () if header.is_control else batch.records(batches, at)
+        except batch.BatchError as error:
+            records = ()
+            skipped.append((header.base_offset, error))
+        for record in records:
             try:
                 state.apply(record)
             except (ValueError, RecursionError) as error:

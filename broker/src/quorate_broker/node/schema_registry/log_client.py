@@ -27,7 +27,11 @@ from quorate_broker.wire.records import Record
 
 log = logging.getLogger(__name__)
 
-TOPIC_CONFIG = {"cleanup.policy": "compact", "segment.bytes": str(16 << 20)}
+TOPIC_CONFIG = {
+    "cleanup.policy": "compact",
+    "segment.bytes": str(16 << 20),
+    "write.caching": "false",
+}
 TIMEOUT_S = 15
 ATTEMPT_TIMEOUT_MS = 3_000
 RETRY_S = 0.05

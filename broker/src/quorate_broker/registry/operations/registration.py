@@ -13,6 +13,8 @@ from quorate_broker.registry.records import LATEST, MAX_NUMBER, Content, Entry, 
 from quorate_broker.registry.state import State
 from quorate_broker.security.principal import Operation
 
+MAX_CONTEXTS = 1_000
+
 
 async def look_up(request: Request) -> object:
     subject = request.subject()
@@ -37,6 +39,12 @@ async def register(request: Request) -> object:
         return await lookups.describe(request, found)
 
     request.require_writable(subject)
+    if (
+        len(state.highest_ids) >= MAX_CONTEXTS
+        and names.context_of(subject) not in state.highest_ids
+    ):
+        problem = f"The registry has {MAX_CONTEXTS} contexts, which is the limit: use one of them"
+        raise RegistryError(Code.NOT_PERMITTED, problem)
     is_import = state.effective_mode(subject) is Mode.IMPORT
     if is_import != bool(schema_id):
         problem = (

@@ -39,7 +39,7 @@ class Clients:
         while not self.is_stopped:
             with contextlib.suppress(NoAnswer):
                 await self._use_subject(f"s{next(self._numbers)}")
-            await asyncio.sleep(self._cluster.dice.uniform(0.05, 0.4))
+            await asyncio.sleep(self._cluster.dice.uniform(0.2, 2.0))
 
     async def _use_subject(self, subject: str) -> None:
         ids = [await self.register(subject) for _ in range(2)]

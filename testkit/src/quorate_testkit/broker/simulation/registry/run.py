@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from unittest import mock
 
 from quorate_broker.cluster.topic_names import SCHEMAS_TOPIC
+from quorate_broker.node.maintenance.log_maintenance import compaction
 from quorate_testkit.broker.simulation.registry.clients import Clients, NoAnswer
-from quorate_testkit.broker.simulation.report import LineWriter
+from quorate_testkit.broker.simulation.report import LineWriter, Report
 from quorate_testkit.broker.simulation.whole.run import HEAL_US, STEP, WholeSimulation
 
 WRITERS = 3
@@ -32,6 +34,10 @@ class RegistrySimulation(WholeSimulation):
         self._clients = Clients(self.cluster, self.machines)
         self._writers: list[asyncio.Task[None]] = []
         self._caching = {"write.caching": "true"} if seed % 4 == 3 else {}
+
+    def run(self) -> Report:
+        with mock.patch.object(compaction, "CHECK_INTERVAL_S", 0.5):
+            return super().run()
 
     async def _make_topics(self) -> None:
         await super()._make_topics()
@@ -78,7 +84,7 @@ class RegistrySimulation(WholeSimulation):
         for url in ("subjects/last", "subjects/last?permanent=true"):
             await clients.write("DELETE", url, None, machine)
         clients.settled[schema_id] = None
-        for _ in range(20):
+        for _ in range(12):
             await clients.write("PUT", "config/x", {"compatibilityGroup": "x" * 2_048}, machine)
             await asyncio.sleep(0.5)
             replicas = [one for some in self._groups().values() for one in some]
