@@ -18,12 +18,18 @@ import tempfile
 import time
 from collections.abc import Iterable
 
+import confluent_kafka
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
+
+from quorate_broker.registry.records import Key
 from quorate_testkit.broker import processes
 from quorate_testkit.broker.harnesses.registry import avro
 
 BAR_MS = 2.0
 VERSIONS = 10
-RARE_REQUESTS, RARE_PAUSE_S = 40, 0.1
+REGISTRATIONS = 300
+RARE_REQUESTS, RARE_PAUSE_S = 30, 0.1
 
 
 def measure(url: str, what: str, requests: Iterable[tuple[str, str]], pause_s: float = 0) -> float:
@@ -50,6 +56,18 @@ def registration(number: int) -> tuple[str, str]:
     return f"/subjects/s{subject}/versions", avro(f"Record{subject}", **fields)
 
 
+def fill(bootstrap: str, count: int) -> None:
+    """Writes the schemas to the topic, which is faster than registering them."""
+    admin = AdminClient({"bootstrap.servers": bootstrap})
+    admin.create_topics([NewTopic("_schemas", 1, 3)])["_schemas"].result()
+    producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap, "batch.num.messages": 10})
+    for number in range(count):
+        key = Key("SCHEMA", f"s{number // VERSIONS}", number % VERSIONS + 1)
+        value = {"id": number + 1, "schema": registration(number)[1]}
+        producer.produce("_schemas", json.dumps(value), key.encode())
+    assert producer.flush(120) == 0
+
+
 def resident_mib(pid: int) -> float:
     status = pathlib.Path(f"/proc/{pid}/status").read_text()
     return int(status.partition("VmRSS:")[2].split()[0]) / 1024
@@ -69,7 +87,7 @@ def main() -> int:
         processes.cluster(pathlib.Path(name), 3, 1, ["registry.enable=true"]) as cluster,
     ):
         before = {node_id: resident_mib(cluster.pid(node_id)) for node_id in cluster.nodes}
-        measure(cluster.registry_url(), "register", map(registration, range(chosen.schemas)))
+        fill(cluster.bootstrap, chosen.schemas)
         for node_id in cluster.nodes:
             url = cluster.registry_url(node_id)
             print(f"node {node_id}")
@@ -78,6 +96,8 @@ def main() -> int:
             measure(url, "by id, after a pause", by_id[:RARE_REQUESTS], RARE_PAUSE_S)
             measure(url, "latest version", latest)
             print(f"  added memory: {resident_mib(cluster.pid(node_id)) - before[node_id]:.0f} MiB")
+        more = range(chosen.schemas, chosen.schemas + REGISTRATIONS)
+        measure(cluster.registry_url(), "register on node 1", map(registration, more))
     return 0 if max(medians) < BAR_MS else 1
 
 

@@ -22,6 +22,7 @@ from quorate_broker.admin.view import (
 from quorate_broker.groups.departures import Reason
 from quorate_broker.processors.status import ProcessorStatus
 from quorate_broker.quotas.quota_manager import QuotaReport, UsageReport
+from quorate_broker.registry.entry import Statistics
 from quorate_broker.tcp.reloading import LoadedFile
 
 PAGE = pathlib.Path(__file__).parents[3] / "docs" / "reference" / "metrics.md"
@@ -34,6 +35,7 @@ COUNTED = Counters(
     fetched_bytes=1,
     connections=1,
     requests=1,
+    registry=Statistics(),
     data_path=DataPathReport(1, 1, 1, 1, 1),
     tiered_storage=TieredStorageReport(True, {"orders": 1}, 1, 1, 1, 1, 1, 1, 1, {"upload": 1}),
     quotas=QuotaReport(
