@@ -5,8 +5,6 @@ Read next: `answers`.
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 import msgspec
 
 from quorate_broker.net.clients.on_behalf import RunRequest
@@ -63,7 +61,7 @@ Logs = dict[str, dict[int, Log]]
 """Logs by topic and partition."""
 
 
-class Position(NamedTuple):
+class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The offset of the first record that a group has not processed."""
 
     topic: str
