@@ -16,6 +16,7 @@ use std::time::Duration;
 use super::engine::{Actions, Shared, monotonic_us};
 use super::pacing;
 use super::segment_file::{Aligned, SegmentFile};
+use super::time_slice;
 use super::writers::Task;
 use crate::lending::journal::{File, Layout, Pace, Record, Token};
 use crate::lending::shard::EndedWrite;
@@ -165,6 +166,7 @@ fn take_block(mut queue: MutexGuard<Queue>) -> Vec<Task> {
 }
 
 fn run(shared: &Shared) {
+    time_slice::shorten();
     while let Some(tasks) = shared.journal.wait_for_tasks(shared.find_interval_us()) {
         let ended = commit(shared, tasks);
         lock(&shared.journal.queue).is_writing = false;

@@ -20,5 +20,6 @@ mod test_reads;
 mod test_socket;
 #[cfg(test)]
 mod test_turns;
+mod time_slice;
 mod writeback;
 mod writers;

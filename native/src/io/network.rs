@@ -21,6 +21,7 @@ use super::connection::{Connection, Kind, Stop, Tools};
 use super::engine::{Shared, monotonic_ms, monotonic_us};
 use super::mailbox::Returned;
 use super::socket::Socket;
+use super::time_slice;
 use crate::lending::Borrower;
 use crate::lending::spec::SocketId;
 use crate::locks::lock;
@@ -120,6 +121,7 @@ impl Network {
     }
 
     pub fn run(mut self) {
+        time_slice::shorten();
         let mut events = Vec::with_capacity(256);
         loop {
             events.clear();

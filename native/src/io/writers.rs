@@ -14,6 +14,7 @@ use std::thread::{self, JoinHandle};
 use super::engine::{Actions, Shared};
 use super::lent_file::LentFile;
 use super::segment_file::Aligned;
+use super::time_slice;
 use crate::lending::shard::EndedWrite;
 use crate::lending::spec::LoanId;
 use crate::lending::writes::Write;
@@ -155,6 +156,7 @@ impl Writers {
 }
 
 fn run(shared: &Shared) {
+    time_slice::shorten();
     let mut aligned = Aligned::default();
     let mut next = None;
     while let Some((write, file)) = next.take().or_else(|| shared.writers.wait_for_task()) {

@@ -1,4 +1,4 @@
-"""The threads of the data path: how many there are, and which one sees to a log."""
+"""The threads of the data path: how many there are, and which one serves a log."""
 
 import asyncio
 import contextlib
@@ -43,13 +43,13 @@ def test_by_default_there_is_one_for_each_core_that_the_broker_may_use():
     assert subprocess.check_output(["taskset", "-c", core, sys.executable, "-c", program]) == b"1\n"
 
 
-def test_each_sees_to_its_own_logs_also_where_one_connection_writes_to_all(tmp_path):
+def test_large_requests_of_one_connection_are_divided_among_all_threads(tmp_path):
     async def main():
         async with real_node.running(tmp_path, "native.threads=3") as broker:
             await broker.create_topic("t", PARTITIONS)
             client = await broker.connect()
-            while len(sleeps := count_sleeps()) < 3 or min(sleeps.values()) < 100:
-                await write_to_all(client, b"value")
+            while len(sleeps := count_sleeps()) < 3 or min(sleeps.values()) < 30:
+                await write_to_all(client, bytes(100_000))
             assert sorted(sleeps) == ["network-0", "network-1", "network-2"]
 
     asyncio.run(main())
