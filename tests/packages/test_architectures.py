@@ -1,6 +1,8 @@
 """Images and wheels for the other of x86-64 and arm64. Its programs run under QEMU."""
 
+import asyncio
 import contextlib
+import dataclasses
 import json
 import os
 import pathlib
@@ -12,6 +14,8 @@ import zipfile
 import confluent_kafka
 import pytest
 
+from quorate_broker.schemas.model import Schema, SchemaType
+from quorate_broker.schemas.worker import Limits, WorkerEngine
 from quorate_testbed import base, binaries, debian, images, native, paths
 from quorate_testbed.release import containers
 from quorate_testbed.shell import run
@@ -83,6 +87,24 @@ def test_the_brokers_of_an_image_pass_the_tests_of_the_native_data_path(tmp_path
         directory=paths.REPOSITORY,
         timeout_s=1_200,
     )
+
+
+@pytest.mark.full
+@pytest.mark.timeout(1_800)
+def test_the_schema_worker_of_an_image_parses_all_formats(tmp_path, monkeypatch):
+    image = dataclasses.replace(images.IMAGES["broker"], has_extension=False)
+    python = make_emulated_python(tmp_path, images.make_context(image, tmp_path / "context", OTHER))
+    monkeypatch.setattr(sys, "executable", str(python))
+    schemas = map(Schema, SchemaType, ('{"type": "int"}', "message A{}", "{ }"))
+
+    async def parse_all():
+        engine = WorkerEngine(Limits(cpu_s=600, timeout_s=600))
+        try:
+            return [(await engine.parse(schema)).splitlines()[-1] for schema in schemas]
+        finally:
+            await engine.close()
+
+    assert asyncio.run(parse_all()) == ['"int"', "message A {}", "{}"]
 
 
 @pytest.fixture
