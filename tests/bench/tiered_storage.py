@@ -23,7 +23,7 @@ import tempfile
 import time
 import tracemalloc
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 import confluent_kafka
 import pytest
@@ -269,6 +269,15 @@ async def idle(site: Site, options: Options) -> None:
         method = getattr(site.store, name)
         return call
 
+    async def pass_minutes(count: int) -> None:
+        """To save CPU time, the clock skips the rest of a minute once the store is not in use."""
+        loop = cast(virtual_time.NodeLoop, asyncio.get_running_loop())
+        for _ in range(count):
+            before, ends_s = -1, loop.time() + 60
+            while before != (before := counts.total()):  # noqa: ASYNC110 - virtual time
+                await asyncio.sleep(0.05)
+            loop.skip(max(0, ends_s - loop.time()))
+
     for name in ("put", "get", "list", "folders", "delete"):
         site.patch.setattr(site.store, name, counting(name))
     async with site.serving(1):
@@ -276,10 +285,12 @@ async def idle(site: Site, options: Options) -> None:
         partitions = await create_partitions(site, options.partitions, config)
         await asyncio.gather(*(site.write(one, b"a") for one in partitions))
         await until(lambda: all(one.state.local_start_offset for one in partitions))
-        await asyncio.sleep(600)
+        await pass_minutes(40)
         print("requests before the day:", dict(counts), flush=True)
         counts.clear()
-        await asyncio.sleep(options.hours * 3600)
+        await asyncio.sleep(60)  # shows the requests of short timers, which `pass_minutes` hides
+        print("requests in its first minute:", dict(counts), flush=True)
+        await pass_minutes(round(options.hours * 60) - 1)
         print(f"requests in {options.hours} idle hours:", dict(counts))
 
 

@@ -39,6 +39,10 @@ class NodeLoop(asyncio.SelectorEventLoop):
     def time(self) -> float:
         return self._waits.now_s
 
+    def skip(self, seconds: float) -> None:
+        """Moves the clock forward, as if the process had been paused."""
+        self._waits.now_s += seconds
+
     def run_in_executor(
         self, executor: object, func: Callable[..., T], *args: object
     ) -> asyncio.Future[T]:
