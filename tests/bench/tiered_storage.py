@@ -18,7 +18,6 @@ import random
 import re
 import shutil
 import statistics
-import subprocess
 import tempfile
 import time
 import tracemalloc
@@ -40,8 +39,8 @@ from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, objects, tree
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import list_offsets
-from quorate_testbed import binaries, paths
-from quorate_testkit.broker import processes, s3_server, usage
+from quorate_testbed import binaries
+from quorate_testkit.broker import processes, repository, s3_server, usage
 from quorate_testkit.broker.clients.kafka_client import KafkaClient
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.store_site import Site, until
@@ -50,7 +49,6 @@ MIB = 1 << 20
 SEGMENT_BYTES = 16 * MIB
 RECORD_BYTES = 64 << 10
 TIERED = {"remote.storage.enable": "true", "local.retention.bytes": str(SEGMENT_BYTES)}
-PLAIN = {"retention.bytes": str(SEGMENT_BYTES)}
 Options = argparse.Namespace
 
 
@@ -71,12 +69,15 @@ class Setup(NamedTuple):
         bootstrap = self.brokers.bootstrap
         return self.client.run(verb, bootstrap=bootstrap, topic=topic, partitions=1, **fields)
 
-    def fill(self, topic: str, mebibytes: int) -> int:
-        """Writes records, and returns the local start offset once only the tail is left."""
+    def write(self, topic: str, mebibytes: int) -> int:
         records = mebibytes * MIB // RECORD_BYTES
         sizes = {"record_bytes": RECORD_BYTES, "batch_bytes": 132 << 10}
         self.run("produce", topic, records=records, in_flight=5, **sizes)
-        least = records - 2 * SEGMENT_BYTES // RECORD_BYTES
+        return records
+
+    def fill(self, topic: str, mebibytes: int) -> int:
+        """Writes records, and returns the local start offset once only the tail is left."""
+        least = self.write(topic, mebibytes) - 2 * SEGMENT_BYTES // RECORD_BYTES
         eventually(lambda: asyncio.run(self._local_start(topic)) >= least, "uploads", 600)
         return asyncio.run(self._local_start(topic))
 
@@ -127,13 +128,18 @@ def compare(title: str, base: Sequence[float], tiered: Sequence[float]) -> None:
 
 
 def uploads(options: Options) -> None:
-    """A steady producer writes to a plain and a tiered topic in turn, on three brokers."""
+    """A steady producer writes to a plain and a tiered topic in turn, on three brokers.
+
+    Neither topic deletes segments, because a deletion delays the writes of any topic."""
     with started(3, options) as setup:
+        before = setup.requests()["PUT"]
         for thread in usage.thread_cpu_seconds(setup.s3.pid):  # a real store has its own cores
             os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
-        for topic, config in (("plain", PLAIN), ("tiered", TIERED)):
-            setup.create(topic, config)
-            setup.fill(topic, 40)
+        for topic in ("plain", "tiered"):
+            setup.create(topic, {"remote.storage.enable": str(topic == "tiered").lower()})
+            setup.write(topic, 40)
+        eventually(lambda: setup.requests()["PUT"] >= before + 2, "the first uploads", 600)
+        os.sync()
         found = collections.defaultdict(list)
         load = {"per_s": options.per_s, "record_bytes": options.record_bytes}
         for topic in ("plain", "tiered") * options.rounds:
@@ -233,10 +239,8 @@ def no_store(options: Options) -> None:
     """The memory of an idle broker without a store, in the commit `--base` and in this version."""
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
-        archive = ["git", "archive", "-o", f"{name}/base.tar", options.base, "broker/src"]
-        subprocess.run(archive, cwd=paths.REPOSITORY, check=True)
-        subprocess.run(["tar", "xf", "base.tar"], cwd=folder, check=True)
-        found: dict[pathlib.Path, list[float]] = {folder / "broker/src": [], systems.HERE: []}
+        base = repository.source_of(options.base, folder)
+        found: dict[pathlib.Path, list[float]] = {base: [], systems.HERE: []}
         for number, source in enumerate([*found] * (options.rounds + 1)):
             broker = processes.Cluster(folder / str(number), 1)
             broker.sources[1], broker.environments[1] = source, {"PYTHONDONTWRITEBYTECODE": ""}
@@ -274,7 +278,7 @@ async def idle(site: Site, options: Options) -> None:
         loop = cast(virtual_time.NodeLoop, asyncio.get_running_loop())
         for _ in range(count):
             before, ends_s = -1, loop.time() + 60
-            while before != (before := counts.total()):  # noqa: ASYNC110 - virtual time
+            while before != (before := counts.total()):
                 await asyncio.sleep(0.05)
             loop.skip(max(0, ends_s - loop.time()))
 

@@ -1,12 +1,13 @@
 """Worker threads for disk I/O and other work that would block the event loop.
 
-Work goes to one of five queues, which never wait for each other:
+Work goes to one of six queues, which never wait for each other:
 
     LOGS        several threads for the logs
     VOTES       one thread, so that no election waits for log writes on a slow disk
     RECORDS     one thread that validates large batches
     PASSWORDS   one thread that checks passwords
     SLOW        one thread for long work that is not urgent (scrubbing, compaction)
+    UPLOADS     one thread that builds objects, so that their large buffers are reused
 
 The simulator has its own `Workers`, which run the work as events. Read next: `disks`.
 """
@@ -36,6 +37,7 @@ class WorkQueue(enum.Enum):
     RECORDS = "records"
     PASSWORDS = "passwords"
     SLOW = "slow"
+    UPLOADS = "uploads"
 
 
 class Workers(Protocol):

@@ -25,13 +25,14 @@ class Extract:
     epochs: list[tuple[int, int]]
     """The log's leader epochs, each with its first offset."""
 
-    def run(self) -> list[memoryview]:
+    def run(self) -> list[bytes]:
         """Returns runs of consecutive batches, without Raft's internal entries."""
         where = self.location
         with suppress(OSError), opened(where.disk, f"{where.path}/{where.segment.name}") as handle:
             begin = where.find_begin()
             data = memoryview(where.disk.pread(handle, min(where.size, where.end - begin), begin))
-            return [data[first:end] for first, end in self._find_runs(data)]
+            # Only `bytes` can later be joined without holding the interpreter's lock.
+            return [bytes(data[first:end]) for first, end in self._find_runs(data)]
         return []
 
     def _find_runs(self, data: memoryview) -> list[list[int]]:

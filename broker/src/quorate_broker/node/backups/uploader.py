@@ -16,6 +16,7 @@ from quorate_broker.backup.cut import PartitionId
 from quorate_broker.backup.formats import BackupError, Extent
 from quorate_broker.errors import KafkaError
 from quorate_broker.node.disks import Disks
+from quorate_broker.node.workers import WorkQueue
 from quorate_broker.object_store.store import ObjectStore
 from quorate_broker.partition.partition import Partition
 from quorate_broker.wire import batch
@@ -23,6 +24,8 @@ from quorate_broker.wire.batch import Buffer
 
 READ_BYTES = 256 << 10
 """How much is read in one iteration of the event loop."""
+EXTRACT_BYTES = 1 << 20
+"""How much a thread reads at once. A larger read would delay the syncs of producers."""
 
 
 class Source:
@@ -54,13 +57,13 @@ class Source:
 
     async def extract(
         self, disks: Disks, offset: int, end_offset: int, max_bytes: int
-    ) -> tuple[list[memoryview], int]:
+    ) -> tuple[list[bytes], int]:
         """Return what a disk thread can read from a sealed segment, and the offset after it."""
         log = self._replica.log
         extract = log.extract(offset, max_bytes, end_offset) if self._is_open else None
         if extract is not None:
             with self.partition.busy():
-                runs = await disks.call(extract.run)
+                runs = await disks.call(extract.run, WorkQueue.UPLOADS)
             if self._is_open and log.finish_extract(extract):
                 return runs, extract.offset
         return [], offset
@@ -101,8 +104,11 @@ class Uploader:
         """Like `Source.read`, but sealed segments are read outside the event loop."""
         chunks: list[Buffer] = []
         while offset < end_offset and max_bytes > 0:
-            runs, offset = await source.extract(self._disks, offset, end_offset, max_bytes)
-            if not runs:
+            for size in (min(max_bytes, EXTRACT_BYTES), max_bytes):  # a batch may be larger
+                runs, offset = await source.extract(self._disks, offset, end_offset, size)
+                if runs:
+                    break
+            else:
                 return [*chunks, *await source.read(offset, end_offset, max_bytes)]
             chunks += runs
             max_bytes -= sum(map(len, runs))
@@ -121,7 +127,7 @@ class Uploader:
                 left -= sum(map(len, runs[partition]))
             except BackupError as error:
                 unreadable.append((partition, str(error)))
-        data, packed = await self._disks.call(lambda: extents.pack(key, runs))
+        data, packed = await self._disks.call(lambda: extents.pack(key, runs), WorkQueue.UPLOADS)
         runs.clear()
         if packed:
             await self._store.put(key, data)

@@ -19,6 +19,7 @@ from quorate_broker.log.segments.layout import Segment
 from quorate_broker.node.backups.uploader import Source, Uploader
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.tiering.leadership import Leadership
+from quorate_broker.node.workers import WorkQueue
 from quorate_broker.object_store.store import ObjectStore, StoreError
 from quorate_broker.tiering import keys, objects, tree
 
@@ -150,7 +151,7 @@ class Copier:
             return None
         name = keys.new_data_name(offset, parts.random)
         return await parts.disks.call(
-            functools.partial(objects.pack, name, chunks, aborted, written_ms)
+            functools.partial(objects.pack, name, chunks, aborted, written_ms), WorkQueue.UPLOADS
         )
 
     async def _pace(self, size: float) -> None:
