@@ -162,12 +162,15 @@ spec:
                       type: object
                       properties:
                         type:
-                          description: Type of the resources. One of topic, group, transactionalId, cluster.
+                          description: Type of the resources. One of topic, group, transactionalId, subject,
+                            cluster. A subject belongs to the schema registry. The rules for a topic also
+                            apply to the subjects TOPIC-key and TOPIC-value.
                           type: string
                           enum:
                           - topic
                           - group
                           - transactionalId
+                          - subject
                           - cluster
                         name:
                           description: Name or name prefix of the resource. `*` matches all resources.
@@ -185,8 +188,8 @@ spec:
                       required:
                       - type
                       x-kubernetes-validations:
-                      - message: resource.name is required for the types topic, group and transactionalId,
-                          and must be omitted for the type cluster
+                      - message: resource.name is required for the types topic, group, transactionalId
+                          and subject, and must be omitted for the type cluster
                         rule: has(self.name) == (self.type != 'cluster')
                     operations:
                       description: Kafka operations that the rule applies to, for example Read, Write

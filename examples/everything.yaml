@@ -82,7 +82,7 @@ spec:
         type: none
 
   # TLS, and permissions by ACLs: production.yaml has both.
-  # tls: {enabled: true, httpProxy: Optional}
+  # tls: {enabled: true, httpProxy: Optional, schemaRegistry: Optional}
   # authorization: {mode: Enforce, superUsers: [admin]}
 
   # Other namespaces whose BrokerTopics and BrokerUsers may declare topics and users of this cluster,
@@ -95,7 +95,7 @@ spec:
 
   # Generate: NetworkPolicies that allow only the peers that need a port. None: no policies.
   networkPolicy: Generate
-  # Peers of the ports that are not listeners: 9644, 8082, 9645, those of flanking.containers.
+  # Peers of the ports that are not listeners: 9644, 8082, 8081, 9645, those of flanking.containers.
   # docs/guides/connect.md has the defaults.
   networkPolicyPeers:
     admin:
@@ -103,6 +103,8 @@ spec:
     proxy:
       - namespaceSelector: {}
         podSelector: {matchLabels: {kafka: client}}
+    registry:
+      - namespaceSelector: {}
     metrics:
       - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
     containers: [] # all peers
@@ -167,6 +169,10 @@ spec:
   metrics:
     enabled: true
     podMonitor: false # true: make one, where the Prometheus operator is installed
+
+  # true: serve the schema registry at NAME-registry:8081.
+  schemaRegistry:
+    enabled: false
 
   # How brokers are restarted for another image, configuration or size of their pods.
   updateStrategy:

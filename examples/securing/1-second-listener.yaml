@@ -3,6 +3,7 @@ spec:
   tls:
     enabled: true
     httpProxy: Optional # HTTP clients can still connect without TLS
+    schemaRegistry: Optional
   authorization:
     mode: LogOnly
   listeners:

@@ -1,6 +1,7 @@
 spec:
   tls:
     httpProxy: Required
+    schemaRegistry: Required
   listeners:
     - name: clients
       port: 9093

@@ -1,4 +1,7 @@
-"""Processors in a secured cluster: one works throughout, while two others fail in every way."""
+"""Processors in a secured cluster: one works throughout, while two others fail in every way.
+
+The test of the schema registry shares this cluster.
+"""
 
 import json
 import uuid
@@ -49,11 +52,11 @@ def run(record):
 POST = """
 import base64, json, ssl, sys, urllib.request
 
-url, body = sys.argv[1:]
+url, body, media_type = sys.argv[1:]
 password = open("/bindings/app/password").read()
 headers = {
     "Authorization": "Basic " + base64.b64encode(f"app:{password}".encode()).decode(),
-    "Content-Type": "application/json",
+    "Content-Type": media_type,
 }
 context = ssl.create_default_context(cafile="/bindings/app/ca.crt")
 try:
@@ -87,6 +90,7 @@ def apply(shop: BrokerCluster, *processors: Json) -> None:
         tls={"enabled": True},
         authorization={"mode": "Enforce"},
         listeners=LISTENERS,
+        schemaRegistry={"enabled": True},
         flanking={"replicas": 1, "processors": processors},
     )
 
@@ -100,11 +104,14 @@ def shop(cluster: clusters.Cluster, api: product.Api) -> Iterator[BrokerCluster]
         apply(made, ALERTS, FAULTY, OWN)
         acls = [
             {"resource": {"type": kind, "name": "*"}, "operations": ["All"]}
-            for kind in ("topic", "group")
+            for kind in ("topic", "group", "subject")
         ]
         made.kubectl.apply(
             declare("BrokerUser", "app", authentication={"type": "scram-sha-512"}, acls=acls),
-            *(declare("BrokerTopic", one, partitions=1) for one in ("logs", "alerts", "faults")),
+            *(
+                declare("BrokerTopic", one, partitions=1)
+                for one in ("logs", "alerts", "faults", "notes")
+            ),
         )
         eventually(lambda: made.kubectl.get("secret", "app"), deadline_s=SOON_S, what="the Secret")
         kube.ClientPod(made.kubectl, secrets=("app",)).start()
@@ -131,12 +138,15 @@ def wait_for(shop: BrokerCluster, name: str, **fields: object) -> Json:
 def post(shop: BrokerCluster, topic: str, value: object) -> None:
     """Sends a record to the HTTP Proxy of the flanking node."""
     url = f"https://{shop.host(FIRST_FLANKING_ID)}:8082/topics/{topic}/records"
+    send(shop, url, [value])
 
-    def is_stored() -> bool:
-        assert shop.client.python(POST, url, json.dumps([value])) == 200
+
+def send(shop: BrokerCluster, url: str, body: object, media_type: str = "application/json") -> None:
+    def is_accepted() -> bool:
+        assert shop.client.python(POST, url, json.dumps(body), media_type) == 200
         return True
 
-    eventually(is_stored, deadline_s=SOON_S, what=f"a record in {topic}")
+    eventually(is_accepted, deadline_s=SOON_S, what=f"status 200 from {url}")
 
 
 def assert_proxy_and_alerts_work(shop: BrokerCluster) -> None:
@@ -184,6 +194,16 @@ def test_a_missing_image_or_config_map_and_an_import_error_are_named_and_stop_no
         return True
 
     eventually(is_exported, deadline_s=SOON_S, what="the metrics of the processors")
+
+
+def test_the_registry_serves_a_user_at_the_url_in_its_secret(shop: BrokerCluster) -> None:
+    url = shop.client.run("cat", "/bindings/app/schema.registry.url").strip()
+    assert url == shop.status()["schemaRegistryUrl"]
+    flanking, schema = f"https://{shop.host(FIRST_FLANKING_ID)}", '"string"'
+    body = {"value_schema": schema, "records": [{"value": "hello"}]}
+    send(shop, f"{flanking}:8082/topics/notes", body, "application/vnd.kafka.avro.v2+json")
+    for registry in (url, "https://shop-registry:8081", f"{flanking}:8081"):
+        send(shop, f"{registry}/subjects/notes-value", {"schema": schema})
 
 
 @pytest.mark.full

@@ -723,6 +723,16 @@ spec:
                     autoscaler measures CPU usage as a percentage of that request
                   rule: '!has(self.autoscaling) || (has(self.resources) && has(self.resources.requests)
                     && ''cpu'' in self.resources.requests)'
+              schemaRegistry:
+                description: Built-in schema registry for Avro, Protobuf and JSON Schema.
+                type: object
+                properties:
+                  enabled:
+                    description: Whether the nodes serve the schema registry on port 8081, behind the
+                      Service NAME-registry. Changing this field triggers a rolling restart. Schemas are
+                      kept while the registry is disabled. The containers in `flanking.containers` must
+                      not use that port. Defaults to false.
+                    type: boolean
               config:
                 description: Broker settings under Kafka's property names, for example num.partitions.
                   A value can be a string, a number or a boolean.
@@ -864,6 +874,27 @@ spec:
                   storage.full.policy:
                     description: Reserved for the operator.
                     x-kubernetes-int-or-string: true
+                  registry.enable:
+                    description: Reserved for the operator.
+                    x-kubernetes-int-or-string: true
+                  registry.host:
+                    description: Reserved for the operator.
+                    x-kubernetes-int-or-string: true
+                  registry.port:
+                    description: Reserved for the operator.
+                    x-kubernetes-int-or-string: true
+                  registry.protocol:
+                    description: Reserved for the operator.
+                    x-kubernetes-int-or-string: true
+                  registry.urls:
+                    description: Reserved for the operator.
+                    x-kubernetes-int-or-string: true
+                  registry.ssl.client.auth:
+                    description: Reserved for the operator.
+                    x-kubernetes-int-or-string: true
+                  registry.authentication.required:
+                    description: Reserved for the operator.
+                    x-kubernetes-int-or-string: true
                   sasl.oauthbearer.jwks.endpoint.url:
                     description: Required if a listener has the authentication type oauth.
                     x-kubernetes-int-or-string: true
@@ -901,6 +932,11 @@ spec:
                     && !has(self.authorizer__dot__log__dot__only) && !has(self.super__dot__users) && !has(self.bootstrap__dot__users__dot__location)'
                 - message: 'storage.full.policy is not allowed in config: use storage.fullPolicy instead'
                   rule: '!has(self.storage__dot__full__dot__policy)'
+                - message: 'settings for the schema registry''s port are not allowed in config: use spec.schemaRegistry
+                    instead'
+                  rule: '!has(self.registry__dot__enable) && !has(self.registry__dot__host) && !has(self.registry__dot__port)
+                    && !has(self.registry__dot__protocol) && !has(self.registry__dot__urls) && !has(self.registry__dot__ssl__dot__client__dot__auth)
+                    && !has(self.registry__dot__authentication__dot__required)'
               storage:
                 description: Storage of the brokers. Each broker has one volume.
                 type: object
@@ -1596,6 +1632,14 @@ spec:
                     - Required
                     - Optional
                     - Disabled
+                  schemaRegistry:
+                    description: TLS of the schema registry, with the same values as `httpProxy`. Defaults
+                      to Required.
+                    type: string
+                    enum:
+                    - Required
+                    - Optional
+                    - Disabled
                   ca:
                     description: Your own CA, which signs the certificates of listeners, HTTP ports and
                       users. By default, the operator creates a CA.
@@ -1669,8 +1713,8 @@ spec:
                       minLength: 1
                     topicPrefixes:
                       description: Allowed prefixes of topic names. They apply to the namespace's BrokerTopics
-                        and to the ACLs of its BrokerUsers. An empty prefix allows all names. By default,
-                        no name is allowed.
+                        and to the topics and subjects in the ACLs of its BrokerUsers. An empty prefix
+                        allows all names. By default, no name is allowed.
                       type: array
                       items:
                         type: string
@@ -1729,6 +1773,16 @@ spec:
                   proxy:
                     description: Peers that can connect to the HTTP Proxy (port 8082). Defaults to the
                       peers of all internal listeners.
+                    type: array
+                    items:
+                      type: object
+                      maxProperties: 64
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 32
+                    x-kubernetes-list-type: atomic
+                  registry:
+                    description: Peers that can connect to the schema registry (port 8081). Defaults to
+                      the peers of all internal listeners.
                     type: array
                     items:
                       type: object
@@ -2409,6 +2463,10 @@ spec:
             - message: 'bootstrap cannot be added to an existing cluster: restore the backup into a new
                 BrokerCluster'
               rule: '!has(self.bootstrap) || has(oldSelf.bootstrap)'
+            - message: 'the schema registry needs port 8081 and the port name registry: give the listener
+                another port or name'
+              rule: '!(has(self.schemaRegistry) && has(self.schemaRegistry.enabled) && self.schemaRegistry.enabled)
+                || self.listeners.all(a, a.port != 8081 && a.name != ''registry'')'
           status:
             description: Most recently observed status of the cluster.
             type: object
@@ -3036,6 +3094,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              schemaRegistryUrl:
+                description: URL of the schema registry inside Kubernetes. Set only if it is enabled.
+                type: string
+                maxLength: 253
             default:
               observedGeneration: -1
         x-kubernetes-validations:

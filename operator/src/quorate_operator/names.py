@@ -156,6 +156,10 @@ class Names:
         return f"{self.key.name}-proxy"
 
     @property
+    def registry(self) -> str:
+        return f"{self.key.name}-registry"
+
+    @property
     def cluster_ca(self) -> str:
         """The Secret of the CA that signs the certificates of listeners, HTTP ports and users."""
         return f"{self.key.name}-cluster-ca"

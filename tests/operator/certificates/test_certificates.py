@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import datetime
 import ssl
 from collections.abc import Callable
@@ -159,3 +160,12 @@ def test_no_text_form_of_a_key_pair_has_its_key():
     text = repr(AUTHORITIES)
     assert "BEGIN CERTIFICATE" in text
     assert "PRIVATE KEY" not in text
+
+
+def test_enabling_the_registry_renews_only_the_certificate_of_the_http_ports():
+    inputs = dataclasses.replace(wanted(), has_registry=True)
+    files = contents.find_contents(inputs, AUTHORITIES, NOW, certificates.seeded(3), FILES)
+    renewed = files[NAMES.broker_certificates]
+    assert {name for name in BROKERS if renewed[name] != BROKERS[name]} == {"tls.crt", "tls.key"}
+    hosts = issuing.read_subject(renewed["tls.crt"]).hosts
+    assert {"orders-registry", "orders-registry.shop.svc"} <= hosts

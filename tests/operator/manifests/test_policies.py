@@ -300,3 +300,15 @@ def test_the_external_traffic_policy_is_not_set_where_every_address_is_allowed()
     open_to_all = SPEC["listeners"][1] | {"networkPolicyPeers": []}
     services = rendered("Service", listeners=[SPEC["listeners"][0], open_to_all])
     assert not any("externalTrafficPolicy" in one["spec"] for one in services)
+
+
+def test_the_registrys_port_is_open_only_on_request_and_to_its_peers() -> None:
+    on = {"schemaRegistry": {"enabled": True}, "listeners": SPEC["listeners"][:1]}
+    own = {"registry": [{"podSelector": {"matchLabels": CONSOLE.labels}}]}
+    for more, allowed in (
+        ({}, []),
+        (on, [FLANKING, CHECKOUT]),
+        (on | {"networkPolicyPeers": own}, [FLANKING, CONSOLE]),
+    ):
+        found, sources = policies(**more), (FLANKING, CHECKOUT, CONSOLE, STRANGER)
+        assert [one for one in sources if passes(found, one, BROKER, 8081)] == allowed

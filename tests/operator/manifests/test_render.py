@@ -395,3 +395,46 @@ def test_the_cache_of_rendered_manifests_is_limited():
     assert render.render.cache_info().currsize == render.KEPT_RENDERINGS
     again = [render.render(subject(replicas=59)) for _ in range(2)]
     assert again[0] is again[1], "within a burst of passes nothing is rendered twice"
+
+
+def test_no_object_mentions_the_registry_unless_it_is_enabled():
+    unused = {"schemaRegistry": {}, "tls": {"enabled": True, "schemaRegistry": "Optional"}}
+    plain, explicit = (
+        render.render(dataclasses.replace(subject(**SECURE | more), rpc_ssl_mode="require"))
+        for more in ({}, unused)
+    )
+    assert plain == explicit
+    assert "registry" not in repr(plain)
+
+
+@pytest.mark.parametrize(
+    ("mode", "tls", "protocols", "scheme"),
+    [
+        ("allow", "Optional", ("HTTP,HTTPS", "HTTP"), "http"),
+        ("require", "Required", ("HTTPS", "HTTPS"), "https"),
+        ("require", "Disabled", ("HTTP", "HTTP"), "http"),
+    ],
+)
+def test_nodes_accept_the_settings_of_the_registry(mode, tls, protocols, scheme, tmp_path: Path):
+    wanted = subject(
+        schemaRegistry={"enabled": True},
+        tls={"enabled": True, "schemaRegistry": tls},
+        listeners=SECURE["listeners"][1:3],
+        flanking={"containers": [{"name": "app", "image": "app"}]},
+    )
+    rendered = render.render(dataclasses.replace(wanted, rpc_ssl_mode=mode))
+    found = {(one["kind"], one["metadata"]["name"]): one for one in rendered}
+    files = found["ConfigMap", NAMES.config]["data"]
+    broker = load(files[render.TLS_FILE], "orders-broker-0", "broker", tmp_path)
+    flanking = load(files["flanking.toml"], "orders-flanking-0", "flanking", tmp_path)
+    assert (broker.registry_enable, broker.registry_authentication_required) == (True, True)
+    assert (broker.registry_protocol, flanking.registry_protocol) == protocols
+    assert flanking.registry_urls == (f"{scheme}://orders-registry.shop.svc:8081",)
+    (port,) = found["Service", "orders-registry"]["spec"]["ports"]
+    for role in render.ROLES:
+        containers = found["StatefulSet", f"orders-{role}"]["spec"]["template"]["spec"][
+            "containers"
+        ]
+        assert {"name": port["targetPort"], "containerPort": 8081} in containers[0]["ports"]
+    url = {"name": "QUORATE_REGISTRY_URL", "value": f"{scheme}://127.0.0.1:8081"}
+    assert url in containers[1]["env"]

@@ -101,6 +101,7 @@ def status(cluster: Json) -> Json:
         "backup",
         "recovery",
         "blockedBy",
+        "schemaRegistryUrl",
     )
     return {
         **overview([cluster])[0],
@@ -174,6 +175,8 @@ def _listeners(reported: Json) -> Table:
     found = _table("LISTENER", "TYPE", "BOOTSTRAP SERVERS")
     for one in reported.get("listeners", []):
         found.add_row(one["name"], one["type"], one.get("bootstrapServers", ""))
+    if url := reported.get("schemaRegistryUrl"):
+        found.add_row("schema registry", "internal", url)
     return found
 
 

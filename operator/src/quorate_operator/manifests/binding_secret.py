@@ -7,6 +7,7 @@ configurations:
     client.properties     Java: kafka-console-producer.sh --command-config, Spring, Kafka Streams
     librdkafka.json       a JSON object for confluent-kafka (Python, Go, .NET, Node.js)
     kafka-python.json     keyword arguments of kafka-python and aiokafka
+    schema-registry.json  a JSON object for confluent-kafka's SchemaRegistryClient (Python)
 
 This module does no I/O. Its results are deterministic, except that OpenSSL salts the PKCS #12
 stores.
@@ -58,6 +59,10 @@ class Connection:
     certificate: str = ""
     key: str = dataclasses.field(default="", repr=False)
     """The user's private key, as PEM."""
+    registry_url: str = ""
+    """The URL of the schema registry; empty if the registry is disabled."""
+    registry_ca: str = ""
+    """The registry's CA, as PEM. It differs from `ca` if the listener has its own certificate."""
 
     @property
     def protocol(self) -> str:
@@ -87,6 +92,10 @@ def contents(one: Connection) -> dict[str, str]:
         "client.properties": _java(one),
         "librdkafka.json": json.dumps(_librdkafka(one), indent=2) + "\n",
         "kafka-python.json": json.dumps(_kafka_python(one), indent=2) + "\n",
+        "schemaRegistryUrl": one.registry_url,
+        "schema.registry.url": one.registry_url,
+        "schema-registry-ca.crt": one.registry_ca,
+        "schema-registry.json": one.registry_url and json.dumps(_registry(one), indent=2) + "\n",
     }
     return {name: text for name, text in files.items() if text}
 
@@ -203,15 +212,33 @@ def _java(one: Connection) -> str:
     settings = {"bootstrap.servers": one.bootstrap_servers, "security.protocol": one.protocol}
     if one.mechanism:
         settings |= {"sasl.mechanism": one.mechanism, "sasl.jaas.config": _jaas(one)}
-    if one.ca:
-        settings |= {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": one.ca}
+    settings |= _java_stores(one, one.ca)
+    if one.registry_url:
+        settings |= _java_registry(one)
+    return "".join(f"{name}={_escape(value)}\n" for name, value in settings.items())
+
+
+def _java_registry(one: Connection) -> dict[str, str]:
+    """Returns the properties of Confluent's serializers."""
+    settings = {"schema.registry.url": one.registry_url}
+    if one.password:
+        settings["basic.auth.credentials.source"] = "USER_INFO"
+        settings["basic.auth.user.info"] = f"{one.user}:{one.password}"
+    if one.registry_ca:
+        for name, value in _java_stores(one, one.registry_ca).items():
+            settings[f"schema.registry.{name}"] = value
+    return settings
+
+
+def _java_stores(one: Connection, ca: str) -> dict[str, str]:
+    settings = {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": ca} if ca else {}
     if one.certificate:
         settings |= {
             "ssl.keystore.type": "PEM",
             "ssl.keystore.certificate.chain": one.certificate,
             "ssl.keystore.key": one.key,
         }
-    return "".join(f"{name}={_escape(value)}\n" for name, value in settings.items())
+    return settings
 
 
 def _escape(value: str) -> str:
@@ -235,6 +262,12 @@ def _librdkafka(one: Connection) -> dict[str, str]:
     if one.certificate:
         found |= {"ssl.certificate.pem": one.certificate, "ssl.key.pem": one.key}
     return found
+
+
+def _registry(one: Connection) -> dict[str, str]:
+    """Returns the settings for SchemaRegistryClient, which reads certificates only from files."""
+    login = {"basic.auth.user.info": f"{one.user}:{one.password}"} if one.password else {}
+    return {"url": one.registry_url, **login}
 
 
 def _kafka_python(one: Connection) -> dict[str, str]:

@@ -16,8 +16,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from quorate_operator.manifests import listeners, object_stores, security
-from quorate_operator.model import ADMIN_PORT, METRICS_PORT, PROXY_PORT, RPC_PORT
+from quorate_operator.manifests import listeners, object_stores, schema_registry, security
+from quorate_operator.model import ADMIN_PORT, METRICS_PORT, PROXY_PORT, REGISTRY_PORT, RPC_PORT
 from quorate_operator.model.cluster import BrokerClusterSpec, Logging
 from quorate_operator.model.security import is_node_setting
 from quorate_operator.names import Names
@@ -69,6 +69,7 @@ def brokers(
         **_hosts(spec),
         **_logging(spec),
         **security.broker_settings(spec, rpc_ssl_mode),
+        **schema_registry.broker_settings(spec, rpc_ssl_mode),
         **object_stores.broker_settings(spec),
     }
     lines = [*_lines(_merge_settings(ours, _parse_settings(spec.shared_config)))]
@@ -109,6 +110,7 @@ def flanking(spec: BrokerClusterSpec, names: Names, rpc_ssl_mode: str = "") -> s
         **_hosts(spec),
         **_logging(spec),
         **security.flanking_settings(spec, rpc_ssl_mode),
+        **schema_registry.flanking_settings(spec, names, rpc_ssl_mode),
     }
     lines = _lines(_merge_settings(ours, _parse_settings(flanking_settings(spec.config))))
     return HEAD + "\n".join(lines) + "\n"
@@ -165,12 +167,14 @@ def _logging(spec: BrokerClusterSpec) -> Values:
 
 def _hosts(spec: BrokerClusterSpec) -> Values:
     metrics: Values = {"metrics.host": ANY_HOST, "metrics.port": METRICS_PORT}
+    registry: Values = {"registry.host": ANY_HOST, "registry.port": REGISTRY_PORT}
     return {
         **(metrics if spec.metrics.enabled else {}),
         "admin.host": ANY_HOST,
         "admin.port": ADMIN_PORT,
         "proxy.host": ANY_HOST,
         "proxy.port": PROXY_PORT,
+        **(registry if spec.schema_registry.enabled else {}),
     }
 
 

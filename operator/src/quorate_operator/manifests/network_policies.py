@@ -3,14 +3,15 @@
     port               allowed by default                             overridden by
     listeners          all peers                                      listener's networkPolicyPeers
     proxy              the peers of all internal listeners            networkPolicyPeers.proxy
+    registry           the peers of all internal listeners            networkPolicyPeers.registry
     admin              admin clients in the namespace (`CONSOLES`)    networkPolicyPeers.admin
     metrics            all peers                                      networkPolicyPeers.metrics
     flanking.containers   all peers                                   networkPolicyPeers.containers
     rpc                the brokers of the same cluster                -
 
-The cluster's own nodes can always reach its internal listeners, the HTTP Proxy and the Admin API,
-and the operator can always reach the Admin API. All other ingress is denied. Egress is not
-restricted. The kubelet's probes come from the Kubernetes node and are always allowed.
+The cluster's own nodes can always reach its internal listeners, the HTTP Proxy, the schema registry
+and the Admin API, and the operator can always reach the Admin API. All other ingress is denied.
+Egress is not restricted. The kubelet's probes come from the Kubernetes node and are always allowed.
 `docs/guides/connect.md` has the same table for users.
 
 This module does no I/O. Read next: `listeners.py`, for Services that preserve the client address
@@ -43,10 +44,9 @@ def spec_of(spec: BrokerClusterSpec, names: Names, role: Role, operator: str) ->
     peers = spec.network_policy_peers
     ingress = _broker(spec, names) if role == "broker" else _flanking(spec)
     ingress.append(_rule(model.ADMIN_PORT, _admin_peers(peers.admin, names, operator)))
-    proxy = _internal_listener_peers(spec, names) if peers.proxy is None else peers.proxy
-    if proxy and _pods(names) not in proxy:  # nodes forward the requests of HTTP consumers
-        proxy = [*proxy, _pods(names)]
-    ingress.append(_rule(model.PROXY_PORT, proxy))
+    ingress.append(_rule(model.PROXY_PORT, _http_peers(peers.proxy, spec, names)))
+    if spec.schema_registry.enabled:
+        ingress.append(_rule(model.REGISTRY_PORT, _http_peers(peers.registry, spec, names)))
     if spec.metrics.enabled:
         ingress.append(_rule(model.METRICS_PORT, peers.metrics))
     return {
@@ -69,9 +69,16 @@ def _peers(listener: Listener, names: Names) -> list[Json]:
     return [*peers, _pods(names)] if peers and not listeners.is_external(listener) else peers
 
 
+def _http_peers(given: list[Json] | None, spec: BrokerClusterSpec, names: Names) -> list[Json]:
+    """Returns the peers of the HTTP Proxy or the schema registry. They include the cluster's own
+    pods, because nodes forward requests to each other."""
+    peers = _internal_listener_peers(spec, names) if given is None else given
+    return [*peers, _pods(names)] if peers and _pods(names) not in peers else peers
+
+
 def _internal_listener_peers(spec: BrokerClusterSpec, names: Names) -> list[Json]:
     """Returns the peers of all internal listeners. These peers can already produce and consume, so
-    by default they may also use the HTTP Proxy.
+    by default they may also use the HTTP Proxy and the schema registry.
     """
     several = [_peers(one, names) for one in spec.listeners if not listeners.is_external(one)]
     if not all(several):

@@ -125,14 +125,15 @@ def _scheduling(wanted: Scheduling, spec: BrokerClusterSpec, selector: Json) -> 
     }
 
 
-def clients(containers: Iterable[Model], bootstrap: str, proxy: str) -> list[Json]:
+def clients(containers: Iterable[Model], bootstrap: str, proxy: str, registry: str) -> list[Json]:
     """Builds the containers that the user adds to a flanking node.
 
-    Each container gets the bootstrap and HTTP Proxy addresses as environment variables.
+    Each container gets the addresses as environment variables. `registry` may be empty.
     """
     addresses = [
         {"name": "QUORATE_BOOTSTRAP_SERVERS", "value": bootstrap},
         {"name": "QUORATE_PROXY_URL", "value": proxy},
+        *([{"name": "QUORATE_REGISTRY_URL", "value": registry}] if registry else []),
     ]
     found = []
     for one in containers:

@@ -31,6 +31,7 @@ from quorate_operator.manifests import (
     pods,
     processors,
     routes,
+    schema_registry,
     security,
     template_origin,
 )
@@ -68,6 +69,7 @@ TEMPLATES: Final = (
     "service_bootstrap",
     "service_admin",
     "service_proxy",
+    "service_registry",
     "service_listener",
     "tls_route",
     "route",
@@ -96,6 +98,7 @@ NO_PRUNE_ANNOTATIONS: Final = {
 PLAIN_FILE: Final = "quorate.toml"
 TLS_FILE: Final = "quorate-tls.toml"
 METRICS: Final = {"metrics": model.METRICS_PORT}
+REGISTRY: Final = {"registry": model.REGISTRY_PORT}
 
 
 @functools.cache
@@ -182,8 +185,6 @@ def _list_template_variables(name: str, subject: Subject) -> list[Json]:
                 for one in spec.flanking.processors
                 if processors.needs_users(spec)
             ]
-        case "config_map_ca":
-            return [{}] if subject.trusted_ca else []
         case "service_listener":
             return [
                 service
@@ -207,13 +208,15 @@ def _list_template_variables(name: str, subject: Subject) -> list[Json]:
                 for role in ROLES
                 if spec.network_policy != "None"
             ]
-        case "pod_disruption_budget":
-            return [] if spec.disruption.pdb == "None" else [{}]
         case "autoscaler":
             return [{"wanted": spec.flanking.autoscaling}] if spec.flanking.autoscaling else []
-        case "pod_monitor":
-            return [{}] if spec.metrics.enabled and spec.metrics.pod_monitor else []
-    return [{}]
+    is_wanted = {
+        "config_map_ca": bool(subject.trusted_ca),
+        "service_registry": spec.schema_registry.enabled,
+        "pod_disruption_budget": spec.disruption.pdb != "None",
+        "pod_monitor": spec.metrics.enabled and spec.metrics.pod_monitor,
+    }
+    return [{}] if is_wanted.get(name, True) else []
 
 
 def _request(subject: Subject, name: str, hosts: tuple[str, ...]) -> Json:
@@ -294,7 +297,8 @@ def _complete(manifest: Json, subject: Subject) -> None:
         mode = subject.rpc_ssl_mode
         inside = config_file.internal_bootstrap(spec, subject.names, mode)
         proxy = f"{security.proxy_scheme(spec, mode)}://127.0.0.1:{model.PROXY_PORT}"
-        pod["containers"] += pods.clients(spec.flanking.containers, inside, proxy)
+        registry = schema_registry.sidecar_url(spec, mode)
+        pod["containers"] += pods.clients(spec.flanking.containers, inside, proxy, registry)
     pods.complete(pod, spec, role, selector(subject.names.key, role))
     if role == "flanking":
         processors.add_containers(pod, subject)
@@ -335,7 +339,9 @@ def _context(subject: Subject) -> Json:
         "names": names,
         "image": subject.image,
         "claim_size": subject.claim_size,
-        "ports": PORTS | (METRICS if spec.metrics.enabled else {}),
+        "ports": PORTS
+        | (METRICS if spec.metrics.enabled else {})
+        | (REGISTRY if spec.schema_registry.enabled else {}),
         "data_dir": config_file.DATA_DIR,
         "pod_info_dir": config_file.POD_INFO_DIR,
         "pod_info": {"rack": RACK_ANNOTATION, "advertised": ADVERTISED_ANNOTATION},

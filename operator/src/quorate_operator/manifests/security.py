@@ -30,7 +30,7 @@ ALLOW, PREFER, REQUIRE = "allow", "prefer", "require"
 PRINCIPAL_RULES: Final = "RULE:^CN=([^,]+)$/$1/, DEFAULT"
 """The `ssl.principal.mapping.rules` that use a certificate's common name as the user name."""
 AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-_PROXY_PROTOCOLS: Final = {"Required": "HTTPS", "Optional": "HTTP,HTTPS", "Disabled": "HTTP"}
+HTTP_PROTOCOLS: Final = {"Required": "HTTPS", "Optional": "HTTP,HTTPS", "Disabled": "HTTP"}
 _OPEN: Final = ("none", "")
 
 
@@ -168,7 +168,7 @@ def _own_ports(spec: BrokerClusterSpec) -> Values:
 
 
 def _proxy(spec: BrokerClusterSpec) -> str:
-    return _PROXY_PROTOCOLS[spec.tls.http_proxy if spec.tls else "Disabled"]
+    return HTTP_PROTOCOLS[spec.tls.http_proxy if spec.tls else "Disabled"]
 
 
 def _proxy_authentication(spec: BrokerClusterSpec) -> Values:

@@ -97,6 +97,8 @@ def _security(subject: Subject, role: Role) -> dict[str, Any]:
     if spec.tls is None or role not in security.find_tls_roles(subject.rpc_ssl_mode):
         return {}
     found: dict[str, Any] = {"http_proxy": spec.tls.http_proxy}
+    if spec.schema_registry.enabled:
+        found["schema_registry"] = spec.tls.schema_registry
     if role == "broker":
         found["authorizer"] = spec.authorization is not None
     return found

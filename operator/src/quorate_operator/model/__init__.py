@@ -28,4 +28,5 @@ have the IDs 1 to 99, so the two ranges never overlap."""
 ADMIN_PORT: Final = 9644
 METRICS_PORT: Final = 9645
 PROXY_PORT: Final = 8082
+REGISTRY_PORT: Final = 8081
 RPC_PORT: Final = 33145

@@ -38,6 +38,7 @@ from quorate_operator.model.pods import (
     Template,
 )
 from quorate_operator.model.processors import MAX_PROCESSORS, Processor
+from quorate_operator.model.schema_registry import REGISTRY_RULE, REGISTRY_SETTINGS, SchemaRegistry
 from quorate_operator.model.security import (
     SECURITY_RULES,
     SECURITY_SETTINGS,
@@ -253,6 +254,8 @@ _NOT_IN_CONFIG: Final = {
     " allowed in config: use spec.tls, spec.listeners and spec.authorization"
     " instead": SECURITY_SETTINGS,
     f"{FULL_POLICY} is not allowed in config: use storage.fullPolicy instead": (FULL_POLICY,),
+    "settings for the schema registry's port are not allowed in config: use spec.schemaRegistry"
+    " instead": REGISTRY_SETTINGS,
 }
 """The settings that the API server rejects in `config`, grouped by error message."""
 _CONFIG_SCHEMA: Final = declare(
@@ -301,6 +304,7 @@ class BrokerClusterSpec(Model):
         ),
     )
     flanking: Flanking = Flanking()
+    schema_registry: SchemaRegistry = SchemaRegistry()
     config: Config = Field(
         default={},
         max_length=128,
@@ -417,6 +421,7 @@ class BrokerClusterSpec(Model):
             ),
             *SECURITY_RULES,
             *BACKUP_RULES,
+            REGISTRY_RULE,
         )
     )
 

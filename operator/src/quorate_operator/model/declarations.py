@@ -34,7 +34,7 @@ class Declaration(Model):
     namespace: str = Field(min_length=1, max_length=63, description="Name of the namespace.")
     topic_prefixes: list[Prefix] = _prefixes(
         "Allowed prefixes of topic names. They apply to the namespace's BrokerTopics and to the"
-        " ACLs of its BrokerUsers."
+        " topics and subjects in the ACLs of its BrokerUsers."
     )
     user_prefixes: list[Prefix] = _prefixes(
         "Allowed prefixes of user names. They apply to the namespace's BrokerUsers."

@@ -141,6 +141,10 @@ class PortPeers(Model):
         "Peers that can connect to the HTTP Proxy (port 8082). Defaults to the peers of all"
         " internal listeners."
     )
+    registry: list[Free] | None = _peers(
+        "Peers that can connect to the schema registry (port 8081). Defaults to the peers of all"
+        " internal listeners."
+    )
     metrics: list[Free] | None = _peers(
         "Peers that can connect to the metrics port (9645). Defaults to all peers."
     )

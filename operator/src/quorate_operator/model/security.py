@@ -50,6 +50,12 @@ class Tls(Model):
             " port. `Disabled`: HTTP only. Defaults to Required."
         ),
     )
+    schema_registry: Literal["Required", "Optional", "Disabled"] = Field(
+        default="Required",
+        description=(
+            "TLS of the schema registry, with the same values as `httpProxy`. Defaults to Required."
+        ),
+    )
     ca: OwnCa | None = None
     ca_overlap: Duration = Field(
         default="7d",

@@ -428,6 +428,10 @@ class BrokerClusterStatus(Model):
         description="Addresses of each listener.",
         json_schema_extra=list_map("name"),
     )
+    schema_registry_url: Text | None = Field(
+        default=None,
+        description="URL of the schema registry inside Kubernetes. Set only if it is enabled.",
+    )
 
     def dump(self) -> dict[str, Any]:
         """Returns the status as the API server stores it: camelCase JSON without null values."""

@@ -80,8 +80,12 @@ class UserAuthentication(Model):
 class AclResource(Model):
     """Resources that a rule applies to."""
 
-    type: Literal["topic", "group", "transactionalId", "cluster"] = Field(
-        description="Type of the resources. One of topic, group, transactionalId, cluster."
+    type: Literal["topic", "group", "transactionalId", "subject", "cluster"] = Field(
+        description=(
+            "Type of the resources. One of topic, group, transactionalId, subject, cluster. A"
+            " subject belongs to the schema registry. The rules for a topic also apply to the"
+            " subjects TOPIC-key and TOPIC-value."
+        )
     )
     name: Annotated[str, Field(min_length=1, max_length=1024)] | None = Field(
         default=None,
@@ -102,8 +106,8 @@ class AclResource(Model):
         json_schema_extra=rules(
             rule(
                 "has(self.name) == (self.type != 'cluster')",
-                "resource.name is required for the types topic, group and transactionalId, and"
-                " must be omitted for the type cluster",
+                "resource.name is required for the types topic, group, transactionalId and"
+                " subject, and must be omitted for the type cluster",
             )
         )
     )

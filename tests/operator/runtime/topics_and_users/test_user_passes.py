@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from quorate_broker.security.acls import SUBJECT_PREFIX
 from quorate_operator.certificates import issuing
 from quorate_operator.clients.kube import KubeError
 from quorate_operator.facts import ChangeError, UserChange
@@ -379,5 +380,28 @@ def test_a_cluster_without_a_fitting_listener_says_so():
             await world.run()
             assert world.reason("app") == "NoListener"
             assert world.store.users() == {}
+
+    asyncio.run(scenario())
+
+
+def test_the_acls_of_subjects_are_limited_by_the_topic_prefixes():
+    def on(subject: str) -> list[dict]:
+        return [{"resource": {"type": "subject", "name": subject}, "operations": ["Write"]}]
+
+    async def scenario() -> None:
+        async with harness() as world:
+            limits = {"namespace": "team", "topicPrefixes": ["team."], "userPrefixes": [""]}
+            world.spec["declarations"] = [limits]
+            world.declare("all", acls=on("*"))
+            world.declare("some", "team", acls=on("team.Item"))
+            await world.settle()
+            world.resource("some", "team")["spec"]["acls"] += on("shop.Item")
+            await world.settle()
+            assert "on subject shop.Item" in world.ready("some", "team")["message"]
+            stored = [*world.found("all").acls, *world.found("some").acls]
+            assert [(one.resource, one.name, one.pattern) for one in stored] == [
+                ("TOPIC", SUBJECT_PREFIX, "PREFIXED"),
+                ("TOPIC", f"{SUBJECT_PREFIX}team.Item", "LITERAL"),
+            ]
 
     asyncio.run(scenario())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import json
 
 import pytest
 from cryptography.hazmat.primitives.serialization import Encoding, pkcs12
@@ -250,5 +251,29 @@ def test_a_name_that_cannot_work_is_reported_and_its_resource_can_be_deleted(spe
             world.delete("app")
             await world.run()
             assert ("brokerusers", "shop", "app") not in world.fake.objects
+
+    asyncio.run(scenario())
+
+
+def test_a_secret_has_the_registrys_url_while_the_registry_is_enabled():
+    async def scenario() -> None:
+        async with harness() as world:
+            world.declare("app")
+            await world.settle()
+            before, basis = world.files("app"), world.managed().basis("brokerusers")
+            world.spec["schemaRegistry"] = {"enabled": True}
+            assert world.managed().basis("brokerusers") != basis
+            await world.settle()
+            files, url = world.files("app"), "https://orders-registry.shop.svc:8081"
+            login = {"basic.auth.user.info": f"app:{before['password']}"}
+            assert files["schema.registry.url"] == url
+            assert files["schema-registry-ca.crt"] == world.ca.trusted
+            assert json.loads(files["schema-registry.json"]) == {"url": url, **login}
+            java = dict(line.split("=", 1) for line in files["client.properties"].splitlines())
+            assert java.items() >= {"schema.registry.url": url, **login}.items()
+            assert java["schema.registry.ssl.truststore.type"] == "PEM"
+            del world.spec["schemaRegistry"]
+            await world.settle()
+            assert world.files("app") == before
 
     asyncio.run(scenario())

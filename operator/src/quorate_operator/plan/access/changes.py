@@ -12,28 +12,39 @@ import re
 from typing import Final
 
 from quorate_operator.facts import Acl, Credential, User, UserChange
-from quorate_operator.model.user import BrokerUserSpec, Quotas
+from quorate_operator.model.user import AclResource, BrokerUserSpec, Quotas
 
 CLUSTER_NAME: Final = "kafka-cluster"
 """Kafka's fixed name for the cluster resource."""
+SUBJECT_PREFIX: Final = "/subjects/"
+"""Brokers store the ACLs of a subject as those of a topic resource whose name has this prefix."""
 _PATTERNS: Final = {"literal": "LITERAL", "prefix": "PREFIXED"}
 _WORD: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
 
 def find_acls(spec: BrokerUserSpec) -> frozenset[Acl]:
     """Expands the spec's rules into Kafka ACLs, one for each operation."""
+    rules = ((rule, _as_stored(rule.resource)) for rule in spec.acls)
     return frozenset(
         Acl(
-            resource=_to_enum_name(rule.resource.type),
-            name=rule.resource.name or CLUSTER_NAME,
-            pattern=_PATTERNS[rule.resource.pattern_type],
+            resource=_to_enum_name(resource.type),
+            name=resource.name or CLUSTER_NAME,
+            pattern=_PATTERNS[resource.pattern_type],
             operation=_to_enum_name(operation),
             host=rule.host,
             permission=rule.type.upper(),
         )
-        for rule in spec.acls
+        for rule, resource in rules
         for operation in rule.operations
     )
+
+
+def _as_stored(resource: AclResource) -> AclResource:
+    if resource.type != "subject":
+        return resource
+    if resource.name == "*" and resource.pattern_type == "literal":
+        return AclResource(type="topic", name=SUBJECT_PREFIX, pattern_type="prefix")
+    return resource.model_copy(update={"type": "topic", "name": f"{SUBJECT_PREFIX}{resource.name}"})
 
 
 def _to_enum_name(name: str) -> str:

@@ -8,8 +8,10 @@ This module does no I/O.
 from __future__ import annotations
 
 from quorate_operator.facts import DeclaredUser
+from quorate_operator.manifests import schema_registry
 from quorate_operator.manifests.binding_secret import Connection
 from quorate_operator.model.listeners import Listener
+from quorate_operator.names import Names
 from quorate_operator.plan.access.context import Identity, UsersContext
 from quorate_operator.plan.declared.owners import Problem
 
@@ -46,6 +48,8 @@ def build_connection(
     if listener.tls and listener.name not in context.authorities:
         message = f"The certificate of listener {listener.name} does not exist yet."
         return Problem("NoCertificate", message, needs_user=False)
+    assert context.spec is not None
+    registry_url = schema_registry.service_url(context.spec, Names(context.key))
     return Connection(
         bootstrap_servers=_find_servers(context, listener),
         user=one.login,
@@ -55,6 +59,8 @@ def build_connection(
         ca=context.authorities.get(listener.name, ""),
         certificate=identity.certificate,
         key=identity.key,
+        registry_url=registry_url,
+        registry_ca=context.cluster_ca if registry_url.startswith("https:") else "",
     )
 
 

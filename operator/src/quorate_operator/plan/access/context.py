@@ -37,6 +37,8 @@ class UsersContext(DeclaredContext[DeclaredUser]):
     listeners: tuple[ListenerStatus, ...] = ()
     authorities: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The CA certificates that clients must trust, as PEM, by name of the TLS listener."""
+    cluster_ca: str = ""
+    """The CA certificates that clients of the HTTP ports must trust, as PEM."""
     secrets: tuple[Secret, ...] = ()
     """The Secrets that the operator created for `BrokerUser`s."""
     foreign: frozenset[tuple[str, str]] = frozenset()

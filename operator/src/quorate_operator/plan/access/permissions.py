@@ -18,6 +18,7 @@ from typing import Final
 from quorate_operator.facts import Acl
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.user import AclResource, BrokerUserSpec
+from quorate_operator.plan.access.changes import SUBJECT_PREFIX
 from quorate_operator.plan.declared.declarations import AllowedPrefixes
 
 SUPER_USERS: Final = "super.users"
@@ -63,7 +64,7 @@ def _permits(allowed: AllowedPrefixes, acl: Acl) -> bool:
     kinds = {"TOPIC": "topic", "GROUP": "group", "TRANSACTIONAL_ID": "transactionalId"}
     resource = {
         "type": kinds.get(acl.resource, "cluster"),
-        "name": acl.name,
+        "name": acl.name.removeprefix(SUBJECT_PREFIX) if acl.resource == "TOPIC" else acl.name,
         "pattern_type": "literal" if acl.pattern == "LITERAL" else "prefix",
     }
     return _covers(allowed, AclResource.model_construct(None, **resource))
@@ -74,7 +75,7 @@ def _covers(allowed: AllowedPrefixes, resource: AclResource) -> bool:
     match resource.type:
         case "cluster":
             return allowed.cluster
-        case "topic":
+        case "topic" | "subject":
             prefixes = allowed.topics
         case "group" | "transactionalId":
             prefixes = allowed.groups

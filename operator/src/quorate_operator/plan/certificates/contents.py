@@ -57,6 +57,7 @@ class CertificateInputs:
     """The certificates to use instead of certificates from the cluster's CA, by listener name."""
     inside: str = ""
     """The listener that flanking nodes (the nodes that only serve the HTTP Proxy) connect to."""
+    has_registry: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -134,7 +135,8 @@ def find_contents(
     issuer = Issuer(authorities.cluster, now, random)
     common = hosts.find_hosts(names)
     flanking = present.get(names.flanking_certificates, {})
-    server = Subject(names.key.name, common, is_server=True)
+    registry = hosts.find_registry_hosts(names) if wanted.has_registry else frozenset()
+    server = Subject(names.key.name, common | registry, is_server=True)
     local = Subject(names.key.name, common | hosts.LOCAL, is_server=True)
     user = Subject(OPERATOR_USER, is_client=True)
     flanking_user = Subject(FLANKING_USER, is_client=True)

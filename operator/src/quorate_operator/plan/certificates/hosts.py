@@ -28,6 +28,11 @@ def find_hosts(names: Names) -> frozenset[str]:
     return frozenset(found | {f"*.{pods}", f"*.{pods}.{DOMAIN}", f"*.{pods.removesuffix('.svc')}"})
 
 
+def find_registry_hosts(names: Names) -> frozenset[str]:
+    """Returns the hosts of the schema registry's Service."""
+    return frozenset(_service_hosts(names, names.registry))
+
+
 def find_listener_hosts(
     listener: Listener, names: Names, brokers: int, assigned: Iterable[str] = ()
 ) -> frozenset[str]:

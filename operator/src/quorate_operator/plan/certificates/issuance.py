@@ -90,6 +90,7 @@ def collect_inputs(context: ReconcileContext, own: OwnCertificates) -> Certifica
         },
         own.in_use,
         security.find_internal_listener(context.spec, security.REQUIRE).name,
+        context.spec.schema_registry.enabled,
     )
 
 

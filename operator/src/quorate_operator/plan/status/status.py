@@ -17,6 +17,7 @@ from typing import Final
 
 from quorate_operator import VERSION
 from quorate_operator.clock import stamp
+from quorate_operator.manifests import schema_registry
 from quorate_operator.model.status import (
     Blocker,
     BrokerClusterStatus,
@@ -95,6 +96,7 @@ def build_status(
         recovery=recovery.build_status(context),
         blocked_by=_as_status(blockers.find_blockers(context, cluster, passed.config_refused)),
         listeners=_listeners(context),
+        schema_registry_url=schema_registry.service_url(context.spec, context.names) or None,
     )
 
 

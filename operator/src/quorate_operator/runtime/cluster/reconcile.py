@@ -131,6 +131,8 @@ class ManagedCluster:
             version,
             self.spec.listeners,
             self.spec.authorization,
+            self.spec.schema_registry,
+            self.spec.tls,
             self.listeners,
             self.trusted,
             self.record_owners,

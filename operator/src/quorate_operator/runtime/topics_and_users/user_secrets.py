@@ -166,7 +166,8 @@ class UserSecrets:
             if error.status != 403:
                 raise
             cluster_ca = explain(error, key.namespace)
-        return dataclasses.replace(context, authorities=found), cluster_ca
+        of_ports = cluster_ca.trusted if isinstance(cluster_ca, Authority) else ""
+        return dataclasses.replace(context, authorities=found, cluster_ca=of_ports), cluster_ca
 
     async def _find_trusted(self, key: Key, listener: Listener, cluster_ca: Authority) -> str:
         """Returns the CAs that the listener's clients must trust. The result is empty if the
