@@ -147,7 +147,7 @@ def _make_consumers(
     async def serve(body: bytes) -> bytes:
         from quorate_broker.node import proxy_consumers
 
-        return await proxy_consumers.serve(consumers.get(), body)
+        return await proxy_consumers.serve(consumers.get(), broker.registry, body)
 
     consumers = consumer_entry.Loader(reading, load_cluster)
     requests.serve_consumers = serve

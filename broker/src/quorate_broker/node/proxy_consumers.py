@@ -27,6 +27,8 @@ from quorate_broker.proxy.consumers.service import Consumers
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access
 from quorate_broker.proxy.reading.service import Reading
+from quorate_broker.proxy.schema_access import SchemaAccess
+from quorate_broker.registry.entry import Loader
 from quorate_broker.security.principal import ANONYMOUS
 from quorate_broker.security.sasl import AuthenticationFailed
 
@@ -95,11 +97,12 @@ class LocalCluster:
         return msgspec.msgpack.decode(answer, type=Reply)
 
 
-async def serve(consumers: Consumers, body: bytes) -> bytes:
+async def serve(consumers: Consumers, registry: Loader, body: bytes) -> bytes:
     """Run a call from another broker, which has already admitted the client."""
     asked = msgspec.msgpack.decode(body, type=Forwarded)
     client = asked.sender.client
-    admitted = Access(consumers.reading.gateway(client), check=lambda: None)
+    schemas = SchemaAccess(registry, lambda loader: loader.client_for(client))
+    admitted = Access(consumers.reading.gateway(client), check=lambda: None, schemas=schemas)
     try:
         reply = await consumers.registry.run(owners.owner_of(client), asked.call, admitted)
     except AuthenticationFailed as failure:  # from a later request to the same instance

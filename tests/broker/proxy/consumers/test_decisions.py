@@ -59,7 +59,7 @@ def test_a_commit_follows_its_dialect(settings: Any, body: Any, stored: Any, sta
                 b'{"x":' + b"[" * 100_000,
                 b'{"name": "\xff"}',
                 *(encoded({"name": name}) for name in ("..", "a\n", " ", "x" * 256, "\ud800")),
-                encoded({"format": "avro"}),
+                encoded({"format": "thrift"}),
                 encoded({"auto.offset.reset": "soon"}),
                 encoded({"auto.commit.enable": "maybe"}),
             )
@@ -95,7 +95,7 @@ def make_registry(tasks: asyncio.TaskGroup) -> tuple[Registry, Access]:
     loop = asyncio.get_running_loop()
     clock: Any = types.SimpleNamespace(monotonic_ms=lambda: int(loop.time() * 1000))
     backend: Any = types.SimpleNamespace(clock=clock, settings=config.Settings())
-    access = Access(WideTopics(backend, clock), lambda: None)
+    access = Access(WideTopics(backend, clock), lambda: None, schemas=None)
     return Registry(Reading(backend, tasks, asyncio.Event())), access
 
 

@@ -12,6 +12,7 @@ from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading import pages
 from quorate_broker.proxy.reading.gateway import Partition
 from quorate_broker.proxy.reading.service import MAX_READERS
+from quorate_broker.registry.decoding import UnavailableError
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import fetch
 
@@ -49,6 +50,21 @@ def test_a_batch_above_the_limit_is_reported(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(pages, "MAX_BATCH_BYTES", 100)
     with pytest.raises(Refusal, match="continue at offset 1000"):
         asyncio.run(hold(pages.Budget(), 1, 1))
+
+
+def test_batches_that_wait_for_the_registry_count_against_the_budget() -> None:
+    budget, held = pages.Budget(), []
+
+    class Unavailable:
+        async def decode(self, chunk: object) -> None:
+            held.append(budget.held_bytes)
+            raise UnavailableError("no leader")
+
+    page = pages.Page(budget, {PARTITION: 0}, pages.Wanted(render=None, decoder=Unavailable()))
+    with pytest.raises(Refusal, match="no leader"):
+        asyncio.run(page.add(PARTITION, fetch.PartitionData(records=RECORDS)))
+    assert held == [len(RECORDS) - batch.HEADER_SIZE]
+    assert (budget.held_bytes, page.positions) == (0, {PARTITION: 0})
 
 
 def test_a_node_starts_without_importing_the_routes() -> None:

@@ -11,6 +11,7 @@ from quorate_broker import config
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading import cursors, queries, rendering
 from quorate_broker.proxy.reading.gateway import Partition
+from quorate_broker.registry.decoding import NO_SCHEMAS
 from quorate_broker.web.other_sites import find_reading_problem
 from quorate_broker.wire.records import Record
 
@@ -78,7 +79,7 @@ def test_a_cursor_survives_decoding_and_encoding(text: str) -> None:
 )
 def test_any_data_becomes_one_line_of_json(data: bytes, value: object, encoding: str) -> None:
     record = Record(None, data, (("\udcff", b"1"),))
-    (line,) = rendering.plain("json")(Partition("t", 0), 5, 0, record).splitlines()
+    (line,) = rendering.plain("json")(Partition("t", 0), 5, 0, record, NO_SCHEMAS).splitlines()
     found = json.loads(line)
     assert (found["value"], found.get("value_encoding"), found["offset"]) == (value, encoding, 5)
     assert found["headers"] == [{"key": "\ufffd", "value": "1"}]

@@ -279,8 +279,10 @@ class Instance:
         assert consumer is not None
         positions = consumer.positions if consumer.is_stable else {}
         is_settled = consumer.is_stable and len(positions) == len(consumer.partitions)
+        schemas = self.access.schemas
         wanted = Wanted(
             render=rendering.v2(options.format),
+            decoder=schemas.decoder(tagged_unions=True) if options.format.has_schema else None,
             max_bytes=max_bytes,
             timeout_ms=min(
                 max(0, until_ms - self._now_ms()), REVIEW_MS if is_settled else PENDING_MS

@@ -94,6 +94,8 @@ class Consumers:
 
     async def _create(self, request: Request, body: bytes, access: Access) -> dict[str, str]:
         options = shapes.options(body, f"consumer-{secrets.token_hex(12)}")
+        if options.format.has_schema:
+            access.schemas.open(40002)
         key = Key(self._owner(request.scope), _name(request, "group"), options.name)
         await access.gateway.retry(lambda: access.gateway.coordinator(key.group))  # checks the ACLs
         # The instance is added before the search, so two nodes cannot both miss each other's.

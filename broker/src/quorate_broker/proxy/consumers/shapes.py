@@ -24,7 +24,7 @@ MAX_PATTERN = 1_000
 MAX_PARTITIONS = 1_000
 MAX_METADATA = 4_096
 DEFAULT_POLL_MS = 1_000
-_FORMATS = {"binary": Format.BINARY, "json": Format.JSON}
+_FORMATS = {form.name.lower(): form for form in Format}
 _FEW = msgspec.Meta(max_length=MAX_PARTITIONS)
 _TopicName = Annotated[str, msgspec.Meta(min_length=1, max_length=MAX_TOPIC_NAME)]
 
@@ -100,7 +100,7 @@ def options(body: bytes, default_name: str) -> Options:
         raise Refusal(422, f"name {name} cannot be a part of a URL: choose another name")
     form, reset = (given.format or "binary").lower(), (given.auto_offset_reset or "latest").lower()
     if form not in _FORMATS:
-        raise Refusal(40002, f"format must be binary or json, not {form[:50]!r}")
+        raise Refusal(40002, f"format must be one of {', '.join(_FORMATS)}, not {form[:50]!r}")
     if reset not in ("earliest", "latest", "none"):
         problem = f"auto.offset.reset must be earliest, latest or none, not {reset[:50]!r}"
         raise Refusal(40002, problem)

@@ -60,7 +60,10 @@ _PARSERS: dict[str, Parser] = {
     "application/octet-stream": _whole,
     cloud_events.STRUCTURED: cloud_events.structured,
     cloud_events.BATCH: cloud_events.structured,
-    **{form: functools.partial(v2_format.records, form=form) for form in Format},
+    **{
+        form: functools.partial(v2_format.records, form=form)
+        for form in (Format.JSON, Format.BINARY)
+    },
     **{
         f"application/{name}": functools.partial(_json, split_array=False)
         for name in ("x-ndjson", "ndjson", "jsonl", "jsonlines", "x-jsonlines")
@@ -90,6 +93,8 @@ def choose(headers: Mapping[str, str], options: Options) -> Parser:
         return otlp.log_records
     if media_type in _PARSERS:
         return _PARSERS[media_type]
+    if media_type in tuple(Format):
+        raise Refusal(415, f"{given}: send records with a schema to /topics/NAME")
     if re.fullmatch(r"application/(?!vnd\.kafka)[\w.-]+\+json", media_type):
         return _json
     raise Refusal(

@@ -25,6 +25,8 @@ from quorate_broker.proxy.port import ProxyPort, ProxyRecord, RecordResult
 from quorate_broker.proxy.produce import formats, options, statuses, v2_format
 from quorate_broker.proxy.produce.budget import MemoryBudget, Reserve
 from quorate_broker.proxy.produce.pacing import Pacer
+from quorate_broker.proxy.produce.schema_format import Conversion
+from quorate_broker.proxy.schema_access import SchemaAccess
 from quorate_broker.security.principal import Authorizer, Client, Operation, ResourceType
 from quorate_broker.web import bodies, other_sites
 
@@ -68,27 +70,34 @@ class Handlers:
         form = v2_format.record_format(content_type)
         number = request.path_params.get("partition")
         partition = None if number is None else options.parse_partition(str(number))
+        conversion = Conversion(form, SchemaAccess.of(request)) if form.has_schema else None
         parse = formats.with_options(
-            functools.partial(v2_format.records, form=form), options.Options(partition=partition)
+            conversion.parse if conversion else functools.partial(v2_format.records, form=form),
+            options.Options(partition=partition),
         )
         # Clients of Confluent's and Redpanda's proxies expect 200 after a partial failure.
         is_strict = partition is not None or payload.bare_media_type(content_type) != form
         errors = _errors_for_senders() if is_strict else contextlib.nullcontext()
         with errors, self._share() as reserve:
-            placed = await self._produce(request, parse, reserve)
+            placed = await self._produce(request, parse, reserve, conversion)
             offsets = bytearray()
             for piece in v2_format.encode_offsets(placed):
                 if offsets:
                     await asyncio.sleep(0)
                 offsets += piece
         judge = statuses.unless_all_stored if is_strict else statuses.unless_any_stored
-        return _respond({"offsets": msgspec.Raw(offsets)}, media_type, judge(placed))
+        ids = conversion.schema_ids if conversion else {}
+        return _respond({"offsets": msgspec.Raw(offsets), **ids}, media_type, judge(placed))
 
     def _share(self) -> contextlib.AbstractContextManager[Reserve]:
         return self._budget.share(max(MIN_BUDGET_BYTES, BUDGET_FACTOR * self.max_body_bytes()))
 
     async def _produce(
-        self, request: Request, parse: formats.Parser, reserve: Reserve
+        self,
+        request: Request,
+        parse: formats.Parser,
+        reserve: Reserve,
+        conversion: Conversion | None = None,
     ) -> list[RecordResult]:
         topic, client = request.path_params["topic"], self.client_of(request.scope)
         if not self.authorizer.allows(client, Operation.WRITE, ResourceType.TOPIC, topic):
@@ -103,8 +112,28 @@ class Handlers:
             records, size = await _collect(parsed, MAX_GROWTH * max_bytes, reserve)
         except ValueError as error:
             raise Refusal(422, f"malformed body: {error}") from None
+        port = self.port_of(request)
+        if conversion is not None:
+            await conversion.encode(records, _limited(reserve, MAX_GROWTH * max_bytes))
+            await conversion.register(topic, port)
+            framed = conversion.frame(records)  # `encode` has reserved their memory
+            records, size = await _collect(framed, MAX_GROWTH * max_bytes, lambda size: None)
         throttling.charge_at_least(request.scope, size)
-        return await self.port_of(request).produce(topic, records, client)
+        return await port.produce(topic, records, client)
+
+
+def _limited(reserve: Reserve, max_bytes: int) -> Reserve:
+    """Limit the size of converted records, to which a schema can add large default values."""
+    total_bytes = 0
+
+    def reserve_within_limit(size: int) -> None:
+        nonlocal total_bytes
+        total_bytes += size
+        if total_bytes > max_bytes:
+            raise _too_many(f"{max_bytes} bytes of converted keys and values")
+        reserve(size)
+
+    return reserve_within_limit
 
 
 async def _collect(

@@ -75,6 +75,11 @@ def records(body: bytes, form: Format) -> Iterator[ProxyRecord]:
         raise ValueError(f"{error}; {_OTHER_ROUTE}") from None
     if text.count(b":") > listed.count(b":") + 1:  # the decoder has dropped the first list
         raise ValueError("records is given twice")
+    yield from elements(listed, form)
+
+
+def elements(listed: bytes, form: Format) -> Iterator[ProxyRecord]:
+    """Yield the records of the array `records`. Raises ValueError, or Refusal with status 422."""
     read = _json_bytes if form is Format.JSON else _base64_bytes
     index = -1
     for index, element in enumerate(json_values.elements(listed)):

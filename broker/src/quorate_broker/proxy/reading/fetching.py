@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import contextlib
 import logging
 import math
 import random
@@ -30,6 +31,7 @@ from quorate_broker.proxy.reading.gateway import (
 )
 from quorate_broker.proxy.reading.offsets import by_topic
 from quorate_broker.proxy.reading.pages import Budget, Page, Wanted
+from quorate_broker.proxy.schema_access import SchemaAccess
 from quorate_broker.proxy.throttling import MAX_WAIT_MS
 from quorate_broker.security.sasl import AuthenticationFailed
 from quorate_broker.wire.messages import fetch
@@ -46,6 +48,7 @@ EXPANSION = 8
 """The assumed growth of records by decompression and rendering. Fetched records that do not fit
 into the page are fetched again later, and count against the quota again."""
 TYPICAL_RECORD_BYTES = 1_024
+_Answers = list[tuple[Partition, fetch.PartitionData]]
 
 
 class Access(NamedTuple):
@@ -54,6 +57,7 @@ class Access(NamedTuple):
     gateway: Gateway
     check: Callable[[], None]
     """Raises Refusal or AuthenticationFailed if the user may no longer read."""
+    schemas: SchemaAccess
 
 
 class OutOfRange(Refusal):
@@ -163,8 +167,8 @@ class Fetcher:
         failure: Exception | None = None
         for leader, led in (await gateway.by_leader(partitions)).items():
             try:
-                async with gateway.fetching[leader], self._fetching[leader]:
-                    await self._fetch(gateway, leader, led, page)
+                async with gateway.fetching[leader]:
+                    await self._visit(gateway, leader, led, page)
             except KafkaError as error:
                 if not is_temporary(error):
                     raise
@@ -179,7 +183,20 @@ class Fetcher:
         if failure is not None and not page.count:
             raise failure
 
-    async def _fetch(self, gateway: Gateway, leader: int, led: list[Partition], page: Page) -> None:
+    async def _visit(self, gateway: Gateway, leader: int, led: list[Partition], page: Page) -> None:
+        async with self._fetching[leader]:
+            answers = await self._fetch(gateway, leader, led, page)
+            if page.wanted.decoder is None:
+                await _add_answers(page, answers, self._decoding)
+                return
+        # The schema registry can delay a user for seconds. Such a reader must not hold the locks
+        # that other users need, so its records count against the budget instead.
+        with self.budget.holding(sum(len(one.records or b"") for _, one in answers)):
+            await _add_answers(page, answers, contextlib.nullcontext())
+
+    async def _fetch(
+        self, gateway: Gateway, leader: int, led: list[Partition], page: Page
+    ) -> _Answers:
         if wait_ms := gateway.throttle_ms(leader):
             raise _Throttled(wait_ms)
         # The queue for a broker that hangs must not wait for one timeout per reader.
@@ -195,16 +212,7 @@ class Fetcher:
         answers = _split(await gateway.ask(leader, request), names)
         if not answers:
             raise _Throttled(max(1, gateway.throttle_ms(leader)))
-        for partition, one in answers:
-            if one.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-                raise OutOfRange(partition, positions[partition])
-            if not one.records and positions[partition] < one.last_stable_offset:
-                page.awaits_store = True
-            if one.records and not page.is_full:
-                async with self._decoding:
-                    await page.add(partition, one)
-        for partition, one in answers:
-            check(one.error_code, f"topic {partition.topic}")
+        return answers
 
     async def _wait(self, gateway: Gateway, page: Page, until_ms: int) -> bool:
         """Wait until another fetch is worthwhile. Return False if the time runs out first."""
@@ -262,6 +270,21 @@ class _Throttled(Refusal):
         self.wait_ms = wait_ms
 
 
+async def _add_answers(
+    page: Page, answers: _Answers, lock: contextlib.AbstractAsyncContextManager[None]
+) -> None:
+    for partition, one in answers:
+        if one.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+            raise OutOfRange(partition, page.positions[partition])
+        if not one.records and page.positions[partition] < one.last_stable_offset:
+            page.awaits_store = True
+        if one.records and not page.is_full:
+            async with lock:
+                await page.add(partition, one)
+    for partition, one in answers:
+        check(one.error_code, f"topic {partition.topic}")
+
+
 async def _build_request(
     gateway: Gateway, positions: Positions, max_bytes: int, read_committed: bool
 ) -> tuple[fetch.FetchRequest, dict[uuid.UUID, str]]:
@@ -285,9 +308,7 @@ async def _build_request(
     return request, names
 
 
-def _split(
-    response: fetch.FetchResponse, names: dict[uuid.UUID, str]
-) -> list[tuple[Partition, fetch.PartitionData]]:
+def _split(response: fetch.FetchResponse, names: dict[uuid.UUID, str]) -> _Answers:
     check(response.error_code, "records")
     return [
         (Partition(names[topic.topic_id], one.partition_index), one)

@@ -11,12 +11,13 @@ import asyncio
 import contextlib
 import uuid
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Self, cast
 
 from quorate_broker.proxy.payload import OTHER, Refusal
 from quorate_broker.proxy.reading.gateway import Partition, Positions
 from quorate_broker.proxy.reading.rendering import Render
+from quorate_broker.registry import decoding
 from quorate_broker.wire import batch, compression, records
 from quorate_broker.wire.messages import fetch
 from quorate_broker.wire.transaction_outcomes import mark_transactions
@@ -39,6 +40,7 @@ class Wanted:
     """What a reader asks for. A page exceeds `max_bytes` only if it has a single record."""
 
     render: Render
+    decoder: decoding.RecordDecoder | None = None
     separator: bytes = b","
     max_bytes: int = MAX_PAGE_BYTES
     max_records: int = MAX_RECORDS
@@ -54,6 +56,8 @@ class Budget:
     """The memory of all pages of a node."""
 
     held_bytes: int = 0
+    decompressing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Held by a reader with a decoder until its batch is counted in `held_bytes`."""
 
     @property
     def page_bytes(self) -> int:
@@ -86,6 +90,7 @@ class Page:
         self.awaits_store = False
         """Whether a leader has records that it must first download from the object store."""
         self._budget = budget
+        self._since_pause = 0
 
     def __enter__(self) -> Self:
         return self
@@ -108,7 +113,7 @@ class Page:
             if not header.is_control and outcome != "aborted":
                 self._budget.check()
                 try:
-                    await self._add_batch(partition, header, await _decompress(header, payload))
+                    await self._add_batch(partition, header, payload)
                 except (compression.CompressionError, records.RecordError) as error:
                     raise Refusal(
                         OTHER,
@@ -122,17 +127,52 @@ class Page:
             if number % STEP == STEP - 1:
                 await asyncio.sleep(0)
 
-    async def _add_batch(self, partition: Partition, header: batch.BatchHeader, raw: bytes) -> None:
-        wanted, max_bytes, first = self.wanted, self.max_bytes, self.positions[partition]
-        append_ms = header.append_time_ms
-        for number, record in enumerate(records.iterate(raw, header.count), self.count + 1):
-            if number % STEP == 0:
+    async def _add_batch(
+        self, partition: Partition, header: batch.BatchHeader, payload: memoryview
+    ) -> None:
+        if self.wanted.decoder is None:
+            await self._add_records(partition, header, await _decompress(header, payload))
+            return
+        async with self._budget.decompressing:
+            self._budget.check()
+            raw = await _decompress(header, payload)
+        with self._budget.holding(len(raw)):
+            await self._add_records(partition, header, raw)
+
+    async def _add_records(
+        self, partition: Partition, header: batch.BatchHeader, raw: bytes
+    ) -> None:
+        first = self.positions[partition] - header.base_offset
+        for chunk in decoding.in_chunks(records.iterate(raw, header.count)):
+            new = [one for one in chunk if one.offset_delta >= first]
+            del new[self.wanted.max_records - self.count :]
+            self._render(partition, header, zip(new, await self._decode(new), strict=True))
+            if self.is_full:
+                return
+            self._since_pause += len(chunk)
+            if self._since_pause >= STEP:
+                self._since_pause = 0
                 await asyncio.sleep(0)
+
+    async def _decode(self, chunk: list[records.Record]) -> list[decoding.Parts]:
+        if self.wanted.decoder is None:
+            return [decoding.NO_SCHEMAS] * len(chunk)
+        try:
+            return await self.wanted.decoder.decode(chunk)
+        except decoding.UnavailableError as error:
+            raise Refusal(503, str(error), 1) from None
+
+    def _render(
+        self,
+        partition: Partition,
+        header: batch.BatchHeader,
+        decoded: Iterator[tuple[records.Record, decoding.Parts]],
+    ) -> None:
+        wanted, max_bytes, append_ms = self.wanted, self.max_bytes, header.append_time_ms
+        for record, parts in decoded:
             offset = header.base_offset + record.offset_delta
-            if offset < first:
-                continue
             at_ms = append_ms if append_ms >= 0 else header.base_timestamp + record.timestamp_delta
-            text = wanted.render(partition, offset, at_ms, record)
+            text = wanted.render(partition, offset, at_ms, record, parts)
             if self.count:
                 text = wanted.separator + text
                 if len(self.body) + len(text) > max_bytes:

@@ -21,7 +21,7 @@ T = TypeVar("T", bound=str)
 JSON, NDJSON, EVENTS = "application/json", "application/x-ndjson", "text/event-stream"
 TEXT = "text/plain; charset=utf-8"
 FORMATS = {"json": JSON, "ndjson": NDJSON, "sse": EVENTS}
-ENCODINGS: tuple[Encoding, ...] = ("json", "text", "base64")
+ENCODINGS: tuple[Encoding, ...] = ("json", "text", "base64", "schema")
 MAX_TIMEOUT_MS = 300_000
 MAX_GROUP_LENGTH = 255
 MAX_NUMBER = 10**18 - 1
@@ -110,7 +110,8 @@ def integer(name: str, text: str, minimum: int = 0, maximum: int = MAX_NUMBER) -
 
 def v2_format(accept: str) -> Format:
     """Return the v2 format that the client accepts. The default is binary, which fits all data."""
-    found = _negotiate(accept, (Format.BINARY, Format.JSON, JSON))
+    with_schema = (one for one in Format if one.has_schema)
+    found = _negotiate(accept, (Format.BINARY, Format.JSON, *with_schema, JSON))
     return Format.JSON if found == JSON else Format(found)
 
 

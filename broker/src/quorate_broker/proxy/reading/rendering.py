@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Callable
 from typing import Literal
 
@@ -10,11 +9,13 @@ import msgspec
 
 from quorate_broker.proxy.payload import Format, Refusal
 from quorate_broker.proxy.reading.gateway import Partition
+from quorate_broker.registry.decoding import NO_SCHEMAS, Document, Part, Parts, Undecodable
 from quorate_broker.wire.records import Record
 
-Render = Callable[[Partition, int, int, Record], bytes]
-"""Takes a record's partition, offset and timestamp, and the record. May raise Refusal."""
-Encoding = Literal["json", "text", "base64"]
+Render = Callable[[Partition, int, int, Record, Parts], bytes]
+"""Takes a record's partition, offset and timestamp, the record, and what its schemas have
+decoded. May raise Refusal."""
+Encoding = Literal["json", "text", "base64", "schema"]
 NOT_JSON = 40801
 
 _encode = msgspec.json.Encoder().encode  # encodes bytes as base64
@@ -36,41 +37,83 @@ class _Record(msgspec.Struct, omit_defaults=True, gc=False):
     headers: list[_Header] | None = None
     key_encoding: Encoding | None = None
     value_encoding: Encoding | None = None
+    key_schema_id: int | None = None
+    value_schema_id: int | None = None
+    key_error: str | None = None
+    value_error: str | None = None
 
 
 def plain(encoding: Encoding) -> Render:
     """Render every record. A part that does not fit `encoding` is marked with the one it has."""
-    return functools.partial(_render_plain, encoding)
+    encoding = "json" if encoding == "schema" else encoding
+
+    def render(
+        partition: Partition, offset: int, at_ms: int, record: Record, parts: Parts
+    ) -> bytes:
+        key, key_encoding = _convert(record.key, encoding)
+        value, value_encoding = _convert(record.value, encoding)
+        headers = _headers(record, "text" if encoding == "json" else encoding)
+        shown = _Record(
+            *partition, offset, at_ms, key, value, headers, key_encoding, value_encoding
+        )
+        if parts is not NO_SCHEMAS:
+            _put_decoded(shown, parts)
+        return _encode(shown)
+
+    return render
 
 
 def v2(form: Format) -> Render:
     """Render records in a v2 format, in which the values of headers are always base64."""
-    return functools.partial(_render_v2, "json" if form is Format.JSON else "base64")
+    if form.has_schema:
+        return _render_v2_by_schema
+    encoding: Encoding = "json" if form is Format.JSON else "base64"
+
+    def render(
+        partition: Partition, offset: int, at_ms: int, record: Record, parts: Parts
+    ) -> bytes:
+        key, key_encoding = _convert(record.key, encoding)
+        value, value_encoding = _convert(record.value, encoding)
+        # A key that is text becomes a JSON string, because JSON values commonly have such keys.
+        if value_encoding or key_encoding == "base64":
+            raise Refusal(
+                NOT_JSON,
+                f"the record at offset {offset} of {partition.topic}/{partition.number} is not "
+                f"JSON: read it as {Format.BINARY}",
+            )
+        return _encode(_Record(*partition, offset, at_ms, key, value, _headers(record, "base64")))
+
+    return render
 
 
-def _render_plain(
-    encoding: Encoding, partition: Partition, offset: int, at_ms: int, record: Record
+def _put_decoded(shown: _Record, parts: Parts) -> None:
+    match parts.key:
+        case Document(json, schema_id):
+            shown.key, shown.key_encoding, shown.key_schema_id = msgspec.Raw(json), None, schema_id
+        case Undecodable(reason):
+            shown.key_error = reason
+    match parts.value:
+        case Document(json, schema_id):
+            shown.value, shown.value_encoding = msgspec.Raw(json), None
+            shown.value_schema_id = schema_id
+        case Undecodable(reason):
+            shown.value_error = reason
+
+
+def _render_v2_by_schema(
+    partition: Partition, offset: int, at_ms: int, record: Record, parts: Parts
 ) -> bytes:
-    key, key_encoding = _convert(record.key, encoding)
-    value, value_encoding = _convert(record.value, encoding)
-    headers = _headers(record, "text" if encoding == "json" else encoding)
-    return _encode(
-        _Record(*partition, offset, at_ms, key, value, headers, key_encoding, value_encoding)
-    )
+    def convert(name: str, data: bytes | None, part: Part) -> object:
+        if isinstance(part, Document):
+            return msgspec.Raw(part.json)
+        text, other_encoding = _convert(data, "text")
+        if data is None or (name == "key" and part is None and not other_encoding):
+            return text  # values with a schema commonly have keys without one
+        problem = part or Undecodable(f"it has no schema id; read it as {Format.BINARY}")
+        where = f"the {name} at offset {offset} of {partition.topic}/{partition.number}"
+        raise Refusal(40301 if problem.is_denied else NOT_JSON, f"{where}: {problem.reason}")
 
-
-def _render_v2(
-    encoding: Encoding, partition: Partition, offset: int, at_ms: int, record: Record
-) -> bytes:
-    key, key_encoding = _convert(record.key, encoding)
-    value, value_encoding = _convert(record.value, encoding)
-    # A key that is text becomes a JSON string, because JSON values commonly have such keys.
-    if value_encoding or key_encoding == "base64":
-        raise Refusal(
-            NOT_JSON,
-            f"the record at offset {offset} of {partition.topic}/{partition.number} is not JSON: "
-            f"read it as {Format.BINARY}",
-        )
+    key, value = convert("key", record.key, parts.key), convert("value", record.value, parts.value)
     return _encode(_Record(*partition, offset, at_ms, key, value, _headers(record, "base64")))
 
 

@@ -62,6 +62,7 @@ def read_partition(reading: Reading, request: Request) -> Response:
     positions = {partition: queries.integer("offset", given.get("offset", ""))}
     wanted = pages.Wanted(
         render=rendering.v2(form),
+        decoder=access.schemas.decoder(tagged_unions=True) if form.has_schema else None,
         max_bytes=queries.max_bytes(given),
         timeout_ms=queries.timeout_ms(given) or 0,
         read_committed=queries.is_read_committed(given),

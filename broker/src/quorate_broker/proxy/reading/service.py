@@ -19,6 +19,7 @@ from quorate_broker.clock import Clock
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access, Fetcher
 from quorate_broker.proxy.reading.gateway import Gateway, Transport
+from quorate_broker.proxy.schema_access import SchemaAccess
 from quorate_broker.security.principal import ANONYMOUS
 from quorate_broker.web import other_sites, switches
 
@@ -81,7 +82,7 @@ class Reading:
             check_credential()
 
         check()
-        return Access(self.gateway(backend.user_of(request.scope)), check)
+        return Access(self.gateway(backend.user_of(request.scope)), check, SchemaAccess.of(request))
 
     def gateway(self, user: Hashable) -> Gateway:
         found = self._gateways.get(user)

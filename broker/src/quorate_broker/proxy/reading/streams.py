@@ -18,6 +18,7 @@ from quorate_broker.proxy.reading.queries import EVENTS, MAX_NUMBER
 from quorate_broker.proxy.reading.sending import Output
 from quorate_broker.proxy.reading.service import Reading
 from quorate_broker.proxy.reading.topic_reader import TopicReader
+from quorate_broker.registry.decoding import Parts
 from quorate_broker.security.sasl import AuthenticationFailed
 from quorate_broker.wire.records import Record
 
@@ -93,8 +94,10 @@ class Stream:
     def _make_render(self) -> rendering.Render:
         plain, cursor = rendering.plain(self._query.encoding), cursors.Encoder(self._reader.cursor)
 
-        def render(partition: Partition, offset: int, at_ms: int, record: Record) -> bytes:
-            text = plain(partition, offset, at_ms, record)
+        def render(
+            partition: Partition, offset: int, at_ms: int, record: Record, parts: Parts
+        ) -> bytes:
+            text = plain(partition, offset, at_ms, record, parts)
             cursor.move(partition.number, offset + 1)
             if self._has_events:
                 return b"id: %b\ndata: %b\n\n" % (cursor.text.encode(), text)

@@ -74,8 +74,10 @@ class TopicReader:
 
     async def read(self, render: Render, separator: bytes, timeout_ms: int) -> pages.Page:
         """Read a page, and move the cursor past it."""
+        by_schema = self.query.encoding == "schema"
         wanted = pages.Wanted(
             render=render,
+            decoder=self._access.schemas.decoder(tagged_unions=False) if by_schema else None,
             separator=separator,
             max_bytes=self.query.max_bytes,
             max_records=self.records_left,
