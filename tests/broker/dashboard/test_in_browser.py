@@ -6,13 +6,16 @@ Anonymous clients are super users here, and `reader` has a few ACLs. The last te
 from __future__ import annotations
 
 import contextlib
+import difflib
+import json
 import pathlib
+import random
 import re
 import ssl
 import time
 from collections.abc import Iterator
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 import confluent_kafka
 import httpx
@@ -37,7 +40,9 @@ READER = ("reader", "pässword")
 @pytest.fixture(scope="module")
 def users_file(tmp_path_factory: pytest.TempPathFactory) -> pathlib.Path:
     path = tmp_path_factory.mktemp("users") / "users"
-    path.write_text(f"{':'.join(READER)}\n<img src=x>:password\n", encoding="utf-8")
+    path.write_text(
+        f"{':'.join(READER)}\n<img src=x>:password\nauditor:password\n", encoding="utf-8"
+    )
     return path
 
 
@@ -47,6 +52,7 @@ def cluster(
 ) -> Iterator[Cluster]:
     settings = (
         *sample_shop.UNLOCKED,
+        "registry.enable=true",
         f"bootstrap.users.location={users_file}",
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users=User:ANONYMOUS",
@@ -253,7 +259,7 @@ def test_backups_are_listed_for_users_who_may_describe_the_cluster(
 def test_a_tiered_topic_shows_what_is_local_and_remote(page: Page, shop: Shop) -> None:
     tiered = {"remote.storage.enable": "true", "local.retention.ms": "1"}
     sample_shop.wait(shop.admin.create_topics([NewTopic("archive", 1, config=tiered)]))
-    shop.write("archive", bytes(5_000))
+    shop.write("archive", random.Random(1).randbytes(5_000))
     visit(page, "topic", name="archive")
     expect(page.locator("main th")).to_contain_text(["Local start", "Local size", "Remote size"])
     expect(cells(page, 6)).to_have_text(["1"])
@@ -342,6 +348,81 @@ def test_markup_stays_text(page: Page, shop: Shop) -> None:
     expect(page.locator("dialog pre")).to_have_text([MARKUP, MARKUP, f"{MARKUP}: {MARKUP}"])
 
 
+@pytest.fixture(scope="module")
+def notes(cluster: Cluster, shop: Shop) -> None:
+    """The subject `MARKUP` has two versions, and the topic `notes` has records of both."""
+    shop.create({"notes": 1})
+    shop.write("notes", b"plain")
+    fields = [{"name": f"n{i}", "type": "int", "default": i} for i in range(20)]
+    first = [*fields, {"name": "text", "type": "string", "default": ""}]
+    second = [*first[:18], *first[19:], {"name": "new", "type": "string", "default": MARKUP}]
+    with httpx.Client(timeout=60) as http:
+        for subject, listed in ((MARKUP, first), (MARKUP, second), ("orders-value", fields)):
+            schema = json.dumps({"type": "record", "name": "Note", "fields": listed})
+            url = f"{cluster.url(1, 'registry')}/subjects/{quote(subject, safe='')}/versions"
+            schema_id = http.post(url, json={"schema": schema}).json()["id"]
+            http.post(
+                f"{cluster.url(1, 'proxy')}/topics/notes",
+                json={
+                    "value_schema_id": schema_id,
+                    "records": [{"value": {"n0": 700 + schema_id}}],
+                },
+                headers={"content-type": "application/vnd.kafka.avro.v2+json"},
+            ).raise_for_status()
+
+
+def test_a_record_is_found_by_a_decoded_field_and_leads_to_its_schema(page: Page, notes) -> None:
+    in_json = json.dumps(MARKUP)
+    visit(page, "records", name="notes", start="live", value='"n0": 702')
+    expect(cells(page, 3)).to_have_text(["2"])
+    click(page, "Open offset 2 of partition 0")
+    dialog = page.get_by_role("dialog")
+    expect(dialog).to_contain_text(f'"new": {in_json}')
+    check_accessibility(page)
+    dialog.get_by_label("Format").select_option("Hex")
+    expect(dialog).to_contain_text("00 00 00 00 02 fc 0a")
+    dialog.get_by_role("link", name="Avro, id 2").click()
+    expect(page.locator("h1")).to_have_text(MARKUP)
+    expect(page.locator(".listing")).to_contain_text(in_json)
+    page.get_by_label("Compare with").select_option("Version 1")
+    expect(page.locator("del")).to_have_text(['{"name": "n18", "type": "int", "default": 18},'])
+    expect(page.locator("ins")).to_contain_text(["{", "new", "string", in_json, "}"])
+    expect(page.locator(".listing")).to_contain_text(
+        "5 lines added1 line removed14 unchanged lines"
+    )
+    expect(page.locator("main img")).to_have_count(0)
+    page.get_by_role("link", name="Schemas").click()
+    expect(cells(page, 1)).to_have_text([MARKUP, "orders-value"])
+
+
+def test_schemas_are_shown_and_applied_only_with_an_acl(cluster, shop: Shop, notes) -> None:
+    def show(view: str, **params: object) -> Any:
+        return api(cluster, f"views/{view}", params=params, auth=("auditor", "password")).json()
+
+    shop.allow("auditor", "READ", "TOPIC", "orders")
+    shop.allow("auditor", "READ", "TOPIC", "notes")
+
+    def decoded() -> list[bool]:
+        return ["decoded" in row["value"] for row in show("records", name="notes").get("rows", ())]
+
+    eventually(lambda: decoded() == [True, False, False, False], "one decoded record")
+    assert show("records", name="notes", value='"n0":702')["rows"] == []
+    assert [row["name"] for row in show("subjects")["rows"]] == ["orders-value"]
+    assert show("subject", name=MARKUP)["code"] == show("subject", schema_id=1)["code"] == 403
+
+
+def test_a_difference_contains_both_texts_and_no_needless_change(page: Page) -> None:
+    dice = random.Random(1)
+    pairs = [[dice.choices("abc", k=dice.randrange(9)) for _ in "ab"] for _ in range(300)]
+    visit(page, "topics")
+    script = "(pairs) => import('./diff.js').then((diff) => pairs.map((p) => diff.compare(...p)))"
+    for (before, after), lines in zip(pairs, page.evaluate(script, pairs), strict=True):
+        assert [one["text"] for one in lines if one["change"] != "added"] == before
+        assert [one["text"] for one in lines if one["change"] != "removed"] == after
+        blocks = difflib.SequenceMatcher(None, before, after).get_matching_blocks()
+        assert sum(not one["change"] for one in lines) >= sum(one.size for one in blocks)
+
+
 def test_a_failed_processor_shows_its_lag_and_its_error(page: Page, cluster: Cluster) -> None:
     error = {"reason": "ImportFailed", "message": MARKUP + "x" * 300, "at_ms": 1}
     failed = {"name": "alerts", "input": ["salaries"], "state": "failed", "last_error": error}
@@ -368,7 +449,9 @@ def test_a_restricted_user_sees_only_what_the_acls_allow(page: Page) -> None:
     check_accessibility(page)
     sign_in(page, *READER)
     expect(cells(page, 1)).to_have_text(["orders", "payments"])
-    expect(page.locator("#header nav a")).to_have_text(["Topics", "Groups", "Transactions"])
+    expect(page.locator("#header nav a")).to_have_text(
+        ["Topics", "Schemas", "Groups", "Transactions"]
+    )
     visit(page, "records", name="orders")
     expect(cells(page, 1)).to_have_count(50)
     expect(page.locator("header.heading button")).to_have_count(0)
@@ -450,12 +533,15 @@ def test_another_site_can_neither_read_nor_change_anything(
 
 
 @pytest.mark.parametrize(("scheme", "width"), [("light", 1280), ("dark", 360)])
-def test_views_pass_axe_and_fit_the_screen(page: Page, scheme: Any, width: int) -> None:
+def test_views_pass_axe_and_fit_the_screen(page: Page, notes, scheme: Any, width: int) -> None:
     page.emulate_media(color_scheme=scheme)
     page.set_viewport_size({"width": width, "height": 800})
     for view in ("cluster", "topics", "topic", "settings", "records", "groups", "group", "acls"):
         few = {"search": "retention"} if view == "settings" else {"key": "-11"}
         visit(page, view, name="billing" if view == "group" else "orders", **few)
+        check_accessibility(page)
+    for view, name in (("subjects", ""), ("subject", MARKUP), ("records", "notes")):
+        visit(page, view, name=name, base=1)
         check_accessibility(page)
 
 

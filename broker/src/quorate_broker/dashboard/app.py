@@ -41,6 +41,7 @@ from quorate_broker.dashboard.views import (
     processors,
     records,
     security,
+    subjects,
     topics,
     transactions,
 )
@@ -82,6 +83,8 @@ VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "settings": topics.list_settings,
     "groups": groups.list_groups,
     "group": groups.describe,
+    "subjects": subjects.list_subjects,
+    "subject": subjects.describe,
     "users": security.list_users,
     "acls": security.list_acls,
     "quotas": security.list_quotas,

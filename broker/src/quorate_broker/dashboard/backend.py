@@ -12,6 +12,7 @@ from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.dashboard.questions import Counters, Log, Position
 from quorate_broker.dashboard.timeline import Event
 from quorate_broker.net.peers.peers import Peers
+from quorate_broker.registry.entry import Loader
 
 
 class Backend(Protocol):
@@ -25,6 +26,9 @@ class Backend(Protocol):
 
     @property
     def peers(self) -> Peers: ...
+
+    @property
+    def registry(self) -> Loader: ...
 
     def overview(self) -> Overview:
         """Return `view.overview()` with the current metadata leader and reachability.

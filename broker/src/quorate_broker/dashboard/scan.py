@@ -12,8 +12,11 @@ from collections.abc import AsyncGenerator, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple, cast
 
+import msgspec
+
 from quorate_broker.cluster.image import Topic
 from quorate_broker.dashboard.user import User, check
+from quorate_broker.registry import decoding
 from quorate_broker.wire import batch, compression, records
 from quorate_broker.wire.messages import fetch
 from quorate_broker.wire.transaction_outcomes import mark_transactions
@@ -23,8 +26,6 @@ MAX_BATCH_BYTES = 16 << 20
 """The maximum size of a decompressed batch. Larger batches are skipped."""
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 RETRY_S = 0.05
-STEP = 100
-"""The number of records after which a scan lets the broker's other tasks run."""
 
 
 class Filter(NamedTuple):
@@ -35,14 +36,25 @@ class Filter(NamedTuple):
     header_name: bytes = b""
     header_value: bytes = b""
 
-    def matches(self, record: records.Record) -> bool:
-        if self.key not in (record.key or b"") or self.value not in (record.value or b""):
+    def matches(self, record: records.Record, parts: decoding.Parts) -> bool:
+        if self.key and not _contains(record.key, parts.key, self.key):
+            return False
+        if self.value and not _contains(record.value, parts.value, self.value):
             return False
         return not (self.header_name or self.header_value) or any(
             self.header_name in name.encode(errors="surrogateescape")
             and self.header_value in (value or b"")
             for name, value in record.headers
         )
+
+
+def _contains(data: bytes | None, part: decoding.Part, text: bytes) -> bool:
+    """Decoded JSON is searched both with and without the spaces that the page shows."""
+    if isinstance(part, decoding.Document):
+        return text in part.json or (
+            b" " in text and text in msgspec.json.format(part.json, indent=0)
+        )
+    return text in (data or b"")
 
 
 class Match(NamedTuple):
@@ -62,21 +74,26 @@ class Scan:
     partition: int
     offset: int
     end: int
+    decoder: decoding.RecordDecoder | None
+    """Decodes the records for the filter."""
     read_bytes: int = 0
     problem: str = ""
 
     async def run(self, wanted: Filter, max_bytes: int) -> AsyncGenerator[Match]:
-        """Yield matches until `max_bytes` of decompressed data are read. Raises KafkaError."""
+        """Yield matches until `max_bytes` of decompressed data are read.
+
+        Raises KafkaError or decoding.UnavailableError.
+        """
+        literal = wanted._replace(key=b"", value=b"") if self.decoder else wanted
         while self.offset < self.end:
             before = self.offset
             for header, payload, outcome in await self._fetch(min(max_bytes, FETCH_BYTES)):
                 try:
                     plain = b"" if header.is_control else await self._decompress(header, payload)
                     # Most batches of a search contain no match, and need not be decoded.
-                    if plain and all(part in plain for part in wanted):
-                        async for match in self._decode(header, plain, outcome):
-                            if wanted.matches(match.record):
-                                yield match
+                    if plain and all(part in plain for part in literal):
+                        async for match in self._search(header, plain, outcome, wanted):
+                            yield match
                 except (compression.CompressionError, records.RecordError) as error:
                     self.problem = f"the batch at offset {header.base_offset} is skipped: {error}"
                 self.offset = min(self.end, max(self.offset, header.next_offset))
@@ -94,19 +111,22 @@ class Scan:
             await asyncio.sleep(0)
         return b"".join(chunks)
 
-    async def _decode(
-        self, header: batch.BatchHeader, plain: bytes, outcome: str | None
+    async def _search(
+        self, header: batch.BatchHeader, plain: bytes, outcome: str | None, wanted: Filter
     ) -> AsyncGenerator[Match]:
-        for number, record in enumerate(records.iterate(plain, header.count), 1):
-            offset = header.base_offset + record.offset_delta
-            if self.offset <= offset < self.end:
+        deltas = range(self.offset - header.base_offset, self.end - header.base_offset)
+        for chunk in decoding.in_chunks(records.iterate(plain, header.count)):
+            new = [one for one in chunk if one.offset_delta in deltas]
+            decoded = await self.decoder.decode(new) if self.decoder else ()
+            for record, parts in zip(new, decoded or [decoding.NO_SCHEMAS] * len(new), strict=True):
+                offset = header.base_offset + record.offset_delta
                 self.offset = offset + 1
-                at_ms = header.append_time_ms
-                if at_ms < 0:
-                    at_ms = header.base_timestamp + record.timestamp_delta
-                yield Match(at_ms, self.partition, offset, outcome, record)
-            if number % STEP == 0:
-                await asyncio.sleep(0)
+                if wanted.matches(record, parts):
+                    at_ms = header.append_time_ms
+                    if at_ms < 0:
+                        at_ms = header.base_timestamp + record.timestamp_delta
+                    yield Match(at_ms, self.partition, offset, outcome, record)
+            await asyncio.sleep(0)
 
     async def _fetch(
         self, max_bytes: int

@@ -17,7 +17,10 @@ from quorate_broker.dashboard.survey import Survey
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import placement
 from quorate_broker.net.clients import on_behalf
+from quorate_broker.registry.client import RegistryClient
+from quorate_broker.registry.decoding import RecordDecoder
 from quorate_broker.security.principal import (
+    ANONYMOUS,
     CLUSTER_NAME,
     Client,
     Operation,
@@ -91,6 +94,26 @@ class User:
     def require_enabled(self, switch: Switch) -> None:
         if refusal := find_refusal(self.context.settings, self.client.principal, switch):
             raise HTTPException(403, refusal)
+
+    @property
+    def registry_refusal(self) -> str | None:
+        """The reason why the page shows no schemas to this user, if any."""
+        settings = self.context.settings
+        if not self.survey.backend.registry.is_enabled:
+            return "the schema registry is disabled: set registry.enable to true"
+        if settings.registry_authentication_required and self.client.principal == ANONYMOUS:
+            return "the schema registry does not accept anonymous users: sign in"
+        return None
+
+    def registry(self) -> RegistryClient:
+        if refusal := self.registry_refusal:
+            raise HTTPException(403, refusal)
+        return self.survey.backend.registry.client_for(self.client)
+
+    def decoder(self) -> RecordDecoder | None:
+        if self.registry_refusal:
+            return None
+        return RecordDecoder(self.registry(), self.survey.backend.registry.worker)
 
     def topic(self, name: str, operation: Operation, partition: int = -1) -> Topic:
         """Return a topic. Only a user with the permission learns whether the topic exists."""

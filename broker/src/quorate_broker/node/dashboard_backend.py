@@ -67,6 +67,7 @@ class NodeBackend:
         self.context = broker.context
         self.view = view
         self.peers = broker.parts.peers
+        self.registry = broker.registry
         self._parts = broker.parts
         self._timeline = broker.timeline
         self._probe = DiskProbe(broker.parts.disks, broker.parts.settings.data_dir)

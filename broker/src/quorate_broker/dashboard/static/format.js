@@ -11,6 +11,9 @@ export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "
 export const capital = (words) => words.charAt(0).toUpperCase() + words.slice(1);
 export const sentence = (words) => capital(words).replace(/\.?$/, ".");
 
+const SCHEMA_TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+export const schemaType = orDash((type) => SCHEMA_TYPES[type] ?? type);
+
 export const bytes = orDash((value) => {
   const units = ["B", "kB", "MB", "GB", "TB", "PB"];
   const power = Math.min(Math.floor(Math.log10(Math.max(value, 1)) / 3), units.length - 1);

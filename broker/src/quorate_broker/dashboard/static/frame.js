@@ -31,6 +31,7 @@ export function header(session, section, status) {
       { "aria-label": "Sections" },
       session.may_describe && item("Cluster", "cluster"),
       item("Topics", "topics"),
+      session.has_registry && item("Schemas", "subjects"),
       item("Groups", "groups"),
       item("Transactions", "transactions"),
       session.may_describe && item("Processors", "processors"),

@@ -11,6 +11,7 @@ import { group, groups } from "./views/groups.js";
 import { processors } from "./views/processors.js";
 import { records } from "./views/records.js";
 import { acls, quotas, users } from "./views/security.js";
+import { subject, subjects } from "./views/subjects.js";
 import { settings, topic } from "./views/topic.js";
 import { deleted, topics } from "./views/topics.js";
 import { transactions } from "./views/transactions.js";
@@ -25,6 +26,8 @@ const VIEWS = {
   topic,
   settings,
   records,
+  subjects,
+  subject,
   groups,
   group,
   users,

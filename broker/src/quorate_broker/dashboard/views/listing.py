@@ -18,12 +18,18 @@ class Listing:
     """The query parameters of a view."""
 
     name: Name = ""
-    """The topic or group that the view is about."""
+    """The topic, group or subject that the view is about."""
     search: Name = ""
     sort: Name = ""
     """A column, with a leading minus for descending order."""
     page: Int32 = 1
     internal: bool = False
+    version: Int32 = -1
+    """A version of the subject, or -1 for the latest."""
+    base: Int32 = -1
+    """The version with which `version` is compared, if any."""
+    schema_id: Int32 = -1
+    """If this is set, the view shows a version that has this schema."""
 
     def select(self, rows: Iterable[Json], *searched: str) -> Json:
         """Return one page of the rows that have the search text in a `searched` column."""

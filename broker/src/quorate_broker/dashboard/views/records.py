@@ -24,12 +24,14 @@ from quorate_broker.dashboard.views.listing import PAGE_ROWS, Json
 from quorate_broker.dashboard.views.topics import permissions
 from quorate_broker.dashboard.wording import describe_error
 from quorate_broker.errors import KafkaError
+from quorate_broker.registry import decoding
 from quorate_broker.security.principal import Operation
 from quorate_broker.web import switches
 
 MAX_BYTES = 32 << 20
 MAX_LIVE_BYTES = 4 << 20
 MAX_SECONDS = 3.0
+MAX_DECODING_SECONDS = 5.0
 MAX_PARTITIONS = 256
 FILTERED_WINDOW = 10_000
 """A filtered search for the newest records covers this many offsets of each partition."""
@@ -81,7 +83,8 @@ class Search:
             )
         known = (await user.survey.logs([topic.name])).get(topic.name, {})
         notes += [f"The leader of partition {i} did not answer." for i in indexes if i not in known]
-        scans = await self._plan(topic, {i: known[i] for i in indexes if i in known})
+        decoder = user.decoder()
+        scans = await self._plan(topic, {i: known[i] for i in indexes if i in known}, decoder)
         has_jumped = any(one.offset > self._cursor.get(one.partition, one.end) for one in scans)
         matches, count = await self._run([one for one in scans if one.offset < one.end])
         has_gap = bool(self._cursor) and (has_jumped or count > PAGE_ROWS)
@@ -93,7 +96,7 @@ class Search:
             self._cursor |= {one.partition: one.offset for one in reversed(matches[PAGE_ROWS:])}
         notes += [f"Partition {one.partition}: {one.problem}." for one in scans if one.problem]
         return {
-            "rows": [_shape(one) for one in shown],
+            "rows": list(map(_shape, shown, await _decode(shown, decoder, notes))),
             "cursor": "".join(f"{index}-{offset}_" for index, offset in self._cursor.items()),
             "remaining": sum(one.end - self._cursor[one.partition] for one in scans),
             "read_bytes": sum(one.read_bytes for one in scans),
@@ -103,7 +106,9 @@ class Search:
             "may": permissions(user, topic.name),
         }
 
-    async def _plan(self, topic: Topic, logs: Mapping[int, Log]) -> list[Scan]:
+    async def _plan(
+        self, topic: Topic, logs: Mapping[int, Log], decoder: decoding.RecordDecoder | None
+    ) -> list[Scan]:
         query, starts = self._query, dict(self._cursor)
         new = logs.keys() - starts.keys()
         if query.start == "time":
@@ -112,11 +117,12 @@ class Search:
         elif query.start == "offset":
             starts |= dict.fromkeys(new, query.offset)
         window = FILTERED_WINDOW if any(self._filter) else PAGE_ROWS
+        for_filter = decoder if query.key or query.value else None
         scans = []
         for index, log in logs.items():
             first = max(log.start, log.end - window) if self._keeps_newest else log.start
             offset = min(max(starts.get(index, 0), first), log.end)
-            scans.append(Scan(self._user, topic, index, offset, log.end))
+            scans.append(Scan(self._user, topic, index, offset, log.end, for_filter))
         return scans
 
     async def _run(self, scans: list[Scan]) -> tuple[list[Match], int]:
@@ -148,18 +154,36 @@ class Search:
                         break
         except KafkaError as error:
             scan.problem = describe_error(error)[1]
+        except decoding.UnavailableError as error:
+            scan.problem = str(error)
         return count
 
 
-def _shape(match: Match) -> Json:
+async def _decode(
+    matches: list[Match], decoder: decoding.RecordDecoder | None, notes: list[str]
+) -> list[decoding.Parts]:
+    """Decode records by their schemas. If the registry fails, add a note to `notes` instead."""
+    decoded: list[decoding.Parts] = []
+    if decoder is not None:
+        try:
+            async with asyncio.timeout(MAX_DECODING_SECONDS):
+                for chunk in decoding.in_chunks(one.record for one in matches):
+                    decoded += await decoder.decode(chunk)
+        except (decoding.UnavailableError, TimeoutError) as error:
+            reason = str(error) or "the schema registry did not answer in time"
+            notes.append(f"Some records are not decoded: {reason}.")
+    return decoded + [decoding.NO_SCHEMAS] * (len(matches) - len(decoded))
+
+
+def _shape(match: Match, parts: decoding.Parts) -> Json:
     record = match.record
     return {
         "partition": match.partition,
         "offset": match.offset,
         "at_ms": match.at_ms,
         "transaction": match.transaction,
-        "key": _cut(record.key, MAX_SHOWN_BYTES),
-        "value": _cut(record.value, MAX_SHOWN_BYTES),
+        "key": _shape_part(record.key, parts.key),
+        "value": _shape_part(record.value, parts.value),
         "header_count": len(record.headers),
         "headers": [
             [
@@ -169,6 +193,16 @@ def _shape(match: Match) -> Json:
             for name, value in record.headers[:MAX_HEADERS]
         ],
     }
+
+
+def _shape_part(data: bytes | None, part: decoding.Part) -> Json | None:
+    raw = _cut(data, MAX_SHOWN_BYTES)
+    if raw is None or part is None:
+        return raw
+    if isinstance(part, decoding.Undecodable):
+        return raw | {"problem": part.reason}
+    schema = {"id": part.schema_id, "type": part.schema_type}
+    return raw | {"decoded": _cut(part.json, MAX_SHOWN_BYTES), "schema": schema}
 
 
 def _cut(data: bytes | None, max_bytes: int) -> Json | None:

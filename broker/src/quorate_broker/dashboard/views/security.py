@@ -27,6 +27,7 @@ async def session(user: User, query: Listing) -> Json:
         "changes_refusal": switches.find_refusal(
             context.settings, client.principal, switches.DASHBOARD_CHANGES
         ),
+        "has_registry": user.registry_refusal is None,
         "may_describe": user.may(Operation.DESCRIBE),
         "may_describe_configs": user.may(Operation.DESCRIBE_CONFIGS),
         "may_alter": user.may_change and user.may(Operation.ALTER),

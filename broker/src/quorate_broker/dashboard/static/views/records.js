@@ -2,9 +2,9 @@
 
 import { closeButton, openDialog } from "../dialog.js";
 import { h, render } from "../dom.js";
-import { bytes, capital, count, number, time } from "../format.js";
+import { bytes, capital, count, number, schemaType, sentence, time } from "../format.js";
 import { decode } from "../payload.js";
-import { change } from "../route.js";
+import { change, href } from "../route.js";
 import { actions, column, numeric, table, unsorted } from "../table.js";
 import {
   badge,
@@ -46,7 +46,7 @@ export const records = {
     data.notes.map((message) => finding({ level: "warning", message })),
     table(
       "Records",
-      columns(data.rows, params.format),
+      columns(data.rows, params),
       data.rows,
       isLive(params) ? "Waiting for records…" : "No records were found.",
       keyOf,
@@ -76,7 +76,13 @@ function searchForm(params) {
   );
 }
 
-function columns(rows, format) {
+function schemaLink(part, name) {
+  if (!part?.schema) return part?.problem && badge("Not decoded", "warning");
+  const { id, type } = part.schema;
+  return h("a", { href: href("subject", { name, schema_id: id }) }, `${schemaType(type)}, id ${id}`);
+}
+
+function columns(rows, { name: topic, format }) {
   const excerpt = (part) =>
     part ? h("code.excerpt", decode(part, format, EXCERPT_BYTES)) : h("span.muted", "null");
   const transaction = ({ transaction: outcome }) =>
@@ -88,8 +94,10 @@ function columns(rows, format) {
     unsorted(numeric("Offset", "offset")),
     column("Key", null, (row) => excerpt(row.key), "key.optional"),
     column("Value", null, (row) => excerpt(row.value), "wide"),
+    rows.some(({ value }) => value?.schema || value?.problem) &&
+      column("Schema", null, (row) => schemaLink(row.value, `${topic}-value`), "unbroken.optional"),
     rows.some((row) => row.transaction) && column("Transaction", null, transaction),
-    actions((row) => button("Open", () => openRecord(row, format), "small", label(row))),
+    actions((row) => button("Open", () => openRecord(row, topic, format), "small", label(row))),
   ];
 }
 
@@ -110,17 +118,21 @@ function summary(data, params) {
   );
 }
 
-function openRecord(row, initialFormat) {
+function openRecord(row, topic, initialFormat) {
   const content = h("div.stack.tight");
-  const block = (title, text) => [h("h3", title), h("pre", text)];
+  const block = (title, text, part) => [
+    h("div.heading", h("h3", title), schemaLink(part, `${topic}-${title.toLowerCase()}`)),
+    h("pre", text),
+    part?.problem && h("small.muted", sentence(part.problem)),
+  ];
   const draw = (format) => {
     const show = (part) => (part ? decode(part, format) : "null");
     const headers = row.headers.map(([name, value]) => `${decode(name, "text")}: ${show(value)}`);
     if (row.header_count > headers.length) headers.push(`… (${row.header_count} headers in total)`);
     render(
       content,
-      block("Key", show(row.key)),
-      block("Value", show(row.value)),
+      block("Key", show(row.key), row.key),
+      block("Value", show(row.value), row.value),
       headers.length > 0 && block("Headers", headers.join("\n")),
     );
   };
