@@ -32,6 +32,12 @@ def test_a_command_imports_only_what_it_needs(line: str, also_absent: set[str]) 
     assert set(done.stdout.splitlines()[-1].split()) & (SLOW | also_absent) == set()
 
 
+def test_consume_starts_without_the_code_for_schemas() -> None:
+    program = "import sys, quorate_broker.cli.commands.consume; print(*sys.modules)"
+    loaded = set(subprocess.check_output([sys.executable, "-c", program], text=True).split())
+    assert not loaded & {"quorate_broker.registry", "quorate_broker.schemas.engine", "starlette"}
+
+
 def test_every_command_has_help_a_function_and_a_valid_example(quorate) -> None:
     for name, command in grammar.COMMANDS.items():
         assert command.about in quorate(f"{name} --help")

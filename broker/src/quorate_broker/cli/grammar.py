@@ -53,6 +53,11 @@ GLOBAL = (
         "URL",
         "Admin API addresses, separated by commas (default: port 9644 of the brokers).",
     ),
+    Option(
+        "--registry",
+        "URL",
+        "Schema registry addresses, separated by commas (default: ask the brokers).",
+    ),
     Option("--cluster", "NAME", "BrokerCluster to reach through kubectl, instead of addresses."),
     Option("-n --namespace", "NAME", "Namespace of the BrokerCluster (default: kubectl's)."),
     Option("--context", "NAME", "Context of kubectl (default: the current one)."),
@@ -118,6 +123,7 @@ _ACL = (
     _repeated("--topic", "TOPIC", "Topic that the ACLs apply to."),
     _repeated("--group", "GROUP", "Group that the ACLs apply to."),
     _repeated("--transactional-id", "NAME", "Transactional ID that the ACLs apply to."),
+    _repeated("--subject", "NAME", "Subject of the schema registry that the ACLs apply to."),
     Option("--on-cluster", "", "The ACLs apply to the cluster resource."),
     Option("--prefix", "", "The names of the resources are prefixes."),
     _repeated("--operation", "NAME", "Operation.", choices=OPERATIONS, type=str.lower),
@@ -281,6 +287,8 @@ COMMANDS = {
         Option("-g --group", "GROUP", "Join this group, and commit offsets after printing."),
         Option("--read-uncommitted", "", "Include the records of open and aborted transactions."),
         Option("-v --verbose", "", "Also print the partition, offset, time, key and headers."),
+        Option("--decode", "", "Decode by schema also in a pipe, and fail if that is impossible."),
+        Option("--raw", "", "Do not decode records by their schema."),
     ),
     "groups list": Command("quorate_broker.cli.commands.groups:list_all", "List the groups.", ""),
     "groups describe": Command(

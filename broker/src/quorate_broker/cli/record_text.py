@@ -26,7 +26,16 @@ _MARKS = {
     codecs.BOM_UTF8: "utf-8",
 }
 _FIELDS = {"key", "key_base64", "value", "value_base64", "headers"}
-_IGNORED_FIELDS = {"topic", "partition", "offset", "timestamp"}
+_IGNORED_FIELDS = {
+    "topic",
+    "partition",
+    "offset",
+    "timestamp",
+    "key_decoded",
+    "key_schema_id",
+    "value_decoded",
+    "value_schema_id",
+}
 _INVALID = "\udcff"
 """A placeholder for undecodable bytes, so that the parser can report them with a line number."""
 

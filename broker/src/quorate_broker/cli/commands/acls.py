@@ -9,6 +9,7 @@ from quorate_broker.cli import output
 from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.security.acls import SUBJECT_PREFIX
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.text import counted
 from quorate_broker.wire.messages import acls
@@ -42,8 +43,10 @@ class _Acl(NamedTuple):
 
 
 def _resources(chosen: Namespace) -> list[tuple[int, str]]:
+    if "*" in chosen.subject:
+        raise CommandError("--subject has no wildcard: for all subjects, use --subject '' --prefix")
     names = {
-        ResourceType.TOPIC: chosen.topic,
+        ResourceType.TOPIC: [*chosen.topic, *(SUBJECT_PREFIX + one for one in chosen.subject)],
         ResourceType.GROUP: chosen.group,
         ResourceType.TRANSACTIONAL_ID: chosen.transactional_id,
         ResourceType.CLUSTER: [CLUSTER_NAME] if chosen.on_cluster else [],
@@ -95,7 +98,7 @@ def create(session: Session, chosen: Namespace) -> None:
     if not (chosen.principal and chosen.operation and _resources(chosen)):
         raise CommandError(
             "an ACL needs --principal, --operation, and one of --topic, --group, "
-            "--transactional-id and --on-cluster"
+            "--transactional-id, --subject and --on-cluster"
         )
     pattern, permission = _PREFIXED if chosen.prefix else _LITERAL, _DENY if chosen.deny else _ALLOW
     principal, host = _principal(chosen.principal), chosen.host or "*"

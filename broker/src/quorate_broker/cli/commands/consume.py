@@ -9,32 +9,31 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import datetime
-import json
+import itertools
 import logging
 import sys
 from argparse import Namespace
+from collections.abc import Iterator
 from typing import Any
 
 import aiokafka
 import aiokafka.abc
 import aiokafka.errors
 
-from quorate_broker.cli import output, record_text, values
+from quorate_broker.cli import output, values
 from quorate_broker.cli.connection import offsets
 from quorate_broker.cli.connection.kafka import CLIENT_ID, NOT_ALLOWED, Kafka
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.connection.target import Login
 from quorate_broker.cli.output import CommandError
-from quorate_broker.text import counted, escape
-from quorate_broker.wire.records import Record
+from quorate_broker.cli.record_printer import RecordPrinter
+from quorate_broker.text import counted
 
 POLL_MS = 500
 POLL_RECORDS = 5_000
 IDLE_POLLS = 10
 """After this many polls without records, the command checks that the partitions are available."""
 LEAVE_S = 5.0
-_COLUMNS = "{:<9}  {:<10}  {:<24}  {:<16}  {:<16}  {}"
 
 
 def consume(session: Session, chosen: Namespace) -> None:
@@ -43,6 +42,8 @@ def consume(session: Session, chosen: Namespace) -> None:
             "with --group, the group determines the partitions and offsets: omit --partition and "
             "--from, and change the offsets with `quorate groups reset`"
         )
+    if chosen.decode and chosen.raw:
+        raise CommandError("use either --decode or --raw, not both")
     kafka, topic = session.kafka, chosen.topic
     partitions = kafka.partitions(topic, chosen.partition)
     ends = offsets.look_up(kafka, topic, partitions, offsets.LATEST, not chosen.read_uncommitted)
@@ -50,10 +51,11 @@ def consume(session: Session, chosen: Namespace) -> None:
     logging.getLogger("aiokafka").addHandler(logging.NullHandler())
     # aiokafka leaves the errors of lost connections in futures, which asyncio would log.
     kafka.runner.get_loop().set_exception_handler(lambda *_: None)
-    reader = _Reader(kafka, chosen, ends)
+    reader, printer = _Reader(kafka, chosen, ends), RecordPrinter(session, chosen)
     try:
         kafka.runner.run(reader.start(starts))
-        while not kafka.runner.run(reader.read_until_idle()):
+        printer.write_heading()
+        while not reader.read_until_idle(printer):
             # aiokafka retries forever, so this request detects unavailable partitions.
             offsets.look_up(kafka, topic, partitions, offsets.LATEST)
     except (aiokafka.errors.KafkaError, TimeoutError, UnicodeError) as error:
@@ -64,6 +66,7 @@ def consume(session: Session, chosen: Namespace) -> None:
         ) from None
     finally:
         kafka.runner.run(reader.stop())
+        printer.close()
 
 
 class _Tokens(aiokafka.abc.AbstractTokenProvider):  # type: ignore[misc]
@@ -113,9 +116,6 @@ class _Reader:
                 self._consumer.seek(one, starts[one.partition])
         if sys.stdout.isatty() and not chosen.until_end and not chosen.count:
             output.note(f"Reading topic {chosen.topic}. Press Ctrl-C to stop.")
-        if chosen.verbose and chosen.output != "json":
-            heading = _COLUMNS.format("PARTITION", "OFFSET", "TIME", "KEY", "HEADERS", "VALUE")
-            sys.stdout.buffer.write(f"{heading}\n".encode())
 
     async def stop(self) -> None:
         # aiokafka raises CancelledError if it is stopped before its own tasks have first run.
@@ -124,17 +124,18 @@ class _Reader:
                 if self._consumer is not None:
                     await self._consumer.stop()
 
-    async def read_until_idle(self) -> bool:
+    def read_until_idle(self, printer: RecordPrinter) -> bool:
         """Return True when the work is done, and False when no records have come for a while."""
-        chosen, idle = self._chosen, 0
+        chosen, run, idle = self._chosen, self._kafka.runner.run, 0
         with output.progress() as report:
             while idle < IDLE_POLLS:
                 most = min(POLL_RECORDS, (chosen.count or sys.maxsize) - self._printed)
-                fetched = await self._consumer.getmany(timeout_ms=POLL_MS, max_records=most)
+                fetched = run(self._poll(most))
                 idle = 0 if fetched else idle + 1
-                self._print([one for records in fetched.values() for one in records])
-                async with asyncio.timeout(self._kafka.timeout_s):
-                    is_at_end = await self._advance()
+                wanted = [one for one in fetched or () if one.offset < self._end(one.partition)]
+                printer.write(wanted)
+                self._printed += len(wanted)
+                is_at_end = run(asyncio.wait_for(self._advance(), self._kafka.timeout_s))
                 if is_at_end or self._printed == chosen.count:
                     return True
                 if sys.stdout.seekable() and not sys.stdout.isatty():  # redirected to a file
@@ -144,14 +145,10 @@ class _Reader:
     def _end(self, partition: int) -> int:
         return self._ends.get(partition, 0) if self._chosen.until_end else sys.maxsize
 
-    def _print(self, records: list[Any]) -> None:
-        is_terminal = sys.stdout.isatty()
-        wanted = [one for one in records if one.offset < self._end(one.partition)]
-        sys.stdout.buffer.writelines(
-            _format(one, self._chosen, is_terminal) + b"\n" for one in wanted
-        )
-        sys.stdout.buffer.flush()
-        self._printed += len(wanted)
+    async def _poll(self, most: int) -> Iterator[Any] | None:
+        """The result is an iterator, because `Runner.run` would compute the repr of a list."""
+        fetched = await self._consumer.getmany(timeout_ms=POLL_MS, max_records=most)
+        return itertools.chain(*fetched.values()) if fetched else None
 
     async def _advance(self) -> bool:
         """Commit the offsets of the printed records, and return whether --until-end is reached."""
@@ -170,29 +167,3 @@ class _Reader:
             output.note("The group has rebalanced, so the last records may be delivered again.")
             return False
         return bool(self._chosen.until_end) and len(finished) == len(reached)
-
-
-def _format(one: Any, chosen: Namespace, is_terminal: bool) -> bytes:
-    if chosen.output == "json":
-        place = {key: getattr(one, key) for key in ("topic", "partition", "offset", "timestamp")}
-        content = record_text.to_json(Record(one.key, one.value, tuple(one.headers)))
-        return json.dumps(place | content).encode()
-    if chosen.verbose:
-        headers = ",".join(f"{escape(key)}={_text(value)}" for key, value in one.headers)
-        cells = (_time(one.timestamp), _text(one.key), headers or "-", _text(one.value))
-        return _COLUMNS.format(one.partition, one.offset, *cells).encode()
-    return _text(one.value).encode() if is_terminal else one.value or b""
-
-
-def _text(data: bytes | None) -> str:
-    return "(null)" if data is None else escape(data.decode(errors="backslashreplace"))
-
-
-def _time(at_ms: int | None) -> str:
-    if at_ms is None or at_ms < 0:
-        return "-"
-    try:
-        moment = datetime.datetime(1970, 1, 1) + datetime.timedelta(milliseconds=at_ms)
-    except OverflowError:
-        return str(at_ms)
-    return moment.isoformat(timespec="milliseconds") + "Z"

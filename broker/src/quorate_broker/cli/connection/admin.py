@@ -17,6 +17,14 @@ _ADVICE = {
 }
 
 
+def http_client(target: Target, address: Address) -> AdminClient:
+    """Return a client for one of the target's addresses. Raises OSError."""
+    _, tls, login, forward = target
+    credentials = f"{login.user}:{login.password}" if login.user else ""
+    via = forward(address) if forward else None
+    return AdminClient(*address, tls, credentials, login.read_token(), via)
+
+
 class Admin:
     """The Admin API of a cluster. Requests are retried, so they must be idempotent."""
 
@@ -50,10 +58,7 @@ class Admin:
         raise CommandError(f"cannot reach the Admin API at {failures[0]}; {advice}")
 
     def _send(self, address: Address, method: str, path: str, body: str | None) -> Any:
-        _, tls, login, forward = self._target
-        credentials = f"{login.user}:{login.password}" if login.user else ""
-        via = forward(address) if forward else None
-        client = AdminClient(*address, tls, credentials, login.read_token(), via)
+        client = http_client(self._target, address)
         status, answer = client.send(method, path, body, self._timeout_s)
         try:
             content = json.loads(answer or b"{}")

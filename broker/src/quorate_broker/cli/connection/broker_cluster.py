@@ -78,17 +78,25 @@ class BrokerCluster:
         If the user gave no credentials, use the operator's certificate, as `kubectl quorate` does.
         """
         name, spec, tls = self._profile.cluster, self._resource["spec"], None
-        domain = f"{name}-brokers.{self._resource['metadata']['namespace']}.svc"
-        hosts = [f"{name}-broker-{ordinal}.{domain}" for ordinal in range(spec["replicas"])]
         if spec.get("tls", {}).get("enabled"):
             if self._authentication == "none":
                 secret = self._read_secret(f"{name}-operator")
                 tls = self._load_tls(secret["ca.crt"], secret, "tls")
             else:
                 tls = self._load_tls(self._read_authority(), self._user, "user")
-        return self._target(
-            [Address(one, target.ADMIN_PORT) for one in hosts], tls, target.ADMIN_PORT
-        )
+        return self._all_brokers(tls, target.ADMIN_PORT)
+
+    def registry_target(self) -> Target | None:
+        url, tls = self._resource.get("status", {}).get("schemaRegistryUrl", ""), None
+        if url.startswith("https:"):
+            tls = self._load_tls(self._read_authority(), self._user, "user")
+        return self._all_brokers(tls, target.REGISTRY_PORT) if url else None
+
+    def _all_brokers(self, tls: ssl.SSLContext | None, port: int) -> Target:
+        name, count = self._profile.cluster, self._resource["spec"]["replicas"]
+        domain = f"{name}-brokers.{self._resource['metadata']['namespace']}.svc"
+        addresses = [Address(f"{name}-broker-{ordinal}.{domain}", port) for ordinal in range(count)]
+        return self._target(addresses, tls, port)
 
     def _target(self, addresses: list[Address], tls: ssl.SSLContext | None, port: int) -> Target:
         forward = functools.partial(self._forward, tuple(addresses), port)

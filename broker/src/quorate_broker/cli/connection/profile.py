@@ -32,6 +32,7 @@ class Profile(NamedTuple):
 
     brokers: str = ""
     admin: str = ""
+    registry: str = ""
     cluster: str = ""
     namespace: str = ""
     context: str = ""

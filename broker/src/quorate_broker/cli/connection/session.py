@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from quorate_broker.cli.connection.admin import Admin
     from quorate_broker.cli.connection.broker_cluster import BrokerCluster
     from quorate_broker.cli.connection.kafka import Kafka
-    from quorate_broker.cli.connection.target import Login
+    from quorate_broker.cli.connection.target import Login, Target
 
 
 class Session:
@@ -61,6 +61,16 @@ class Session:
                     f"{self.options.brokers}: give the right address with --admin"
                 )
         return made
+
+    def find_registry(self) -> Target | None:
+        """Return None if the cluster has no schema registry. Raises CommandError."""
+        from quorate_broker.cli.connection import registry, target
+
+        if self.options.registry:
+            return target.registry_target(self.options, self._login)
+        if self.options.cluster:
+            return self._resource.registry_target()
+        return registry.discover(self.kafka)
 
     @functools.cached_property
     def _login(self) -> Login:

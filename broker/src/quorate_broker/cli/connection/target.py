@@ -18,6 +18,7 @@ from quorate_broker.text import escape
 
 KAFKA_PORT = 9092
 ADMIN_PORT = 9644
+REGISTRY_PORT = 8081
 MAX_SECRET_BYTES = 64 * 1024
 
 
@@ -49,7 +50,7 @@ class Login:
 
 
 class Target(NamedTuple):
-    """The Kafka API or the Admin API of a cluster."""
+    """The Kafka API, the Admin API or the schema registry of a cluster."""
 
     addresses: list[Address]
     tls: ssl.SSLContext | None
@@ -71,7 +72,16 @@ def admin_target(profile: Profile, login: Login) -> Target:
     else:
         brokers = parse_addresses(profile.brokers or "127.0.0.1", KAFKA_PORT)
         addresses = list(dict.fromkeys(Address(one.host, ADMIN_PORT) for one in brokers))
-    urls = profile.admin.lower()
+    return _http_target(addresses, profile.admin.lower(), profile, login)
+
+
+def registry_target(profile: Profile, login: Login) -> Target:
+    urls = profile.registry.lower()
+    port = {"http": 80, "https": 443}.get(urls.partition("://")[0], REGISTRY_PORT)
+    return _http_target(parse_addresses(urls, port), urls, profile, login)
+
+
+def _http_target(addresses: list[Address], urls: str, profile: Profile, login: Login) -> Target:
     uses_tls = "https://" in urls or (profile.uses_tls and "http://" not in urls)
     return Target(addresses, load_tls(profile) if uses_tls else None, login)
 

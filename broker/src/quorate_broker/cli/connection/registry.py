@@ -1,0 +1,87 @@
+"""Finds the schema registry of a cluster, and sends the look-ups of `quorate consume` to it."""
+
+from __future__ import annotations
+
+import asyncio
+import urllib.parse
+
+from quorate_broker.cli.connection import admin
+from quorate_broker.cli.connection.kafka import Kafka
+from quorate_broker.cli.connection.retrying import TemporaryError
+from quorate_broker.cli.connection.target import Address, Target
+from quorate_broker.cli.output import CommandError
+from quorate_broker.registry.calls import Call, Caller, Reply
+from quorate_broker.wire.messages import describe_configs
+
+RESPONSE_TIMEOUT_S = 15.0
+ADVICE = "give its address with --registry URL"
+_BROKER_RESOURCE = 4
+_SETTINGS = ("registry.enable", "registry.port", "registry.protocol")
+
+
+def discover(kafka: Kafka) -> Target | None:
+    """Read the registry's address from the settings of the brokers. Return None if it is disabled.
+
+    The port is never guessed, because another registry would have other schemas for the same ids.
+    """
+    _, tls, login, _ = kafka.target
+    addresses = []
+    for host, settings in kafka.retry(lambda: _read_settings(kafka)):
+        is_enabled, port, protocols = (settings.get(name, "") for name in _SETTINGS)
+        if is_enabled != "true":
+            continue
+        if ("HTTPS" if tls else "HTTP") not in protocols.split(","):
+            raise CommandError(f"the schema registry serves only {protocols}; {ADVICE}")
+        if not tls and (login.user or login.token_file):
+            raise CommandError(f"to send credentials to the schema registry without TLS, {ADVICE}")
+        addresses.append(Address(host, int(port)))
+    return Target(addresses, tls, login) if addresses else None
+
+
+def _read_settings(kafka: Kafka) -> list[tuple[str, dict[str, str]]]:
+    found = []
+    for node_id, address in kafka.brokers.items():
+        resource = describe_configs.DescribeConfigsResource(
+            resource_type=_BROKER_RESOURCE,
+            resource_name=str(node_id),
+            configuration_keys=list(_SETTINGS),
+        )
+        request = describe_configs.DescribeConfigsRequest(resources=[resource])
+        try:
+            (result,) = kafka.ask(address, request, 4).results
+        except TemporaryError:
+            continue
+        if result.error_code:
+            raise CommandError(f"this user may not ask where the schema registry is; {ADVICE}")
+        found.append((address.host, {one.name: one.value for one in result.configs}))
+    if not found:
+        raise TemporaryError("no broker reports the address of the schema registry")
+    return found
+
+
+class Registry:
+    """Implements `registry.calls.Backend` for requests without a body. Raises CommandError."""
+
+    def __init__(self, target: Target) -> None:
+        self._target = target
+        self._was_reached = False
+
+    async def answer(self, caller: Caller, call: Call) -> Reply:
+        path = "".join(f"/{urllib.parse.quote(one, safe='')}" for one in call.path)
+        url, addresses = f"{path}?{urllib.parse.urlencode(call.query)}", self._target.addresses
+        for address in list(addresses):
+            try:
+                return await asyncio.to_thread(self._send, address, call.method, url)
+            except OSError as error:
+                failure = f"cannot reach the schema registry at {address}: {error}"
+                addresses.append(addresses.pop(0))
+        raise TemporaryError(failure) if self._was_reached else CommandError(f"{failure}; {ADVICE}")
+
+    def _send(self, address: Address, method: str, url: str) -> Reply:
+        client = admin.http_client(self._target, address)
+        reply = Reply(*client.send(method, url, None, RESPONSE_TIMEOUT_S))
+        self._was_reached = True
+        return reply
+
+    async def close(self) -> None:
+        """Each request has closed its own connection."""

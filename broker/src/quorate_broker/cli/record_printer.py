@@ -1,0 +1,103 @@
+"""Prints the records of `quorate consume` as values, as a table or as JSON.
+
+Without --decode, a pipe always receives the stored bytes, because scripts rely on them.
+Read next: `schema_decoding`.
+"""
+
+from __future__ import annotations
+
+import datetime
+import itertools
+import json
+import re
+import sys
+from argparse import Namespace
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Any
+
+from quorate_broker.cli import record_text
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.schemas import framing
+from quorate_broker.text import escape
+from quorate_broker.wire.records import Record
+
+if TYPE_CHECKING:
+    from quorate_broker.cli.schema_decoding import Documents, SchemaDecoding
+
+_COLUMNS = "{:<9}  {:<10}  {:<24}  {:<16}  {:<16}  {}"
+_NOT_ASCII = re.compile(r"[^\x00-\x7e]+")
+
+
+class RecordPrinter:
+    """Writes aiokafka's records to standard output."""
+
+    def __init__(self, session: Session, chosen: Namespace) -> None:
+        self._session, self._chosen = session, chosen
+        self._is_json, self._is_terminal = chosen.output == "json", sys.stdout.isatty()
+        is_asked = chosen.decode or chosen.registry
+        self._decodes = not chosen.raw and bool(is_asked or self._is_terminal or self._is_json)
+        self._schemas: SchemaDecoding | None = None
+
+    def close(self) -> None:
+        if self._schemas is not None:
+            self._schemas.close()
+
+    def write_heading(self) -> None:
+        if self._chosen.verbose and not self._is_json:
+            heading = _COLUMNS.format("PARTITION", "OFFSET", "TIME", "KEY", "HEADERS", "VALUE")
+            sys.stdout.buffer.write(f"{heading}\n".encode())
+
+    def write(self, records: Sequence[Any]) -> None:
+        lines = map(_as_json if self._is_json else self._as_text, records, self._decode(records))
+        try:
+            sys.stdout.buffer.writelines(line + b"\n" for line in lines)
+        finally:
+            sys.stdout.buffer.flush()
+
+    def _decode(self, records: Sequence[Any]) -> Iterator[Documents]:
+        if not (self._decodes and any(map(_names_a_schema, records))):
+            return itertools.repeat({})
+        if self._schemas is None:
+            from quorate_broker.cli.schema_decoding import SchemaDecoding
+
+            self._schemas = SchemaDecoding(self._session, is_required=self._chosen.decode)
+        return self._schemas.decode(records)
+
+    def _as_text(self, one: Any, decoded: Documents) -> bytes:
+        value = decoded["value"].json if "value" in decoded else one.value
+        if not self._chosen.verbose:
+            return _text(value).encode() if self._is_terminal else value or b""
+        key = decoded["key"].json if "key" in decoded else one.key
+        headers = ",".join(f"{escape(name)}={_text(data)}" for name, data in one.headers)
+        cells = (_time(one.timestamp), _text(key), headers or "-", _text(value))
+        return _COLUMNS.format(one.partition, one.offset, *cells).encode()
+
+
+def _names_a_schema(one: Any) -> bool:
+    in_value = framing.split(one.value, one.headers)
+    return bool(in_value or framing.split(one.key, one.headers, is_key=True))
+
+
+def _as_json(one: Any, decoded: Documents) -> bytes:
+    place = {key: getattr(one, key) for key in ("topic", "partition", "offset", "timestamp")}
+    text = json.dumps(place | record_text.to_json(Record(one.key, one.value, tuple(one.headers))))
+    for name, document in decoded.items():
+        # The document is inserted as text, so that its numbers keep all their digits.
+        content = _NOT_ASCII.sub(lambda run: json.dumps(run[0])[1:-1], document.json.decode())
+        fields = f'"{name}_schema_id": {document.schema_id}, "{name}_decoded": {content}'
+        text = f"{text[:-1]}, {fields}}}"
+    return text.encode()
+
+
+def _text(data: bytes | None) -> str:
+    return "(null)" if data is None else escape(data.decode(errors="backslashreplace"))
+
+
+def _time(at_ms: int | None) -> str:
+    if at_ms is None or at_ms < 0:
+        return "-"
+    try:
+        moment = datetime.datetime(1970, 1, 1) + datetime.timedelta(milliseconds=at_ms)
+    except OverflowError:
+        return str(at_ms)
+    return moment.isoformat(timespec="milliseconds") + "Z"
