@@ -115,6 +115,7 @@ def test_the_diagrams_of_a_guide_are_well_formed(page):
 @pytest.mark.parametrize("page", ["secure", "users"])
 def test_clients_find_the_files_that_a_guide_names_in_the_secret_of_their_user(page):
     common = {"bootstrap_servers": "b:9093", "user": "a", "is_encrypted": True, "ca": "CA"}
+    common |= {"registry_url": "https://b:8081", "registry_ca": "CA"}
     by_password = Connection(**common, password="p", mechanism="SCRAM-SHA-512")
     by_certificate = Connection(**common, certificate="C", key="K")
     there = {*binding_secret.contents(by_password), *binding_secret.contents(by_certificate)}

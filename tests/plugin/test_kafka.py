@@ -12,6 +12,7 @@ from typing import cast
 
 import confluent_kafka
 import pytest
+from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 from pytest_quorate import Kafka
 from pytest_quorate.brokers import Brokers
@@ -190,3 +191,20 @@ def test_a_broker_that_ended_by_itself_is_there_again_for_the_next_test(kafka: K
     eventually(lambda: kafka._brokers.find_down() or None, "its end")
     kafka.reset()
     assert produce(kafka, kafka.topic()) is None
+
+
+@three
+def test_schemas_survive_a_broker_but_not_the_end_of_a_test(kafka: Kafka, request) -> None:
+    def connect(url: str) -> SchemaRegistryClient:
+        client = SchemaRegistryClient({"url": url, "timeout": 60})
+        request.addfinalizer(client.close)
+        return client
+
+    assert connect(kafka.schema_registry_url).register_schema("a", Schema('"int"')) == 1
+    kafka.kill(1)
+    for url in (kafka.schema_registry_url, kafka.schema_registry_urls):
+        assert connect(url).get_subjects() == ["a"]
+    kafka.reset()
+    for url in kafka.schema_registry_urls.split(","):
+        assert connect(url).get_subjects() == []
+    assert connect(kafka.schema_registry_url).register_schema("a", Schema('"string"')) == 1

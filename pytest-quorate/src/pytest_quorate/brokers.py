@@ -46,7 +46,8 @@ class Brokers(AdminApi):
     ) -> None:
         self._starter = starter
         self._until_closed = contextlib.ExitStack()
-        options = self._until_closed.enter_context(free_ports.reserved_options(count))
+        reserved = free_ports.reserved_options(count, with_registry=True)
+        options = self._until_closed.enter_context(reserved)
         self._settings = [f"{key}={value}" for key, value in {**QUICK_SETTINGS, **settings}.items()]
         nodes = plan.nodes(options, folder)
         super().__init__({node.node_id: node for node in nodes})

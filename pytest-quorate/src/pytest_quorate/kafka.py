@@ -2,7 +2,7 @@
 
 All methods block, and work with whichever client library the test uses. In a test with an event
 loop, use `await asyncio.to_thread(kafka.restart, 1)` to keep the clients running. At the end of a
-test, its faults are undone and its topics are deleted. Read next: `brokers`, the processes.
+test, its faults are undone and its topics and schemas are deleted. Read next: `brokers`.
 """
 
 from __future__ import annotations
@@ -48,6 +48,16 @@ class Kafka:
     def bootstrap_servers(self) -> str:
         """The addresses for clients, as `127.0.0.1:PORT,…`. They need no TLS or password."""
         return self._brokers.bootstrap_servers
+
+    @property
+    def schema_registry_url(self) -> str:
+        """The URL of the schema registry on a running broker."""
+        return self._brokers.url(self._any_node(), "registry")
+
+    @property
+    def schema_registry_urls(self) -> str:
+        """The registry's URLs on all brokers, separated by commas, for clients that fail over."""
+        return ",".join(self._brokers.url(node, "registry") for node in self.nodes)
 
     @property
     def nodes(self) -> list[int]:

@@ -51,6 +51,7 @@ ON_THEIR_OWN = {
     "read-over-http": "tests/broker/proxy/reading/test_on_nodes.py",
     "processors": "tests/broker/dev/test_processors.py",
     "logs-and-webhooks": "tests/broker/processes/test_http_ingest.py",
+    "schema-registry": "tests/docs/test_schema_registry_guide.py",
     "test-applications": "tests/plugin/test_guide.py",
     "without-kubernetes": "tests/docs/test_without_kubernetes.py",
 }
