@@ -1,5 +1,5 @@
 # Every target does all its own set-up; caches are below $QUORATE_CACHE (default ~/.cache/quorate).
-# What the targets do is written in testbed/src/quorate_testbed; this file only names it.
+# Most targets are implemented in testbed/src/quorate_testbed; this file only calls that code.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 BED := .venv/bin/quorate-testbed
@@ -16,74 +16,74 @@ unexport PYTHONDONTWRITEBYTECODE
 	test-process test-charts test-e2e test-conformance test-suites test-full lint generate bench \
 	bench-commits bench-quick sim sim-replay sim-operator sim-operator-replay chaos
 
-help: ## What can be made
+help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | \
 		awk -F ':.*## ' '{ printf "  make %-18s %s\n", $$1, $$2 }'
 
-setup: ## uv, the Python environment, the native extension (every target does this by itself)
+setup: ## Install uv and the Python environment, and build the native extension (other targets do this automatically)
 	@testbed/setup
 
-demo: ## A cluster on a real Kubernetes: produce, consume, raise alerts from logs, kill the leader
+demo: ## Run the demo on a local Kubernetes cluster: produce, consume, raise alerts from logs, kill the leader
 	@echo "Quorate on a Kubernetes of its own: about three minutes the first time on two cores, one later on."
 	@since=$$(date +%s) && testbed/setup --without-extension && $(BED) demo --since $$since
 
-demo-down: setup ## Remove everything that the demo made
+demo-down: setup ## Remove everything that the demo created
 	@$(BED) down
 
-cluster: setup ## A Kubernetes with CRDs and operator, and no resource yet: make cluster [NODES=3]
+cluster: setup ## Start a local Kubernetes cluster with the CRDs and the operator, but no brokers: make cluster [NODES=3]
 	@$(BED) cluster --nodes $(NODES)
 
-cluster-down: setup ## Remove that Kubernetes
+cluster-down: setup ## Remove the local Kubernetes cluster
 	@$(BED) down
 
-kubeconfig: setup ## Print the path of its kubeconfig (make -s kubeconfig)
+kubeconfig: setup ## Print the path of the local cluster's kubeconfig (make -s kubeconfig)
 	@$(BED) kubeconfig
 
 images: setup ## Build the images whose inputs changed
 	@$(BED) images
 
 .PHONY: release
-release: setup ## Wheels, images, charts, manifest, SBOMs and checksums, in dist/: make release [REGISTRY=ghcr.io/OWNER]
+release: setup ## Build wheels, images, charts, the manifest, SBOMs and checksums in dist/: make release [REGISTRY=ghcr.io/OWNER]
 	@$(BED) release $(REGISTRY:%=--registry %) $(ARGUMENTS)
 
-test: setup ## Before a commit, up to 15 minutes: lint, unit, simulation, processes, chaos, Kubernetes
+test: setup ## Run before a commit (up to 15 minutes): lint, and unit, simulation, process, chaos and Kubernetes tests
 	@$(BED) test --tier test
 
-test-all: setup ## Before a merge, up to 33 minutes: all other tests, except the long ones
+test-all: setup ## Run before a merge (up to 33 minutes): the tests that `make test` omits, except the long ones
 	@$(BED) test --tier test-all
 
-test-changed: setup ## Two minutes of what the files changed since main can affect [BASE=main]
+test-changed: setup ## Run the tests that the changes since main can affect, for two minutes [BASE=main]
 	@$(BED) test-changed $(BASE:%=--base %)
 
-test-unit: setup ## Unit and property tests, on the images' Python and on the one that is here
+test-unit: setup ## Run the unit and property tests, with the images' Python and with the local Python
 	@$(BED) test unit tooling unit-here
 
-test-sim: setup ## The deterministic simulator
+test-sim: setup ## Run the tests in the deterministic simulator
 	@$(BED) test simulation
 
-test-process: setup ## Real broker processes
+test-process: setup ## Run the tests that start real broker processes
 	@$(BED) test chaos processes packages processes-here
 
-test-charts: setup ## Helm charts and resource definitions
+test-charts: setup ## Test the Helm charts and the CRDs
 	@$(BED) test charts
 
-test-e2e: setup ## The product and its guides on a real Kubernetes
+test-e2e: setup ## Test the product and its guides on a real Kubernetes cluster
 	@$(BED) test kubernetes
 	@$(BED) test guides --tier test-full
 
-test-conformance: setup ## Against other people's code (brings Maven and Java where missing)
+test-conformance: setup ## Test against third-party software (installs Maven and Java if they are missing)
 	@$(BED) test conformance
 
-test-suites: setup ## The test suites of clients, on Apache Kafka and on Quorate (needs Maven and Java)
+test-suites: setup ## Run the test suites of Kafka clients against Apache Kafka and Quorate (needs Maven and Java)
 	@.venv/bin/python tests/suites/run.py
 
-test-full: setup ## Every test, for hours; resumes where it stopped: make test-full [PARTS="chaos fuzzing"]
+test-full: setup ## Run every test, which takes hours; an interrupted run resumes: make test-full [PARTS="chaos fuzzing"]
 	@$(BED) test --full $(PARTS)
 
-lint: setup ## ruff, mypy, layers, the code base about itself
+lint: setup ## Run ruff and mypy, and check the import layers and the repository's conventions
 	@$(BED) test lint
 
-generate: setup ## Write what is generated: crds/, the schema of a chart, deploy/operator.yaml, pages of docs/reference
+generate: setup ## Regenerate crds/, the cluster chart's schema, deploy/operator.yaml and pages in docs/reference
 	@.venv/bin/python -m quorate_testbed.release.version
 	@testbed/setup
 	@.venv/bin/python -m quorate_operator.model.crds \
@@ -95,31 +95,31 @@ generate: setup ## Write what is generated: crds/, the schema of a chart, deploy
 	@.venv/bin/python -m quorate_testbed.generators.reference
 
 .PHONY: docs
-docs: setup ## The manual as a site with navigation and search, in build/docs/site
+docs: setup ## Build the manual as a site with navigation and search, in build/docs/site
 	@.venv/bin/python -m quorate_testbed.docs_site
 
-bench: setup ## Beside Apache Kafka, about an hour: make bench [ARGUMENTS="--quick"]
+bench: setup ## Compare Quorate with Apache Kafka, in about an hour: make bench [ARGUMENTS="--quick"]
 	@.venv/bin/python tests/bench/compare.py $(ARGUMENTS)
 
-bench-commits: setup ## Two commits in turns: make bench-commits BASE=main~5 [HEAD=main; else the files here]
+bench-commits: setup ## Compare two commits: make bench-commits BASE=main~5 [HEAD=main; the default is the working tree]
 	@.venv/bin/python tests/bench/compare.py --base $(BASE) $(HEAD:%=--head %) $(ARGUMENTS)
 
-bench-quick: setup ## Throughput and CPU beside a pass-through probe
+bench-quick: setup ## Compare a broker's throughput and CPU usage with those of a minimal pass-through server
 	@.venv/bin/python tests/bench/quick.py
 
-sim: setup ## Simulator seeds: make sim SEEDS=10000 [SEED=first] [LAYER=whole] [JOBS=1] [TWICE=10]
+sim: setup ## Run the broker simulator: make sim SEEDS=10000 [SEED=first] [LAYER=whole] [JOBS=1] [TWICE=10]
 	@.venv/bin/python -m quorate_testkit.broker.simulate --layer $(LAYER) --seeds $(SEEDS) \
 		--first $(SEED) $(JOBS:%=--jobs %) $(TWICE:%=--twice %)
 
-sim-replay: setup ## One seed of the simulator, told line by line: make sim-replay SEED=892
+sim-replay: setup ## Replay one seed of the broker simulator, and print each event: make sim-replay SEED=892
 	@.venv/bin/python -m quorate_testkit.broker.simulate --layer $(LAYER) --replay $(SEED)
 
-sim-operator: setup ## Seeds of the operator's simulation: make sim-operator SEEDS=2000 [SEED=first] [USERS=1]
+sim-operator: setup ## Run the operator simulator: make sim-operator SEEDS=2000 [SEED=first] [USERS=1]
 	@.venv/bin/python -m quorate_testkit.operator.simulate --seeds $(SEEDS) --first $(SEED) $(if $(USERS),--users)
 
-sim-operator-replay: setup ## One of them, told line by line: make sim-operator-replay SEED=7
+sim-operator-replay: setup ## Replay one seed of the operator simulator, and print each event: make sim-operator-replay SEED=7
 	@.venv/bin/python -m quorate_testkit.operator.simulate --replay $(SEED) $(if $(USERS),--users)
 
-chaos: setup ## Faults on three real brokers, as root: make chaos MINUTES=20 [ARGUMENTS="--seed 7"]
+chaos: setup ## Inject faults into three real brokers (needs root): make chaos MINUTES=20 [ARGUMENTS="--seed 7"]
 	@$(BED) chaos-tools
 	@.venv/bin/python -m quorate_testkit.broker.chaos --minutes $(MINUTES) $(ARGUMENTS)

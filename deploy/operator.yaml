@@ -1,6 +1,6 @@
 ---
 # Source: quorate-operator/templates/pdb.yaml
-# A drain of Kubernetes nodes leaves one of them.
+# A node drain evicts only one operator pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -33,7 +33,7 @@ metadata:
     app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
-# The pod asks for its token itself.
+# The operator's pod spec requests the token explicitly.
 automountServiceAccountToken: false
 
 ---
@@ -49,17 +49,17 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
 rules:
-  # What people ask for: read by every pass, watched so that a change begins one. Patch: to end what was
-  # allowed once (annotations quorate.dev/unbind and quorate.dev/approved); the spec is never written.
+  # The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
+  # annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
   - apiGroups: [quorate.dev]
     resources: [brokerclusters]
     verbs: [get, list, watch, patch]
-  # What it reports to them.
+  # The operator reports the status of each cluster.
   - apiGroups: [quorate.dev]
     resources: [brokerclusters/status]
     verbs: [patch]
-  # Topics and users as resources, the same way. Patch: the finalizers of users, and of topics where
-  # `whenDeleted: Delete` asks for it.
+  # The operator watches topics and users. It patches the finalizers of users, and of topics with `whenDeleted:
+  # Delete`.
   - apiGroups: [quorate.dev]
     resources: [brokertopics, brokerusers]
     verbs: [list, watch, patch]
@@ -67,77 +67,77 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [brokerusers]
     verbs: [create, delete]
-  # What people read about them.
+  # The operator reports the status of topics and users.
   - apiGroups: [quorate.dev]
     resources: [brokertopics/status, brokerusers/status]
     verbs: [patch]
-  # Backups. Create and delete: those of a schedule. Deleting the resource deletes no stored backup.
+  # The operator watches backups, and creates and deletes the scheduled ones. Deleting the resource does not delete
+  # the stored backup.
   - apiGroups: [quorate.dev]
     resources: [brokerbackups]
     verbs: [list, watch, create, delete]
-  # The progress and the result of a backup.
+  # The operator reports the progress and the result of each backup.
   - apiGroups: [quorate.dev]
     resources: [brokerbackups/status]
     verbs: [patch]
-  # The objects that a cluster is made of: compared, made and changed by server-side apply (create is what
-  # an apply of a new object needs). Never deleted: they go with their BrokerCluster, by owner references.
+  # The operator manages a cluster's objects with server-side apply, which needs `create` for a new object. It never
+  # deletes these two kinds: Kubernetes garbage-collects them with their BrokerCluster.
   - apiGroups: [""]
     resources: [serviceaccounts, configmaps]
     verbs: [list, watch, create, patch]
-  # The same for brokers and flanking nodes. Delete: a set that has to be made anew, without its pods, for
-  # volumes of another kind (storage.replace: Guided).
+  # StatefulSets run the brokers and flanking nodes. To change the kind of volume (storage.replace: Guided), the
+  # operator deletes and recreates a StatefulSet, and keeps its pods.
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [list, watch, create, patch, delete]
-  # The last spec that could be read. Delete: those before it.
+  # The operator stores the last valid spec in a ControllerRevision, and deletes older revisions.
   - apiGroups: [apps]
     resources: [controllerrevisions]
     verbs: [list, create, patch, delete]
-  # The same for what holds no data and runs no pods. Delete: what is not asked for any more, here the
-  # Services of a listener that went.
+  # The operator manages a cluster's Services, and deletes the Services of a removed listener.
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, patch, delete]
-  # How many brokers a drain of Kubernetes nodes may take at a time. Delete: where that is not wanted.
+  # A PodDisruptionBudget limits how many brokers a node drain evicts at a time. It is deleted when disabled.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list, watch, create, patch, delete]
-  # Who may reach which port of a node.
+  # NetworkPolicies restrict access to the ports of brokers and flanking nodes.
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [list, watch, create, patch, delete]
-  # How many flanking nodes there are, where `flanking.autoscaling` says so.
+  # A HorizontalPodAutoscaler scales the flanking nodes if `flanking.autoscaling` is set.
   - apiGroups: [autoscaling]
     resources: [horizontalpodautoscalers]
     verbs: [list, watch, create, patch, delete]
-  # What is scraped, where `metrics.podMonitor` says so.
+  # A PodMonitor lets Prometheus scrape the pods if `metrics.podMonitor` is set.
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [list, create, patch, delete]
-  # How a Gateway finds the brokers of a listener of type tlsroute.
+  # TLSRoutes connect a Gateway to the brokers for listeners of type tlsroute.
   - apiGroups: [gateway.networking.k8s.io]
     resources: [tlsroutes]
     verbs: [list, create, patch, delete]
-  # How OpenShift's router does, for one of type route.
+  # Routes connect OpenShift's router to the brokers for listeners of type route.
   - apiGroups: [route.openshift.io]
     resources: [routes]
     verbs: [list, create, patch, delete]
-  # With host names that the spec asks for; the router gives others by itself.
+  # OpenShift requires this permission for host names from the spec, but not for generated host names.
   - apiGroups: [route.openshift.io]
     resources: [routes/custom-host]
     verbs: [create, update]
-  # Pods are made by Kubernetes. Patch: the leader's label, what a broker reads from its pod (rack, addresses).
-  # Delete: a restart.
+  # The operator patches pods to label the leader, and to give each broker its rack and addresses. It deletes a pod
+  # to restart it.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch, delete]
-  # Claims are made by Kubernetes, too. Patch: growing, labels, marks against pruning, whose data is on
-  # them. Delete: those of brokers that have left, where storage.retention.whenScaled says so, and those
-  # that are given up.
+  # The operator patches claims to expand them, label them, protect them from pruning, and record whose data they
+  # hold. It deletes the claims of replaced volumes, and those of removed brokers if storage.retention.whenScaled
+  # says so.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]
-  # What happened, for `kubectl describe`; and why Kubernetes refuses to make pods.
+  # The operator creates events for `kubectl describe`. It lists events to find out why pods cannot be created.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, list]
@@ -162,7 +162,7 @@ subjects:
 
 ---
 # Source: quorate-operator/templates/rbac.yaml
-# Which of several operators is active.
+# The permissions for leader election among the operator's replicas.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -175,11 +175,11 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
 rules:
-  # There is none before the first operator; a create cannot be restricted to a name.
+  # The first replica creates the Lease. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-  # Who holds it, and renewing it.
+  # The replicas read and renew the Lease.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [quorate-operator]
@@ -205,7 +205,7 @@ subjects:
   - {"kind":"ServiceAccount","name":"quorate-operator","namespace":"quorate-system"}
 ---
 # Source: quorate-operator/templates/service.yaml
-# For whoever scrapes /metrics.
+# This Service exposes the operator's /metrics endpoint.
 apiVersion: v1
 kind: Service
 metadata:
@@ -226,7 +226,7 @@ spec:
 
 ---
 # Source: quorate-operator/templates/deployment.yaml
-# One of them is active, the others stand by: a Lease says which.
+# The replica that holds the Lease is active. The other replicas are on standby.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -277,7 +277,7 @@ spec:
             - {name: QUORATE_OPERATOR_POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           ports:
             - {name: http, containerPort: 8080}
-          # A machine that is busy may take a minute to start Python: no reason to begin anew.
+          # Python may take a minute to start on a busy machine, which must not cause a restart.
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

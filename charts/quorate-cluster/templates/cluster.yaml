@@ -1,7 +1,7 @@
 {{- $name := .Values.metadata.name | default .Release.Name }}
 {{- $spec := omit .Values "metadata" "global" }}
 {{- if kindIs "invalid" $spec.replicas }}
-{{- /* Not left out where there is a cluster: Helm 3 would put the number back to the default. */}}
+{{- /* An existing cluster keeps its current replicas. If the field were omitted, Helm 3 would reset it to the default. */}}
 {{- $spec = omit $spec "replicas" }}
 {{- with lookup "quorate.dev/v1alpha1" "BrokerCluster" .Release.Namespace $name }}
 {{- $spec = set $spec "replicas" (int .spec.replicas) }}

@@ -31,8 +31,9 @@ BrokerClusters that this upgrade leaves without the operator, as {clusters: [...
 installed Deployment watches, and the new one does not. A namespace that is being deleted is left out, since no event can
 be created there.
 
-Nothing is looked up that the installer may not read: to give the operator a right, one has to have it, and these are the
-rights of the release before. `helm template` and GitOps tools look nothing up, and find none.
+The lookups need only the permissions that the previous release granted to the operator. The installer has them too,
+because Kubernetes lets users grant only their own permissions. `helm template` and GitOps tools perform no lookups, so
+they get an empty list.
 */}}
 {{- define "quorate-operator.left" -}}
 {{- $found := list -}}
@@ -62,7 +63,8 @@ rights of the release before. `helm template` and GitOps tools look nothing up, 
 
 {{/*
 The namespaces of watchNamespaces and secretNamespaces that were deleted, as {names: [...]} in JSON. An upgrade leaves
-them out, since no Role can be created there. `helm template` and GitOps tools look nothing up, and find none.
+them out, since no Role can be created there. `helm template` and GitOps tools perform no lookups, so they get an
+empty list.
 */}}
 {{- define "quorate-operator.deleted" -}}
 {{- $found := list -}}
@@ -76,19 +78,19 @@ them out, since no Role can be created there. `helm template` and GitOps tools l
 {{ dict "names" $found | toJson }}
 {{- end -}}
 
-{{/* What the operator may do where it looks after clusters. Each rule says what for: no Secrets, no exec. */}}
+{{/* The operator's permissions in watched namespaces, each with its reason. They exclude Secrets and pod exec. */}}
 {{- define "quorate-operator.rules" -}}
-# What people ask for: read by every pass, watched so that a change begins one. Patch: to end what was
-# allowed once (annotations quorate.dev/unbind and quorate.dev/approved); the spec is never written.
+# The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
+# annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
 - apiGroups: [quorate.dev]
   resources: [brokerclusters]
   verbs: [get, list, watch, patch]
-# What it reports to them.
+# The operator reports the status of each cluster.
 - apiGroups: [quorate.dev]
   resources: [brokerclusters/status]
   verbs: [patch]
-# Topics and users as resources, the same way. Patch: the finalizers of users, and of topics where
-# `whenDeleted: Delete` asks for it.
+# The operator watches topics and users. It patches the finalizers of users, and of topics with `whenDeleted:
+# Delete`.
 - apiGroups: [quorate.dev]
   resources: [brokertopics, brokerusers]
   verbs: [list, watch, patch]
@@ -96,77 +98,77 @@ them out, since no Role can be created there. `helm template` and GitOps tools l
 - apiGroups: [quorate.dev]
   resources: [brokerusers]
   verbs: [create, delete]
-# What people read about them.
+# The operator reports the status of topics and users.
 - apiGroups: [quorate.dev]
   resources: [brokertopics/status, brokerusers/status]
   verbs: [patch]
-# Backups. Create and delete: those of a schedule. Deleting the resource deletes no stored backup.
+# The operator watches backups, and creates and deletes the scheduled ones. Deleting the resource does not delete
+# the stored backup.
 - apiGroups: [quorate.dev]
   resources: [brokerbackups]
   verbs: [list, watch, create, delete]
-# The progress and the result of a backup.
+# The operator reports the progress and the result of each backup.
 - apiGroups: [quorate.dev]
   resources: [brokerbackups/status]
   verbs: [patch]
-# The objects that a cluster is made of: compared, made and changed by server-side apply (create is what
-# an apply of a new object needs). Never deleted: they go with their BrokerCluster, by owner references.
+# The operator manages a cluster's objects with server-side apply, which needs `create` for a new object. It never
+# deletes these two kinds: Kubernetes garbage-collects them with their BrokerCluster.
 - apiGroups: [""]
   resources: [serviceaccounts, configmaps]
   verbs: [list, watch, create, patch]
-# The same for brokers and flanking nodes. Delete: a set that has to be made anew, without its pods, for
-# volumes of another kind (storage.replace: Guided).
+# StatefulSets run the brokers and flanking nodes. To change the kind of volume (storage.replace: Guided), the
+# operator deletes and recreates a StatefulSet, and keeps its pods.
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [list, watch, create, patch, delete]
-# The last spec that could be read. Delete: those before it.
+# The operator stores the last valid spec in a ControllerRevision, and deletes older revisions.
 - apiGroups: [apps]
   resources: [controllerrevisions]
   verbs: [list, create, patch, delete]
-# The same for what holds no data and runs no pods. Delete: what is not asked for any more, here the
-# Services of a listener that went.
+# The operator manages a cluster's Services, and deletes the Services of a removed listener.
 - apiGroups: [""]
   resources: [services]
   verbs: [list, watch, create, patch, delete]
-# How many brokers a drain of Kubernetes nodes may take at a time. Delete: where that is not wanted.
+# A PodDisruptionBudget limits how many brokers a node drain evicts at a time. It is deleted when disabled.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [list, watch, create, patch, delete]
-# Who may reach which port of a node.
+# NetworkPolicies restrict access to the ports of brokers and flanking nodes.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [list, watch, create, patch, delete]
-# How many flanking nodes there are, where `flanking.autoscaling` says so.
+# A HorizontalPodAutoscaler scales the flanking nodes if `flanking.autoscaling` is set.
 - apiGroups: [autoscaling]
   resources: [horizontalpodautoscalers]
   verbs: [list, watch, create, patch, delete]
-# What is scraped, where `metrics.podMonitor` says so.
+# A PodMonitor lets Prometheus scrape the pods if `metrics.podMonitor` is set.
 - apiGroups: [monitoring.coreos.com]
   resources: [podmonitors]
   verbs: [list, create, patch, delete]
-# How a Gateway finds the brokers of a listener of type tlsroute.
+# TLSRoutes connect a Gateway to the brokers for listeners of type tlsroute.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [tlsroutes]
   verbs: [list, create, patch, delete]
-# How OpenShift's router does, for one of type route.
+# Routes connect OpenShift's router to the brokers for listeners of type route.
 - apiGroups: [route.openshift.io]
   resources: [routes]
   verbs: [list, create, patch, delete]
-# With host names that the spec asks for; the router gives others by itself.
+# OpenShift requires this permission for host names from the spec, but not for generated host names.
 - apiGroups: [route.openshift.io]
   resources: [routes/custom-host]
   verbs: [create, update]
-# Pods are made by Kubernetes. Patch: the leader's label, what a broker reads from its pod (rack, addresses).
-# Delete: a restart.
+# The operator patches pods to label the leader, and to give each broker its rack and addresses. It deletes a pod
+# to restart it.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, patch, delete]
-# Claims are made by Kubernetes, too. Patch: growing, labels, marks against pruning, whose data is on
-# them. Delete: those of brokers that have left, where storage.retention.whenScaled says so, and those
-# that are given up.
+# The operator patches claims to expand them, label them, protect them from pruning, and record whose data they
+# hold. It deletes the claims of replaced volumes, and those of removed brokers if storage.retention.whenScaled
+# says so.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, watch, patch, delete]
-# What happened, for `kubectl describe`; and why Kubernetes refuses to make pods.
+# The operator creates events for `kubectl describe`. It lists events to find out why pods cannot be created.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, list]

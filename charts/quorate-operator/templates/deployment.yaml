@@ -1,4 +1,4 @@
-# One of them is active, the others stand by: a Lease says which.
+# The replica that holds the Lease is active. The other replicas are on standby.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -59,7 +59,7 @@ spec:
             - {name: QUORATE_OPERATOR_POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           ports:
             - {name: http, containerPort: 8080}
-          # A machine that is busy may take a minute to start Python: no reason to begin anew.
+          # Python may take a minute to start on a busy machine, which must not cause a restart.
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

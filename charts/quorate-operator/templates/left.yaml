@@ -1,4 +1,4 @@
-{{- /* An event on each BrokerCluster that an upgrade leaves without the operator, which has no right to write one there. */}}
+{{- /* Creates an event on each BrokerCluster that is no longer watched after an upgrade. The operator has no permission to do so. */}}
 {{- range (include "quorate-operator.left" . | fromJson).clusters }}
 ---
 apiVersion: v1

@@ -20,11 +20,11 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
   egress:
-    # Names.
+    # DNS lookups.
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
-    # The API server: wherever it is, it has no pods to be named by.
+    # The API server. A pod selector cannot match it, so this rule restricts only the ports.
     - ports:
         {{- range .apiServerPorts }}
         - {port: {{ . }}, protocol: TCP}

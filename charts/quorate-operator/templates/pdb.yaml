@@ -1,5 +1,5 @@
 {{- if gt (int .Values.replicas) 1 }}
-# A drain of Kubernetes nodes leaves one of them.
+# A node drain evicts only one operator pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

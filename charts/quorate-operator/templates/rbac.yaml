@@ -1,6 +1,6 @@
 {{- $name := include "quorate-operator.name" . }}
 {{- $account := dict "kind" "ServiceAccount" "name" $name "namespace" .Release.Namespace }}
-# Which of several operators is active.
+# The permissions for leader election among the operator's replicas.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -9,11 +9,11 @@ metadata:
   labels:
     {{- include "quorate-operator.labels" . | nindent 4 }}
 rules:
-  # There is none before the first operator; a create cannot be restricted to a name.
+  # The first replica creates the Lease. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-  # Who holds it, and renewing it.{{ if ne $name "quorate-operator" }} The second one is that of all releases of earlier versions.{{ end }}
+  # The replicas read and renew the Lease.{{ if ne $name "quorate-operator" }} Earlier versions used the second name for every Helm release.{{ end }}
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [{{ $name }}{{ if ne $name "quorate-operator" }}, quorate-operator{{ end }}]
@@ -46,7 +46,8 @@ metadata:
     {{- include "quorate-operator.labels" $ | nindent 4 }}
 rules:
   {{- include "quorate-operator.rules" $ | nindent 2 }}
-  # Only this namespace: when it is deleted, the operator has to remove its finalizers before this Role is gone.
+  # The operator watches this namespace. When the namespace is deleted, the operator must remove its finalizers
+  # before this Role is gone.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [watch]
@@ -92,8 +93,8 @@ subjects:
 {{- end }}
 {{- if .Values.readNodes }}
 ---
-# Nodes and their disks belong to no namespace: labels name the racks of brokers, and a volume is given up by itself
-# (`storage.unbindAfter`) only when the node that holds it is lost.
+# Nodes and PersistentVolumes are cluster-scoped. Node labels determine the racks of brokers. The operator
+# replaces a volume automatically (`storage.unbindAfter`) only if the volume's node is lost.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -101,11 +102,11 @@ metadata:
   labels:
     {{- include "quorate-operator.labels" . | nindent 4 }}
 rules:
-  # The zone of a node is the rack of its brokers; all of them are looked at for one that is lost.
+  # A node's zone is the rack of its brokers. The operator lists all nodes to detect a lost node.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list]
-  # Which node holds a volume.
+  # The operator reads a volume to find the node that holds it.
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get]

@@ -11,12 +11,13 @@ metadata:
   labels:
     {{- include "quorate-operator.labels" $ | nindent 4 }}
 rules:
-  # Certificates of clusters, passwords and certificates of users. Delete: a Secret of a user that gets another name.
-  # Watch: a changed password takes effect immediately.
+  # Secrets hold the certificates of clusters and the credentials of users. The operator watches them, so that a
+  # changed password takes effect immediately. It deletes a user's old Secret when the Secret's name changes.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch, delete]
-  # What cert-manager issues, where `certificate.issuerRef` of a listener asks for it. Delete: where it no longer does.
+  # The operator requests a Certificate from cert-manager for a listener with `certificate.issuerRef`, and deletes
+  # the Certificate when that field is removed.
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [list, create, patch, delete]

@@ -1,4 +1,4 @@
-# For whoever scrapes /metrics.
+# This Service exposes the operator's /metrics endpoint.
 apiVersion: v1
 kind: Service
 metadata:

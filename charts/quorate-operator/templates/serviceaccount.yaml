@@ -5,5 +5,5 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "quorate-operator.labels" . | nindent 4 }}
-# The pod asks for its token itself.
+# The operator's pod spec requests the token explicitly.
 automountServiceAccountToken: false

@@ -25,11 +25,11 @@ spec:
             matchLabels:
               a: b
   egress:
-    # Names.
+    # DNS lookups.
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
-    # The API server: wherever it is, it has no pods to be named by.
+    # The API server. A pod selector cannot match it, so this rule restricts only the ports.
     - ports:
         - {port: 443, protocol: TCP}
         - {port: 6443, protocol: TCP}
@@ -55,13 +55,13 @@ metadata:
     app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
-# The pod asks for its token itself.
+# The operator's pod spec requests the token explicitly.
 automountServiceAccountToken: false
 
 ---
 # Source: quorate-operator/templates/rbac.yaml
-# Nodes and their disks belong to no namespace: labels name the racks of brokers, and a volume is given up by itself
-# (`storage.unbindAfter`) only when the node that holds it is lost.
+# Nodes and PersistentVolumes are cluster-scoped. Node labels determine the racks of brokers. The operator
+# replaces a volume automatically (`storage.unbindAfter`) only if the volume's node is lost.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -73,11 +73,11 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
 rules:
-  # The zone of a node is the rack of its brokers; all of them are looked at for one that is lost.
+  # A node's zone is the rack of its brokers. The operator lists all nodes to detect a lost node.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list]
-  # Which node holds a volume.
+  # The operator reads a volume to find the node that holds it.
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get]
@@ -102,7 +102,7 @@ subjects:
 
 ---
 # Source: quorate-operator/templates/rbac.yaml
-# Which of several operators is active.
+# The permissions for leader election among the operator's replicas.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -115,11 +115,11 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
 rules:
-  # There is none before the first operator; a create cannot be restricted to a name.
+  # The first replica creates the Lease. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
-  # Who holds it, and renewing it.
+  # The replicas read and renew the Lease.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [quorate-operator]
@@ -138,17 +138,17 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
 rules:
-  # What people ask for: read by every pass, watched so that a change begins one. Patch: to end what was
-  # allowed once (annotations quorate.dev/unbind and quorate.dev/approved); the spec is never written.
+  # The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
+  # annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
   - apiGroups: [quorate.dev]
     resources: [brokerclusters]
     verbs: [get, list, watch, patch]
-  # What it reports to them.
+  # The operator reports the status of each cluster.
   - apiGroups: [quorate.dev]
     resources: [brokerclusters/status]
     verbs: [patch]
-  # Topics and users as resources, the same way. Patch: the finalizers of users, and of topics where
-  # `whenDeleted: Delete` asks for it.
+  # The operator watches topics and users. It patches the finalizers of users, and of topics with `whenDeleted:
+  # Delete`.
   - apiGroups: [quorate.dev]
     resources: [brokertopics, brokerusers]
     verbs: [list, watch, patch]
@@ -156,81 +156,82 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [brokerusers]
     verbs: [create, delete]
-  # What people read about them.
+  # The operator reports the status of topics and users.
   - apiGroups: [quorate.dev]
     resources: [brokertopics/status, brokerusers/status]
     verbs: [patch]
-  # Backups. Create and delete: those of a schedule. Deleting the resource deletes no stored backup.
+  # The operator watches backups, and creates and deletes the scheduled ones. Deleting the resource does not delete
+  # the stored backup.
   - apiGroups: [quorate.dev]
     resources: [brokerbackups]
     verbs: [list, watch, create, delete]
-  # The progress and the result of a backup.
+  # The operator reports the progress and the result of each backup.
   - apiGroups: [quorate.dev]
     resources: [brokerbackups/status]
     verbs: [patch]
-  # The objects that a cluster is made of: compared, made and changed by server-side apply (create is what
-  # an apply of a new object needs). Never deleted: they go with their BrokerCluster, by owner references.
+  # The operator manages a cluster's objects with server-side apply, which needs `create` for a new object. It never
+  # deletes these two kinds: Kubernetes garbage-collects them with their BrokerCluster.
   - apiGroups: [""]
     resources: [serviceaccounts, configmaps]
     verbs: [list, watch, create, patch]
-  # The same for brokers and flanking nodes. Delete: a set that has to be made anew, without its pods, for
-  # volumes of another kind (storage.replace: Guided).
+  # StatefulSets run the brokers and flanking nodes. To change the kind of volume (storage.replace: Guided), the
+  # operator deletes and recreates a StatefulSet, and keeps its pods.
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [list, watch, create, patch, delete]
-  # The last spec that could be read. Delete: those before it.
+  # The operator stores the last valid spec in a ControllerRevision, and deletes older revisions.
   - apiGroups: [apps]
     resources: [controllerrevisions]
     verbs: [list, create, patch, delete]
-  # The same for what holds no data and runs no pods. Delete: what is not asked for any more, here the
-  # Services of a listener that went.
+  # The operator manages a cluster's Services, and deletes the Services of a removed listener.
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, patch, delete]
-  # How many brokers a drain of Kubernetes nodes may take at a time. Delete: where that is not wanted.
+  # A PodDisruptionBudget limits how many brokers a node drain evicts at a time. It is deleted when disabled.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list, watch, create, patch, delete]
-  # Who may reach which port of a node.
+  # NetworkPolicies restrict access to the ports of brokers and flanking nodes.
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [list, watch, create, patch, delete]
-  # How many flanking nodes there are, where `flanking.autoscaling` says so.
+  # A HorizontalPodAutoscaler scales the flanking nodes if `flanking.autoscaling` is set.
   - apiGroups: [autoscaling]
     resources: [horizontalpodautoscalers]
     verbs: [list, watch, create, patch, delete]
-  # What is scraped, where `metrics.podMonitor` says so.
+  # A PodMonitor lets Prometheus scrape the pods if `metrics.podMonitor` is set.
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [list, create, patch, delete]
-  # How a Gateway finds the brokers of a listener of type tlsroute.
+  # TLSRoutes connect a Gateway to the brokers for listeners of type tlsroute.
   - apiGroups: [gateway.networking.k8s.io]
     resources: [tlsroutes]
     verbs: [list, create, patch, delete]
-  # How OpenShift's router does, for one of type route.
+  # Routes connect OpenShift's router to the brokers for listeners of type route.
   - apiGroups: [route.openshift.io]
     resources: [routes]
     verbs: [list, create, patch, delete]
-  # With host names that the spec asks for; the router gives others by itself.
+  # OpenShift requires this permission for host names from the spec, but not for generated host names.
   - apiGroups: [route.openshift.io]
     resources: [routes/custom-host]
     verbs: [create, update]
-  # Pods are made by Kubernetes. Patch: the leader's label, what a broker reads from its pod (rack, addresses).
-  # Delete: a restart.
+  # The operator patches pods to label the leader, and to give each broker its rack and addresses. It deletes a pod
+  # to restart it.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch, delete]
-  # Claims are made by Kubernetes, too. Patch: growing, labels, marks against pruning, whose data is on
-  # them. Delete: those of brokers that have left, where storage.retention.whenScaled says so, and those
-  # that are given up.
+  # The operator patches claims to expand them, label them, protect them from pruning, and record whose data they
+  # hold. It deletes the claims of replaced volumes, and those of removed brokers if storage.retention.whenScaled
+  # says so.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]
-  # What happened, for `kubectl describe`; and why Kubernetes refuses to make pods.
+  # The operator creates events for `kubectl describe`. It lists events to find out why pods cannot be created.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, list]
-  # Only this namespace: when it is deleted, the operator has to remove its finalizers before this Role is gone.
+  # The operator watches this namespace. When the namespace is deleted, the operator must remove its finalizers
+  # before this Role is gone.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [watch]
@@ -248,17 +249,17 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
 rules:
-  # What people ask for: read by every pass, watched so that a change begins one. Patch: to end what was
-  # allowed once (annotations quorate.dev/unbind and quorate.dev/approved); the spec is never written.
+  # The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
+  # annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
   - apiGroups: [quorate.dev]
     resources: [brokerclusters]
     verbs: [get, list, watch, patch]
-  # What it reports to them.
+  # The operator reports the status of each cluster.
   - apiGroups: [quorate.dev]
     resources: [brokerclusters/status]
     verbs: [patch]
-  # Topics and users as resources, the same way. Patch: the finalizers of users, and of topics where
-  # `whenDeleted: Delete` asks for it.
+  # The operator watches topics and users. It patches the finalizers of users, and of topics with `whenDeleted:
+  # Delete`.
   - apiGroups: [quorate.dev]
     resources: [brokertopics, brokerusers]
     verbs: [list, watch, patch]
@@ -266,81 +267,82 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [brokerusers]
     verbs: [create, delete]
-  # What people read about them.
+  # The operator reports the status of topics and users.
   - apiGroups: [quorate.dev]
     resources: [brokertopics/status, brokerusers/status]
     verbs: [patch]
-  # Backups. Create and delete: those of a schedule. Deleting the resource deletes no stored backup.
+  # The operator watches backups, and creates and deletes the scheduled ones. Deleting the resource does not delete
+  # the stored backup.
   - apiGroups: [quorate.dev]
     resources: [brokerbackups]
     verbs: [list, watch, create, delete]
-  # The progress and the result of a backup.
+  # The operator reports the progress and the result of each backup.
   - apiGroups: [quorate.dev]
     resources: [brokerbackups/status]
     verbs: [patch]
-  # The objects that a cluster is made of: compared, made and changed by server-side apply (create is what
-  # an apply of a new object needs). Never deleted: they go with their BrokerCluster, by owner references.
+  # The operator manages a cluster's objects with server-side apply, which needs `create` for a new object. It never
+  # deletes these two kinds: Kubernetes garbage-collects them with their BrokerCluster.
   - apiGroups: [""]
     resources: [serviceaccounts, configmaps]
     verbs: [list, watch, create, patch]
-  # The same for brokers and flanking nodes. Delete: a set that has to be made anew, without its pods, for
-  # volumes of another kind (storage.replace: Guided).
+  # StatefulSets run the brokers and flanking nodes. To change the kind of volume (storage.replace: Guided), the
+  # operator deletes and recreates a StatefulSet, and keeps its pods.
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [list, watch, create, patch, delete]
-  # The last spec that could be read. Delete: those before it.
+  # The operator stores the last valid spec in a ControllerRevision, and deletes older revisions.
   - apiGroups: [apps]
     resources: [controllerrevisions]
     verbs: [list, create, patch, delete]
-  # The same for what holds no data and runs no pods. Delete: what is not asked for any more, here the
-  # Services of a listener that went.
+  # The operator manages a cluster's Services, and deletes the Services of a removed listener.
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, patch, delete]
-  # How many brokers a drain of Kubernetes nodes may take at a time. Delete: where that is not wanted.
+  # A PodDisruptionBudget limits how many brokers a node drain evicts at a time. It is deleted when disabled.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list, watch, create, patch, delete]
-  # Who may reach which port of a node.
+  # NetworkPolicies restrict access to the ports of brokers and flanking nodes.
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [list, watch, create, patch, delete]
-  # How many flanking nodes there are, where `flanking.autoscaling` says so.
+  # A HorizontalPodAutoscaler scales the flanking nodes if `flanking.autoscaling` is set.
   - apiGroups: [autoscaling]
     resources: [horizontalpodautoscalers]
     verbs: [list, watch, create, patch, delete]
-  # What is scraped, where `metrics.podMonitor` says so.
+  # A PodMonitor lets Prometheus scrape the pods if `metrics.podMonitor` is set.
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [list, create, patch, delete]
-  # How a Gateway finds the brokers of a listener of type tlsroute.
+  # TLSRoutes connect a Gateway to the brokers for listeners of type tlsroute.
   - apiGroups: [gateway.networking.k8s.io]
     resources: [tlsroutes]
     verbs: [list, create, patch, delete]
-  # How OpenShift's router does, for one of type route.
+  # Routes connect OpenShift's router to the brokers for listeners of type route.
   - apiGroups: [route.openshift.io]
     resources: [routes]
     verbs: [list, create, patch, delete]
-  # With host names that the spec asks for; the router gives others by itself.
+  # OpenShift requires this permission for host names from the spec, but not for generated host names.
   - apiGroups: [route.openshift.io]
     resources: [routes/custom-host]
     verbs: [create, update]
-  # Pods are made by Kubernetes. Patch: the leader's label, what a broker reads from its pod (rack, addresses).
-  # Delete: a restart.
+  # The operator patches pods to label the leader, and to give each broker its rack and addresses. It deletes a pod
+  # to restart it.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch, delete]
-  # Claims are made by Kubernetes, too. Patch: growing, labels, marks against pruning, whose data is on
-  # them. Delete: those of brokers that have left, where storage.retention.whenScaled says so, and those
-  # that are given up.
+  # The operator patches claims to expand them, label them, protect them from pruning, and record whose data they
+  # hold. It deletes the claims of replaced volumes, and those of removed brokers if storage.retention.whenScaled
+  # says so.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]
-  # What happened, for `kubectl describe`; and why Kubernetes refuses to make pods.
+  # The operator creates events for `kubectl describe`. It lists events to find out why pods cannot be created.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, list]
-  # Only this namespace: when it is deleted, the operator has to remove its finalizers before this Role is gone.
+  # The operator watches this namespace. When the namespace is deleted, the operator must remove its finalizers
+  # before this Role is gone.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [watch]
@@ -358,12 +360,13 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: quorate-operator-0.2.0
 rules:
-  # Certificates of clusters, passwords and certificates of users. Delete: a Secret of a user that gets another name.
-  # Watch: a changed password takes effect immediately.
+  # Secrets hold the certificates of clusters and the credentials of users. The operator watches them, so that a
+  # changed password takes effect immediately. It deletes a user's old Secret when the Secret's name changes.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch, delete]
-  # What cert-manager issues, where `certificate.issuerRef` of a listener asks for it. Delete: where it no longer does.
+  # The operator requests a Certificate from cert-manager for a listener with `certificate.issuerRef`, and deletes
+  # the Certificate when that field is removed.
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [list, create, patch, delete]
@@ -448,7 +451,7 @@ subjects:
 
 ---
 # Source: quorate-operator/templates/service.yaml
-# For whoever scrapes /metrics.
+# This Service exposes the operator's /metrics endpoint.
 apiVersion: v1
 kind: Service
 metadata:
@@ -469,7 +472,7 @@ spec:
 
 ---
 # Source: quorate-operator/templates/deployment.yaml
-# One of them is active, the others stand by: a Lease says which.
+# The replica that holds the Lease is active. The other replicas are on standby.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -524,7 +527,7 @@ spec:
             - {name: QUORATE_OPERATOR_POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           ports:
             - {name: http, containerPort: 8080}
-          # A machine that is busy may take a minute to start Python: no reason to begin anew.
+          # Python may take a minute to start on a busy machine, which must not cause a restart.
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1
