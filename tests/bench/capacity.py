@@ -34,17 +34,17 @@ from quorate_testkit.broker.clients.kafka_client import produce_request
 VERSION = 8
 TOPIC_PARTITIONS = 1_000
 SIZES = ((1, 10), (100, 10), (1_000, 10), (10_000, 10), (1, 500), (1, 5_000))
-"""Partitions and connections."""
+"""The measured combinations, each a number of partitions and a number of connections."""
 IN_FLIGHT = 8
 PATIENCE_S = 300
 CLIENT_TIMEOUT_MS = 30_000
-"""The default of Kafka's clients."""
+"""The default request timeout of Kafka's clients."""
 REPORT_S = 0.2
-"""Metrics lag behind the data path by less."""
+"""The time to wait until the metrics include the latest work of the data path."""
 
 
 class Connections:
-    """They count the responses, each of which must be a success."""
+    """Connections to the broker that count the responses. Every response must report success."""
 
     def __init__(self, port: int, count: int) -> None:
         self.sockets = [socket.create_connection(("127.0.0.1", port)) for _ in range(count)]
@@ -98,7 +98,7 @@ def make_requests(partitions: int, content: bytearray) -> list[bytes]:
 
 @contextlib.contextmanager
 def start_broker(partitions: int, *settings: str) -> Iterator[processes.Cluster]:
-    """With so many partitions, all of them led."""
+    """Starts a broker with this number of partitions, and waits until each has a leader."""
     with (
         tempfile.TemporaryDirectory() as folder,
         processes.cluster(pathlib.Path(folder), 1, settings=settings) as cluster,
@@ -152,7 +152,7 @@ def measure_size(partitions: int, count: int, options: argparse.Namespace) -> st
 
 
 def measure_threads(threads: int, seconds: int) -> float:
-    """MB of records per second, before compression."""
+    """Measures the throughput in MB of uncompressed records per second."""
     dice = random.Random(1)
     words = [dice.randbytes(4).hex().encode() for _ in range(2_000)]
     records = [batch.Record(None, b"".join(dice.choices(words, k=128))) for _ in range(512)]

@@ -93,7 +93,10 @@ def scope_of(chosen: argparse.Namespace) -> Scope:
 
 
 def prepare_commit(revision: str, folder: pathlib.Path) -> pathlib.Path:
-    """The import path of its broker and its extension; with another it would run in Python."""
+    """Extracts a commit's broker, builds its native extension, and returns the import path.
+
+    With the extension of another commit, the broker would fall back to the Python data path.
+    """
     source = repository.source_of(revision, folder)
     sources = None if native.PROBLEM else repository.native_sources_of(revision, folder)
     if sources is not None:
@@ -102,7 +105,8 @@ def prepare_commit(revision: str, folder: pathlib.Path) -> pathlib.Path:
 
 
 def create_all(chosen: argparse.Namespace, folder: pathlib.Path) -> dict[str, runs.Create]:
-    """How to create each system; `folder` gets the code of commits."""
+    """Returns a factory for each system. The source of compared commits is extracted to
+    `folder`."""
     if chosen.pure_python:
         without = functools.partial(systems.Quorate, more_settings=["native.enable=false"])
         return {NATIVE: systems.Quorate, PYTHON: without}
@@ -132,7 +136,10 @@ def header_of(chosen: argparse.Namespace) -> Header:
 
 
 def default_file(header: Header) -> pathlib.Path:
-    """By what is measured. Changes that are not committed have no name, so they start anew."""
+    """Returns the path of the result file, which is named after the versions and the scope.
+
+    Uncommitted changes have no unique version, so their earlier results are deleted.
+    """
     name = "-".join(f"{system}-{version}" for system, version in header.versions.items())
     digest = zlib.crc32(repr(header.scope).encode())
     file = paths.cache() / "bench" / f"{name}-{digest:08x}.json"
@@ -151,7 +158,7 @@ def measure(chosen: argparse.Namespace) -> Results:
     if cases.JAVA in header.scope.clients or KAFKA in header.versions:
         debian.install(debian.JAVA)
     debian.install(debian.C_COMPILER)
-    if not chosen.quick:  # figures are those of the Python that users get
+    if not chosen.quick:  # measure with the same Python as in the released image
         os.environ.setdefault("QUORATE_TEST_PYTHON", str(image_python.of_brokers()))
     with tempfile.TemporaryDirectory(prefix="quorate-bench-") as made:
         folder = pathlib.Path(made)
@@ -165,7 +172,8 @@ def measure(chosen: argparse.Namespace) -> Results:
 
 def main(arguments: Sequence[str] | None = None) -> None:
     chosen = options(arguments)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))  # brokers end, too
+    # Exit normally on SIGTERM, so that the brokers are stopped too.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
     try:
         found = results.load(chosen.page) if chosen.page else measure(chosen)
     except (ValueError, BedError, CommandError) as error:

@@ -78,7 +78,7 @@ def fill(cluster: processes.Cluster, options: argparse.Namespace) -> None:
 
 
 def expire_figures(cluster: processes.Cluster, node_id: int) -> None:
-    """Any action makes the broker collect its figures again."""
+    """Runs a dashboard action, because any action makes the broker collect its figures again."""
     assert cluster.change(node_id, "/ui/api/actions/write-record", {"name": "load"})[0] == 200
 
 
@@ -148,7 +148,8 @@ def measure_producer(cluster: processes.Cluster, options: argparse.Namespace) ->
     for _ in range(options.rounds):
         closed.append(p99(produce(producer, options.seconds)))
         with open_pages(cluster):
-            expire_figures(cluster, 1)  # so that even a short round includes a survey
+            # Even a short round must include one collection of the figures.
+            expire_figures(cluster, 1)
             opened.append(p99(produce(producer, options.seconds)))
         print(f"p99 without pages {closed[-1]:.2f} ms, with ten {opened[-1]:.2f} ms", flush=True)
     ratio = statistics.median(opened) / statistics.median(closed)

@@ -1,15 +1,15 @@
-"""Figures of consumer groups over real brokers: `python tests/bench/groups.py --help`.
+"""Measures consumer groups on real brokers: `python tests/bench/groups.py --help`.
 
-1. So many librdkafka consumers subscribe at the same moment, to a topic with a partition for each.
-   They have joined when each has its one partition.
-2. So many groups of one member each commit every five seconds, and send a heartbeat in between.
-3. The broker that coordinates most of them is killed with SIGKILL. Each of its groups looks for its
-   new coordinator, with the retries of Kafka's Java client, and has failed over when that has taken
-   a commit of the same generation.
+1. Many librdkafka consumers subscribe simultaneously to a topic with one partition per consumer.
+   The join is complete when each consumer has its partition.
+2. Many groups with one member each commit every five seconds, and send a heartbeat in between.
+3. The broker that coordinates the most groups is killed with SIGKILL. Each of those groups looks
+   for its new coordinator, and retries like Kafka's Java client. A group has failed over when the
+   new coordinator accepts a commit of the same generation.
 
-Three brokers as `quorate-broker dev` starts them, so that new groups do not wait for more members.
-Not a test: what it says depends on the machine, which the clients share. Times count only if the
-brokers got a core whenever they were ready to run; the second part prints that.
+The three brokers have the settings of `quorate-broker dev`, so new groups do not wait for more
+members. The results depend on the machine, which also runs the clients. The times are valid only if
+the brokers did not have to wait for a CPU core. The second part prints how long they waited.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ LOST = (OSError, EOFError)
 
 
 def join_at_once(bootstrap: str, count: int, protocol: str) -> float:
-    """Seconds until each of `count` consumers has one of as many partitions."""
+    """Returns the seconds until each of `count` consumers is assigned one of `count` partitions."""
     group = {"group.id": f"{protocol}-{random.random()}", "group.protocol": protocol}
     consumers = [
         confluent_kafka.Consumer({"bootstrap.servers": bootstrap, **group}) for _ in range(count)
@@ -79,7 +79,7 @@ class Member:
         self.latencies: list[float] = []
 
     async def _ask(self, request: Any, version: int) -> Any:
-        """From the coordinator, wherever it is now."""
+        """Sends a request to the group's current coordinator, and returns the response."""
         backoff = FIRST_BACKOFF_S
         while True:
             try:
@@ -93,7 +93,7 @@ class Member:
             backoff = min(2 * backoff, LAST_BACKOFF_S)
 
     async def _find_coordinator(self) -> None:
-        """Ask another broker than the one that was just lost, as Kafka's client does."""
+        """Finds the coordinator. Like Kafka's client, it avoids the broker that just failed."""
         others = [port for port in self._ports if port != self.port]
         asked = await KafkaClient.connect(random.choice(others or self._ports))
         try:
@@ -160,7 +160,7 @@ class Member:
             await asyncio.sleep(FIRST_BACKOFF_S)
 
     async def work(self) -> None:
-        """Commits and heartbeats, until it is cancelled."""
+        """Sends commits and heartbeats until the task is cancelled."""
         beat = heartbeat.HeartbeatRequest(
             group_id=self._group_id, generation_id=self._generation, member_id=self._member_id
         )
@@ -175,7 +175,7 @@ class Member:
 
 
 def seconds_without_core(pid: int) -> float:
-    """How long the event loop of a process could have run, while others had the cores."""
+    """Returns how long the event loop of a process has waited for a CPU core."""
     _, waited_ns, _ = pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()
     return int(waited_ns) / 1e9
 

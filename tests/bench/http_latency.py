@@ -2,7 +2,7 @@
 
     python tests/bench/http_latency.py [--requests 500]
 
-Prints median and 99th percentile of each HTTP port. The bar is a median of 3 ms; exit code 1 above.
+Prints the median and the p99 for each HTTP port. The exit code is 1 if a median exceeds 3 ms.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ PATHS = {"admin": "/v1/status/ready", "proxy": "/topics"}
 
 
 def measure(url: str, path: str, requests: int) -> list[float]:
-    """Milliseconds of each request, one after the other."""
+    """Sends the requests sequentially, and returns the latency of each in milliseconds."""
     address = urllib.parse.urlsplit(url)
     connection = http.client.HTTPConnection(address.hostname or "", address.port, timeout=10)
     took = []

@@ -29,7 +29,8 @@ PARTITIONS = 3
 NODES = {"broker": 1, "flanking node": 101}
 V2_JSON = "application/vnd.kafka.json.v2+json"
 MARK = b'"offset":'
-"""Occurs once in each record. The client only counts records, to leave the CPU to the nodes."""
+"""Text that occurs once in each record. The client counts it instead of parsing the response, to
+leave the CPU to the nodes."""
 
 
 def produce(config: dict[str, Any], topic: str, count: int) -> None:

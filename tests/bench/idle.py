@@ -3,8 +3,8 @@
     python tests/bench/idle.py [--partitions 1000] [--seconds 60] [--json]
 
 Starts `quorate-broker dev --nodes 3`, makes one topic with three replicas, waits until everything
-has a leader and is idle, and then samples /proc for a minute. The bar: at most 5 % of a core
-and 150 MB each. Exit code 1 when it is missed.
+has a leader and is idle, and then samples /proc for a minute. The exit code is 1 if a broker uses
+more than 5% of a core or more than 150 MB.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ PAGE = os.sysconf("SC_PAGE_SIZE")
 
 @dataclass(frozen=True)
 class Cost:
-    """Of one broker: per cent of a core, and megabytes."""
+    """The resource usage of one broker: CPU as a percentage of a core, and memory in megabytes."""
 
     node: int
     cpu: float
@@ -45,7 +45,7 @@ class Cost:
 
 
 def free_ports(count: int) -> int:
-    """The first of `count` ports in a row that are free now."""
+    """Returns the first of `count` consecutive ports that are currently free."""
     for first in range(20_000, 60_000, 100):
         try:
             for port in range(first, first + count):
@@ -58,7 +58,7 @@ def free_ports(count: int) -> int:
 
 @contextmanager
 def cluster(folder: pathlib.Path) -> Iterator[tuple[str, list[int]]]:
-    """Bootstrap address and the pids of three brokers."""
+    """Starts three brokers, and yields their bootstrap address and process ids."""
     first = free_ports(4 * NODES)
     names = ("--port", "--admin-port", "--proxy-port", "--rpc-port")
     ports = [part for at, name in enumerate(names) for part in (name, str(first + at * NODES))]
@@ -76,7 +76,7 @@ def cluster(folder: pathlib.Path) -> Iterator[tuple[str, list[int]]]:
 
 
 def create(bootstrap: str, partitions: int) -> None:
-    """One topic, with every partition led."""
+    """Creates one topic, and waits until every partition has a leader."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     topic = NewTopic("idle", partitions, NODES)
     admin.create_topics([topic], operation_timeout=60, request_timeout=60)["idle"].result(60)
@@ -102,7 +102,7 @@ def resident_mb(pid: int) -> float:
 
 
 def pass_time(seconds: float) -> float:
-    """Sleep for this time; the time that has really passed."""
+    """Sleeps for `seconds`, and returns the time that has actually passed."""
     began = time.monotonic()
     while (took := time.monotonic() - began) < seconds:
         time.sleep(min(1.0, seconds - took))

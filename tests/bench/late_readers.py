@@ -34,7 +34,7 @@ ORDER = {"partitions": 1, "record_bytes": RECORD_BYTES, "batch_bytes": 128 << 10
 def measure(
     system: systems.System, program: LoadProgram, topic: str, megabytes: int
 ) -> Iterator[tuple[str, float, float]]:
-    """Each step with its MB/s, and the broker's CPU seconds per GB."""
+    """Yields the name of each step, its MB/s, and the broker's CPU seconds per GB."""
     topics = Topics(system.bootstrap, 1)
     topics.create(topic, 1)
     os.sync()

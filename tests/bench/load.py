@@ -1,9 +1,9 @@
-"""The load: librdkafka writes so many records to one partition, then says what it saw, as JSON.
+"""Writes records to one partition with librdkafka, and prints the measurements as JSON.
 
     load.py BOOTSTRAP TOPIC RECORDS RECORD_BYTES BATCH_BYTES [CODEC]
 
-Records come from a pool of random bytes, acks=all, one connection. With a codec they are random
-digits, of which half can be saved.
+The producer uses acks=all and one connection. The values come from a pool of random bytes. With a
+codec, the values are random digits, which compress to about half their size.
 """
 
 from __future__ import annotations

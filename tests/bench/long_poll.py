@@ -38,7 +38,7 @@ def produce(bootstrap: str, topic: str, records: int) -> None:
 
 
 def consumer(bootstrap: str, topic: str, min_bytes: int) -> confluent_kafka.Consumer:
-    """One that reads from the beginning and waits in its own threads."""
+    """Creates a consumer that reads from the beginning, and fetches in its own threads."""
     made = confluent_kafka.Consumer(
         {
             "bootstrap.servers": bootstrap,

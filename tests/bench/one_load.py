@@ -104,7 +104,8 @@ def measure(chosen: argparse.Namespace, session: Session, rate: int, pids: list[
 
 def main(arguments: Sequence[str] | None = None) -> None:
     chosen = options(arguments)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))  # brokers end, too
+    # Exit normally on SIGTERM, so that the brokers are stopped too.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
     changes = {name: value for name in SIZES if (value := getattr(chosen, name))}
     load = dataclasses.replace(loads.LOADS[chosen.load], **changes)
     client = cases.SOCKETS if load.is_crowd else chosen.client

@@ -44,12 +44,12 @@ CPU_BAR = 0.02
 RESYNC_BAR_S = 60.0
 CONVERGE_LIMIT_S = 1800.0
 QUIET_S = 40.0
-"""Without a write for so long, every cluster has had the pass that follows its last write."""
+"""After this time without a write, every cluster has been reconciled since its last write."""
 Json = dict[str, Any]
 
 
 class Admin:
-    """The Admin API of every broker there is, on all addresses; nothing ever changes."""
+    """A mock of the Admin API of all brokers. Its responses never change."""
 
     def __init__(self, brokers: int) -> None:
         self.requests = 0
@@ -122,7 +122,7 @@ class Figures:
 
 
 class Operator:
-    """The real one, as a process."""
+    """The real operator, in a separate process."""
 
     def __init__(self, folder: pathlib.Path, port: int, server: str) -> None:
         config = folder / "kubeconfig"
@@ -248,7 +248,7 @@ def _is_converged(store: Objects, clusters: int) -> bool:
 
 
 def writes_of(api: WatchedKubernetes) -> int:
-    """Without the lease, which is renewed for as long as the operator lives."""
+    """Counts the operator's writes, except for the continuous renewals of its Lease."""
     return sum("leases/" not in one for one in api.writes)
 
 

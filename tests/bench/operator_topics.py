@@ -2,10 +2,12 @@
 
     python tests/bench/operator_topics.py [--topics 1000]
 
-The real operator in a process of its own; beside it, over real HTTP, an API server with watches and
-a mock of the brokers' Admin API. All resources are there at once; then each of them changes; then a
-new operator starts, and every resource is deleted while it reads them. The bars: 60 s for each, at
-most 250 MiB. Exit code 1 when one is missed.
+The real operator runs in a separate process. It connects over HTTP to a simulated API server with
+watches, and to a mock of the brokers' Admin API.
+
+The benchmark has three phases. First, all resources are created together. Then each resource is
+changed. Finally, a new operator starts, and all resources are deleted while it reads them. The exit
+code is 1 if a phase takes more than 60 s, or if the operator uses more than 250 MiB.
 """
 
 from __future__ import annotations
@@ -88,7 +90,7 @@ def _peak_mib(operator: program.Program) -> float:
 
 
 def _cpu_s(operator: program.Program) -> float:
-    """Of all its threads."""
+    """Returns the CPU time of all threads of the process."""
     tasks = pathlib.Path(f"/proc/{operator.process.pid}/task").iterdir()
     return sum(int((one / "schedstat").read_text().split()[0]) for one in tasks) / 1e9
 

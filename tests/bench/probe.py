@@ -1,9 +1,10 @@
-"""A pass-through probe: the least that a durable broker in Python can do with a Produce.
+"""A pass-through probe: a minimal Python server that stores Produce requests durably.
 
-It accepts one partition's batches, checks their CRC, appends them to one file, syncs in groups
-and answers; no Raft, index, offsets of its own, or second client. What it reaches is the ceiling
-of our data path, and the distance to it is what the rest of the broker costs. ApiVersions,
-Metadata and InitProducerId are answered by the broker's own codec, outside of what is measured.
+The probe accepts the batches of one partition, checks their CRC, appends them to one file, syncs
+them in groups and responds. It has no Raft, no index and no offset management, and serves only one
+client. Its throughput is the upper limit for a data path in Python, so the difference from the
+broker shows what the broker's other work costs. The probe answers ApiVersions, Metadata and
+InitProducerId with the broker's codec. Those requests are not measured.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ PREALLOCATE = 16 << 20
 
 
 class Flusher(threading.Thread):
-    """Collects what arrives while it syncs, writes it at once, syncs once, wakes all."""
+    """Collects the batches that arrive during a sync, and then writes and syncs them together."""
 
     def __init__(self, path: str, loop: asyncio.AbstractEventLoop) -> None:
         super().__init__(daemon=True)
@@ -67,7 +68,7 @@ def _answer(taken: list[tuple[bytes, Connection, bytes]]) -> None:
 
 
 class Connection(asyncio.BufferedProtocol):
-    """Cuts frames out of one buffer and passes batches on."""
+    """Splits the received bytes into requests, and passes their batches to the `Flusher`."""
 
     transport: asyncio.Transport
 

@@ -29,7 +29,7 @@ PAGE = os.sysconf("SC_PAGE_SIZE")
 
 @dataclass
 class Sample:
-    """One system under one batch size."""
+    """The measurements of one system with one batch size."""
 
     mb_per_s: list[float] = field(default_factory=list)
     cpu_per_gb: list[float] = field(default_factory=list)
@@ -77,7 +77,7 @@ def probe(folder: pathlib.Path) -> Iterator[Target]:
 
 @contextmanager
 def broker(folder: pathlib.Path, source: pathlib.Path | None = None) -> Iterator[Target]:
-    """One of this version, or of whatever lies in `source`."""
+    """Starts a broker of this version, or of the version in the folder `source`."""
     kafka, admin, proxy, rpc = free_ports(4)
     ports = ["--port", kafka, "--admin-port", admin, "--proxy-port", proxy, "--rpc-port", rpc]
     command = [sys.executable, "-m", "quorate_broker", "dev", "--nodes", "1"]
@@ -97,7 +97,7 @@ def broker(folder: pathlib.Path, source: pathlib.Path | None = None) -> Iterator
 
 
 def load(target: Target, topic: str, records: int, batch: int) -> tuple[float, float]:
-    """(MB/s, broker CPU seconds per GB) of one round."""
+    """Runs one round, and returns its MB/s and the broker's CPU seconds per GB."""
     before = target.cpu_seconds()
     command = [sys.executable, str(HERE / "load.py"), target.bootstrap, topic]
     command += [str(records), str(RECORD), str(batch)]

@@ -35,7 +35,7 @@ SIZES = (100, 1024)
 
 
 def seconds(work: Callable[[], object]) -> float:
-    """Of the processor, the best of many."""
+    """Runs `work` repeatedly, and returns the lowest CPU time."""
     best = 1e9
     for _ in range(60):
         begin = time.process_time()
@@ -45,7 +45,7 @@ def seconds(work: Callable[[], object]) -> float:
 
 
 def check_alone() -> None:
-    """A copy and the checksum alone; the whole check in Python, and with the native extension."""
+    """Compares a plain copy and checksum with the full validation, both in Python and natively."""
     if native.PROBLEM:
         sys.exit(f"{native.PROBLEM}: `make setup` builds it")
     topic = config.TopicConfig.resolve(config.Settings(), {})
@@ -81,7 +81,7 @@ def source_of(revision: str, folder: pathlib.Path) -> pathlib.Path:
 
 
 def load(target: Target, codec: str, size: int, megabytes: int) -> tuple[float, float]:
-    """(MB/s, broker CPU seconds per GB), both by the uncompressed size of the records."""
+    """Returns MB/s and the broker's CPU seconds per GB, based on the records' uncompressed size."""
     before = target.cpu_seconds()
     records = megabytes * 1_000_000 // size
     command = [sys.executable, str(HERE / "load.py"), target.bootstrap, f"{codec}-{size}"]

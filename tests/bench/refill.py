@@ -1,10 +1,10 @@
 """How long a broker with an emptied disk takes to be in sync again, while the others serve:
 `python tests/bench/refill.py --help`.
 
-Three real brokers, a topic on all of them, so many megabytes in it; then one is killed, its disk
-emptied, and started again, under a steady load of small records with acks=all. Prints when every
-partition was in sync again, and what the producers saw meanwhile. Not a test: what it says depends
-on the machine.
+The benchmark fills a topic that is replicated on three real brokers. It then kills one broker,
+empties its disk and restarts it, under a steady load of small records with acks=all. It prints the
+time until every partition is in sync again, and the effect on the producers. The results depend on
+the machine.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def fill(cluster: Cluster, megabytes: int, partitions: int) -> None:
 
 
 class Load(threading.Thread):
-    """Small records, one after the other, each acknowledged by all."""
+    """Produces small records sequentially, with acks=all."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__()

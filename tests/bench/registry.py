@@ -2,7 +2,7 @@
 
     python tests/bench/registry.py [--schemas 10000] [--requests 2000]
 
-The bar is a median of 2 ms for a look-up by id; exit code 1 above.
+The exit code is 1 if the median latency of a lookup by id exceeds 2 ms.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """How long a broker with a thousand partitions takes to serve again after kill -9, and to stop:
 `python tests/bench/restart.py --help`.
 
-One real broker, one topic, so many megabytes in each partition. Every partition is written to in
-the last second before the kill, so each log has a tail that no checkpoint names. Serving again
-means that every partition of the topic takes a write. The broker runs from compiled bytecode, as
-its image has it, whatever the environment says. Not a test: what it says depends on the disk and
-the machine; the broker's CPU seconds depend on others least.
+The benchmark fills the partitions of one topic on one real broker. Every partition is written to in
+the last second before the kill, so each log has records after its last checkpoint. Serving again
+means that every partition of the topic accepts a write. The broker always runs from compiled
+bytecode, as it does in its image. The results depend on the disk and the machine. Other processes
+have the least effect on the broker's CPU seconds.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def producer(cluster: Cluster) -> confluent_kafka.Producer:
 
 
 def write(writing: confluent_kafka.Producer, partitions: int, value: bytes) -> None:
-    """One record into every partition."""
+    """Writes one record to every partition."""
     for partition in range(partitions):
         while True:
             try:
@@ -88,7 +88,7 @@ def listens(cluster: Cluster) -> bool:
 def start_again(cluster: Cluster, partitions: int) -> None:
     began = time.perf_counter()
     cluster.start(NODE)
-    eventually(lambda: listens(cluster), "listens", 60)  # asking costs next to nothing
+    eventually(lambda: listens(cluster), "listens", 60)  # this check uses almost no CPU
     ready = time.perf_counter() - began
     cpu = cpu_seconds(cluster.pid(NODE))
     written(producer(cluster), partitions, b"again")

@@ -1,9 +1,9 @@
 """How long the logs of a killed node take to open: `python tests/bench/startup.py --help`.
 
-Makes partitions of some megabytes each, the last part of them behind the checkpoint, leaves them
-as a killed process does, and opens all of them in as many threads as a node has for its disk. What
-a replica reads at its start (the headers behind the checkpoint) is read too. Not a test: what it
-says depends on the disk below.
+The benchmark creates partitions of a few megabytes, with some records after the last checkpoint, as
+a killed process leaves them. It opens the logs in as many threads as a node uses for its disk. Like
+a starting replica, it also reads the batch headers after the checkpoint. The results depend on the
+disk.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ BATCH_BYTES = 16 << 10
 
 
 def make(disk: OsDisk, path: str, checkpointed: int, tail: int) -> None:
-    """One partition with `checkpointed` and then `tail` bytes."""
+    """Creates a partition with `checkpointed` bytes before its checkpoint and `tail` bytes
+    after."""
     log = Log.open(disk, path, LogSettings(), 0, founding=b"founders")
     log.append_internal(batch.InternalKind.TERM_START, 1, b"", 0)
     value = os.urandom(BATCH_BYTES - 200)
@@ -43,7 +44,7 @@ def make(disk: OsDisk, path: str, checkpointed: int, tail: int) -> None:
 
 
 def open_one(disk: OsDisk, path: str) -> Log:
-    """As a replica does."""
+    """Opens one log in the same way as a starting replica."""
     log = Log.open(disk, path, LogSettings(), 0)
     assert log.corrupt is None
     for _ in log.replay_entries(log.checkpoint_index + 1):

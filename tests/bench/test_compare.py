@@ -1,4 +1,4 @@
-"""`make bench` runs: its smallest form, on a real broker with a real client."""
+"""Runs the smallest form of `make bench`, with a real broker and a real client."""
 
 from __future__ import annotations
 

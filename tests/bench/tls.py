@@ -38,13 +38,13 @@ PATIENCE_S = 120
 
 @dataclass
 class System:
-    """A running broker; `settings` are those of its clients, by transport."""
+    """A running broker. `settings` has the client settings for each transport."""
 
     name: str
     pid: int
     settings: dict[str, dict[str, Any]]
     mb_per_s: dict[tuple[str, str], list[float]] = field(default_factory=dict)
-    """By transport and direction."""
+    """The throughput of each round, by transport and direction."""
     cpu_per_gb: dict[tuple[str, str], list[float]] = field(default_factory=dict)
 
 
@@ -74,7 +74,7 @@ def produce(settings: dict[str, Any], records: int, topic: str = "written") -> N
 
 
 def fetch(settings: dict[str, Any], records: int, topic: str = READ) -> None:
-    """All of a topic: a client fetches more than it is asked for."""
+    """Consumes a whole topic. Reading only a part would distort the result, as clients prefetch."""
     consumer = confluent_kafka.Consumer(settings | {"group.id": "bench"})
     consumer.assign([confluent_kafka.TopicPartition(topic, 0, 0)])
     while records > 0:
@@ -88,7 +88,7 @@ DIRECTIONS: dict[str, Callable[[dict[str, Any], int], None]] = {"produce": produ
 
 
 def measure(system: System, transport: str, direction: str, records: int) -> None:
-    """One round."""
+    """Measures one round."""
     cpu_s, began_s = usage.cpu_seconds(system.pid), time.perf_counter()
     DIRECTIONS[direction](system.settings[transport], records)
     took_s, cpu_s = time.perf_counter() - began_s, usage.cpu_seconds(system.pid) - cpu_s
@@ -115,7 +115,7 @@ def report(system: System) -> None:
 
 @contextlib.contextmanager
 def started(name: str, folder: pathlib.Path, authority: Authority) -> Iterator[System]:
-    """One broker with both transports."""
+    """Starts one broker with a plaintext listener and a TLS listener."""
     broker = (
         processes.Cluster(folder, 1)
         if name == "quorate"

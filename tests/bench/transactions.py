@@ -33,7 +33,7 @@ from quorate_testkit.broker.clients import kafka_client
 RECORD = os.urandom(1024)
 TRANSACTION_RECORDS = 4_000
 TRANSACTIONS, QUOTAS = "transactions", "quotas"
-"""The ids of the clients, too."""
+"""The names of the two scenarios, which are also used as client ids."""
 PATIENCE_S = 120
 
 
@@ -75,7 +75,7 @@ def read(settings: dict[str, object], topic: str, records: int) -> None:
 def measure(
     system: systems.System, client_id: str, topic: str, options: argparse.Namespace
 ) -> Iterator[tuple[str, float]]:
-    """Each step with the brokers' CPU seconds per GB."""
+    """Measures the brokers' CPU seconds per GB for each step."""
     topics = Topics(system.bootstrap, options.brokers)
     topics.create(topic, 1)
     settings: dict[str, object] = {"bootstrap.servers": system.bootstrap, "client.id": client_id}

@@ -1,7 +1,8 @@
-"""What is measured, and in which order: no clock, process or file.
+"""Defines the measurements and their order. This module does no I/O.
 
-A case is one figure's conditions. Systems take turns at it, and who is first changes each round, so
-that a machine that gets slower favours none of them. Read next: `results`.
+A *case* is the set of conditions under which one figure is measured. The systems run each case in
+turn. Their order changes in each round, so that no system benefits if the machine slows down. Read
+next: `results`.
 """
 
 from __future__ import annotations
@@ -16,15 +17,15 @@ EVERYDAY, HIGHEST_RATE = "everyday", "highest-rate"
 START, PRODUCE, FETCH, LATENCY, FAILOVER = "start", "produce", "fetch", "latency", "failover"
 JAVA, LIBRDKAFKA = "java", "librdkafka"
 SOCKETS = "sockets"
-"""The client of a crowd; librdkafka's load program provides it."""
+"""The client that simulates thousands of producers. It is part of librdkafka's load program."""
 RECORD_BYTES = 1024
 PARTITIONS = {1: 1, 3: 16}
-"""By the number of brokers, which is that of replicas, too."""
+"""The partition count for each number of brokers. Every broker has a replica of each partition."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Case:
-    """`client`, `batch_kib` and `load` are empty where a kind has none."""
+    """The conditions of one measurement. Fields that do not apply to its kind are empty."""
 
     kind: str
     brokers: int
@@ -35,7 +36,7 @@ class Case:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Scope:
-    """How much is measured."""
+    """The sizes, durations and numbers of rounds of a benchmark run."""
 
     rounds: int = 5
     brokers: tuple[int, ...] = (1, 3)
@@ -43,13 +44,14 @@ class Scope:
     kinds: tuple[str, ...] = (EVERYDAY, HIGHEST_RATE, START, PRODUCE, FETCH, LATENCY, FAILOVER)
     batches_kib: tuple[int, ...] = (16, 128, 1024)
     megabytes: int = 256
-    """Written or read in each round of a case; replicas are not counted."""
+    """The amount that is written or read in each round of a case, without replication."""
     warm_up_megabytes: int = 512
-    """Written with each client before the first round: a JVM compiles what has run often."""
+    """The amount that each client writes before the first round, so that a JVM has compiled its
+    frequently used code."""
     records_per_s: int = 1_000
     latency_s: int = 10
     idle_s: int = 5
-    """After the start, until the memory of an idle broker is read."""
+    """The time between a broker's start and the measurement of its idle memory."""
     loads: tuple[str, ...] = everyday.DEFAULT
     are_loads_tiny: bool = False
     load_rounds: int = 3
@@ -70,7 +72,7 @@ class Scope:
 
 FULL = Scope(rounds=3)
 COMMITS = Scope(brokers=(1,), clients=(LIBRDKAFKA,), kinds=(PRODUCE, FETCH, LATENCY))
-"""The short form, for two commits."""
+"""A shorter scope for comparing two commits."""
 QUICK = Scope(
     rounds=1,
     brokers=(1,),
@@ -89,11 +91,11 @@ QUICK = Scope(
     step_s=1,
     rate_limit=500,
 )
-"""Shows that everything runs. Its figures mean nothing."""
+"""A minimal scope that only verifies that the benchmark runs. Its figures are meaningless."""
 
 
 def cases(scope: Scope, brokers: int) -> list[Case]:
-    """Of a cluster of this size. A single broker has no other one to fail over to."""
+    """Lists the cases for a cluster of this size. A single broker has no failover case."""
     found = []
     for kind in scope.kinds:
         if kind == START or (kind == FAILOVER and brokers > 1):
@@ -122,7 +124,7 @@ def everyday_cases(scope: Scope) -> list[Case]:
 def turns(
     asked: Sequence[Case], systems: Sequence[str], rounds: int
 ) -> Iterator[tuple[int, Case, str]]:
-    """Round, case and system of each measurement, in order."""
+    """Lists the round, the case and the system of each measurement, in order."""
     for number in range(1, rounds + 1):
         for case in asked:
             for system in systems if number % 2 else reversed(systems):

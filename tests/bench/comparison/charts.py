@@ -1,4 +1,4 @@
-"""From results to charts: which figures stand together, and how their rows are called.
+"""Groups the results into charts, and labels the rows of each chart.
 
 A chart is drawn by `svg` and written as a table by `page`.
 """
@@ -15,21 +15,21 @@ from comparison.everyday import search
 from comparison.results import Results, Spread, spread
 
 Row = tuple[str, Mapping[str, Spread]]
-"""Its label, and the spread of each system."""
+"""A row's label, and the minimum, median and maximum of each system."""
 COUNTS = {1: "one broker", 3: "three brokers"}
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Chart:
     name: str
-    """Of its file."""
+    """The name of the chart's file."""
     title: str
     unit: str
     rows: tuple[Row, ...]
 
 
 def charts(found: Results) -> list[Chart]:
-    """Those for which there are results."""
+    """Builds the charts for which there are results."""
     rate = f"{found.header.scope.records_per_s:,}"
     made = [
         *(Chart(name, title, unit, _rows(found, rows)) for name, title, unit, rows in _EVERYDAY),
@@ -48,11 +48,11 @@ def charts(found: Results) -> list[Chart]:
 
 
 Select = Callable[[Case], Mapping[str, str]]
-"""The values of a case that a chart shows: the label of the row -> the name of the value."""
+"""A function that selects the values of a case for a chart. It maps row labels to value names."""
 
 
 def _rows(found: Results, select: Select) -> tuple[Row, ...]:
-    """Cases with the same label share a row."""
+    """Builds the rows of a chart. Cases with the same label share a row."""
     values: dict[str, dict[str, list[float]]] = {}
     for case in found.cases():
         for label, value in select(case).items():

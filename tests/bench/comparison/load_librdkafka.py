@@ -1,12 +1,13 @@
-"""The load of librdkafka. Each line of its input is an order, each line of its output the result.
+"""Generates load with librdkafka. It reads one command (an *order*) per line, and prints results.
 
     produce bootstrap=… topic=… partitions=… records=… record_bytes=… batch_bytes=… in_flight=…
     fetch bootstrap=… topic=… partitions=… records=…
     steady bootstrap=… topic=… partitions=… records=… record_bytes=… per_s=…
 
-`Load.java` takes the same orders. Results are JSON: `seconds`; of `steady` `latencies_ms`, from the
-moment at which each record was due, so that a stall counts for all the records that it delayed; or
-`error`. The orders of everyday loads are described in `everyday/librdkafka.py`.
+`Load.java` takes the same orders. Each result is a line of JSON with `seconds`, or with `error`
+after a failure. `steady` reports `latencies_ms`. A latency starts at the time for which the record
+was scheduled, so a stall affects all records that it delayed. The orders of everyday loads are
+described in `everyday/librdkafka.py`.
 """
 
 from __future__ import annotations
@@ -25,11 +26,11 @@ from comparison.everyday import librdkafka, sockets
 
 PATIENCE_S = 120
 POOL = 64
-"""So many different random values."""
+"""The number of different random record values."""
 
 
 def produce(order: dict[str, str]) -> dict[str, Any]:
-    """As fast as it can. Each partition in turn gets a batch's worth of records."""
+    """Produces as fast as possible. Each partition in turn gets enough records for one batch."""
     size, batch = int(order["record_bytes"]), int(order["batch_bytes"])
     partitions, records = int(order["partitions"]), int(order["records"])
     failed: list[str] = []
@@ -67,7 +68,7 @@ def produce(order: dict[str, str]) -> dict[str, Any]:
 
 
 def fetch(order: dict[str, str]) -> dict[str, Any]:
-    """All records of a topic, with the client's defaults."""
+    """Consumes all records of a topic, with the client's default settings."""
     consumer = confluent_kafka.Consumer(
         {
             "bootstrap.servers": order["bootstrap"],
@@ -95,7 +96,7 @@ def fetch(order: dict[str, str]) -> dict[str, Any]:
 
 
 def steady(order: dict[str, str]) -> dict[str, Any]:
-    """At a fixed rate, each record at once."""
+    """Produces at a fixed rate, and sends each record immediately."""
     partitions, records = int(order["partitions"]), int(order["records"])
     topic, interval_s = order["topic"], 1 / int(order["per_s"])
     latencies_ms = [0.0] * records

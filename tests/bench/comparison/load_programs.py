@@ -1,6 +1,7 @@
-"""Starts the load programs, one for each client library, and gives them orders.
+"""Starts the load programs, one for each client library, and sends them commands (*orders*).
 
-Each is a process of its own, whose cost is not counted, and runs until the end: a JVM gets faster.
+Each program is a separate process, whose resource usage is not counted. It keeps running until the
+benchmark ends, because a JVM gets faster as it warms up.
 """
 
 from __future__ import annotations
@@ -19,14 +20,15 @@ from quorate_testkit.broker.kafka import kafka_jars
 
 HERE = pathlib.Path(__file__).parent
 ORDER_S = 300
-"""Longer than any order takes, apart from the `seconds` that it names."""
+"""The timeout of an order, in addition to the order's own `seconds`."""
 JVM = ("-Xms512m", "-Xmx512m")
 BRIEF_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
-"""In a short run, the optimizing compiler would take more CPU from the brokers than it saves."""
+"""JVM options that disable the optimizing compiler. In a short run, that compiler would take more
+CPU from the brokers than it saves."""
 
 
 class LoadProgram:
-    """One that runs."""
+    """A running load program."""
 
     def __init__(self, command: Sequence[str]) -> None:
         self._process = subprocess.Popen(
@@ -35,7 +37,7 @@ class LoadProgram:
         self.pid = self._process.pid
 
     def run(self, verb: str, **fields: str | int) -> dict[str, Any]:
-        """The result of an order. Raises OSError if it failed."""
+        """Runs an order and returns its result. Raises OSError if the order fails."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         words = [verb, *(f"{name}={value}" for name, value in fields.items())]
@@ -62,7 +64,7 @@ class LoadProgram:
 def started(
     clients: Sequence[str], folder: pathlib.Path, *, is_brief: bool = False
 ) -> Iterator[dict[str, LoadProgram]]:
-    """Those of these libraries; Java's is compiled to `folder`."""
+    """Starts the load programs of these client libraries. The Java program is built in `folder`."""
     with contextlib.ExitStack() as stack:
         programs = {}
         for client in clients:

@@ -1,4 +1,4 @@
-"""One measurement of each kind: what it returns are the values of a sample."""
+"""Implements each kind of measurement. A measurement returns the values of one sample."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from quorate_testkit.broker.chaos import availability
 READ = "read"
 """The topic that is fetched."""
 SETTLE_S = 0.5
-"""After a load: a follower may be behind a majority, and its CPU time counts."""
+"""The time to wait after a load, so that the CPU time of a lagging follower is counted too."""
 WARM_UP_BATCH = 16 << 10
 READ_BATCH = 128 << 10
 PATIENCE_S = 120
@@ -32,8 +32,8 @@ PERCENTILES = {"p50_ms": 0.5, "p99_ms": 0.99, "p99.9_ms": 0.999}
 
 
 def start(system: System, idle_s: int) -> dict[str, float]:
-    """From the start of the processes on empty disks to the first record that is acknowledged, and
-    the memory a few seconds later."""
+    """Measures the time from starting the brokers on empty disks to the first acknowledged record.
+    Also measures their memory a few seconds later."""
     began_s = time.perf_counter()
     system.start()
     eventually(lambda: _accepts_connections(system), "a broker that listens", PATIENCE_S)
@@ -45,7 +45,10 @@ def start(system: System, idle_s: int) -> dict[str, float]:
             acknowledged.append(time.perf_counter() - began_s)
 
     def is_acknowledged() -> bool:
-        """By a new producer each time: one that finds no leader asks again after a second."""
+        """Sends a record, and returns whether any record has been acknowledged.
+
+        Each call uses a new producer, because a producer that finds no leader waits for a second.
+        """
         producers.append(
             confluent_kafka.Producer({"bootstrap.servers": system.bootstrap, "log_level": 0})
         )
@@ -71,7 +74,7 @@ def _accepts_connections(system: System) -> bool:
 
 
 class Running:
-    """Measures a system that runs."""
+    """Measures a running system."""
 
     def __init__(
         self, system: System, brokers: int, scope: Scope, programs: Mapping[str, LoadProgram]
@@ -79,13 +82,13 @@ class Running:
         self._system, self._scope, self._programs = system, scope, programs
         self._partitions = PARTITIONS[brokers]
         self._in_flight = max(5, 5 * self._partitions // brokers)
-        """So many batches as five requests of Kafka's own client hold."""
+        """The number of batches in flight. It equals five requests of Kafka's Java client."""
         self._topics = Topics(system.bootstrap, brokers)
         self._numbers = itertools.count(1)
         self._records = scope.megabytes * 1_000_000 // RECORD_BYTES
 
     def warm_up(self) -> None:
-        """Use every way that is measured, and write what is fetched."""
+        """Runs every operation that is measured, and fills the topic for fetch measurements."""
         self._topics.create(READ, self._partitions)
         self._topics.create("warm-up", self._partitions)
         self._topics.create(availability.TOPIC, 1)
@@ -119,7 +122,8 @@ class Running:
     def _measure_produce(self, case: Case) -> dict[str, float]:
         topic = f"produce-{next(self._numbers)}"
         self._topics.create(topic, self._partitions)
-        os.sync()  # what another system has left in the page cache is not written during this load
+        # Flush the page cache, so that another system's data is not written during this load.
+        os.sync()
         cpu_s = systems.cpu_seconds(self._system)
         took_s = self._write(case.client, topic, self._records, case.batch_kib << 10)
         values = self._values(took_s, cpu_s)
@@ -142,7 +146,7 @@ class Running:
         return {name: percentile(counted, share) for name, share in PERCENTILES.items()}
 
     def _measure_failover(self, _case: Case) -> dict[str, float]:
-        """The leader of a partition is killed: the longest time without an acknowledgement."""
+        """Kills a partition's leader, and measures the longest gap between acknowledgements."""
         topic = availability.TOPIC
         writer = availability.Steady(self._system.bootstrap)
         try:

@@ -14,7 +14,7 @@ from comparison.results import Results, Spread
 
 PAGE = "benchmarks.md"
 FOLDER = "benchmarks"
-"""Beside the page: its plots, and all results."""
+"""The folder next to the page that holds the plots and all results."""
 INTRODUCTION = (
     "`make bench{arguments}` compares Quorate with Apache Kafka{version}. Both systems run on the"
     " same machine ({machine}) and share its cores with the clients. They are measured alternately,"
@@ -66,7 +66,7 @@ END = "<!-- make bench rewrites everything above this line and keeps everything 
 
 
 def page(found: Results) -> str:
-    """The whole page."""
+    """Returns the page as Markdown."""
     header = found.header
     kafka = header.versions.get("kafka")
     clients = header.scope.clients
@@ -108,7 +108,8 @@ def _everyday_loads(found: Results) -> list[str]:
 
 
 def table(chart: Chart, systems: Sequence[str]) -> str:
-    """In Markdown. With two systems, the last column has the ratio of their medians."""
+    """Returns a Markdown table. With two systems, the last column has the ratio of their
+    medians."""
     pair = systems if len(systems) == 2 else ()
     ratio = [f"{pair[0]} / {pair[1]}"] if pair else []
     head = [chart.unit, *systems, *ratio]
@@ -132,7 +133,7 @@ def compare(row: Mapping[str, Spread], one: str, other: str) -> str:
 
 
 def write(found: Results, folder: pathlib.Path) -> pathlib.Path:
-    """The page, its plots and the results below `folder`; returns the path of the page."""
+    """Writes the page, its plots and the results below `folder`. Returns the path of the page."""
     beside = folder / FOLDER
     beside.mkdir(parents=True, exist_ok=True)
     for old in beside.glob("*.svg"):

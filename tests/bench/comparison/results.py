@@ -1,7 +1,7 @@
 """Keeps each measurement in a file as soon as it is made, and summarizes them.
 
-So a run that was interrupted goes on where it was, and a report needs no new measurement. A file
-holds measurements of one version under one scope only.
+An interrupted run can therefore resume, and a report can be rebuilt without measuring again. All
+measurements in a file have the same versions and the same scope.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class Header:
     """What was measured, and where."""
 
     versions: Mapping[str, str]
-    """By the name of the system, in the order of columns."""
+    """The version of each system by name, in the order of the report's columns."""
     scope: Scope
     machine: str
 
@@ -47,7 +47,7 @@ class Results:
         return any((s.round, s.case, s.system) == (number, case, system) for s in self.samples)
 
     def values(self, system: str, case: Case, value: str) -> list[float]:
-        """One of each round."""
+        """Returns one value for each round."""
         return [
             sample.values[value]
             for sample in self.samples
@@ -55,7 +55,7 @@ class Results:
         ]
 
     def cases(self) -> list[Case]:
-        """Each that was measured, in the order of the first round."""
+        """Returns the measured cases, in the order of the first round."""
         return list(dict.fromkeys(sample.case for sample in self.samples))
 
 
@@ -74,13 +74,13 @@ def spread(values: Sequence[float]) -> Spread:
 
 
 def percentile(values: Sequence[float], share: float) -> float:
-    """The smallest value that at least this share (0 to 1) does not exceed."""
+    """Returns a percentile by the nearest-rank method. The share is a number from 0 to 1."""
     ordered = sorted(values)
     return ordered[max(0, math.ceil(len(ordered) * share) - 1)]
 
 
 def load(file: pathlib.Path) -> Results:
-    """Raises ValueError if the file is no such results."""
+    """Reads a result file. Raises ValueError if the file is invalid."""
     try:
         return msgspec.json.decode(file.read_bytes(), type=Results)
     except msgspec.DecodeError as error:
@@ -88,7 +88,7 @@ def load(file: pathlib.Path) -> Results:
 
 
 def open_or_create(file: pathlib.Path, header: Header) -> Results:
-    """Those of the file, if it has the same header. Raises ValueError for another one."""
+    """Loads the results, or creates empty ones. Raises ValueError if the file's header differs."""
     if not file.exists():
         return Results(header)
     found = load(file)
@@ -101,7 +101,7 @@ def open_or_create(file: pathlib.Path, header: Header) -> Results:
 
 
 def save(file: pathlib.Path, results: Results) -> None:
-    """A line for each sample. The old file stays until the new one is complete."""
+    """Writes one line for each sample, and replaces the old file atomically."""
     file.parent.mkdir(parents=True, exist_ok=True)
     header = json.dumps(dataclasses.asdict(results.header))
     lines = ",\n".join(json.dumps(dataclasses.asdict(sample)) for sample in results.samples)

@@ -1,4 +1,4 @@
-"""Runs all measurements that the results lack, and saves each one at once."""
+"""Runs all measurements that have no result yet, and saves each result immediately."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from comparison.results import Results, Sample
 from comparison.systems import System
 
 Create = Callable[[pathlib.Path, int], System]
-"""A system in a folder, with so many brokers."""
+"""A function that creates a system from a folder and a number of brokers."""
 Measure = Callable[[Case], dict[str, float]]
 Turn = tuple[int, Case, str]
 
 
 class Run:
-    """`file` has the results, and gets the new ones."""
+    """A benchmark run. It adds its results to those in `file`."""
 
     def __init__(
         self,
@@ -45,13 +45,14 @@ class Run:
             for turn in self._missing([case for case in asked if case.kind == cases.START]):
                 with self._created(turn[2], brokers) as system:
                     self._keep(turn, measurements.start(system, self._scope.idle_s))
-            # A failover leaves a new process behind, which would be slow in the next round.
+            # Failovers run last, because the restarted broker is no longer warmed up.
             last = [case for case in asked if case.kind == cases.FAILOVER]
             others = [case for case in asked if case.kind not in (cases.START, cases.FAILOVER)]
             self._measure_running(brokers, self._missing(others) + self._missing(last))
 
     def _measure_everyday(self, brokers: int, asked: list[Case]) -> None:
-        """All loads share one cluster of each system, since warming up a JVM takes minutes."""
+        """Measures the everyday loads. They share one cluster of each system, because warming up a
+        JVM takes minutes."""
         turns = []
         for name in self._scope.loads:
             for kind, rounds in (cases.EVERYDAY, self._scope.load_rounds), (cases.HIGHEST_RATE, 1):
@@ -135,8 +136,8 @@ class Run:
 
 
 def _measure(measure: Measure, name: str, case: Case) -> dict[str, float]:
-    """With a second attempt, on a new topic: Kafka sometimes leaves one partition without an answer
-    until the client gives up."""
+    """Measures a case, and retries once on a new topic. Kafka sometimes does not respond for one
+    partition until the client times out."""
     try:
         return measure(case)
     except OSError as error:

@@ -1,4 +1,4 @@
-"""Draws a chart as an SVG: for each row a bar per system, with a line from minimum to maximum."""
+"""Draws a chart as SVG. Each row has one bar per system, with a line from minimum to maximum."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ TICKS = 5
 
 
 def draw(chart: Chart, systems: Sequence[str]) -> str:
-    """The text of the file."""
+    """Returns the chart as an SVG document."""
     highest = max((each.high for _, row in chart.rows for each in row.values()), default=0) or 1
     step = tick_step(highest)
     end = step * math.ceil(highest / step)
@@ -50,13 +50,13 @@ def draw(chart: Chart, systems: Sequence[str]) -> str:
 
 
 def tick_step(highest: float) -> float:
-    """A round number: about TICKS of them reach the highest value."""
+    """Returns a round distance between ticks, so that the axis has about `TICKS` ticks."""
     power: float = 10.0 ** math.floor(math.log10(highest / TICKS))
     return next(step * power for step in STEPS if step * power * TICKS >= highest * 0.999)
 
 
 def digits(value: float) -> str:
-    """Three digits, or all before the point."""
+    """Formats a value with three significant digits, or as a whole number if it is 100 or more."""
     return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
 
 

@@ -1,4 +1,4 @@
-"""The systems that are compared: each a cluster of real processes, started and stopped alike."""
+"""The systems that are compared. Each is a cluster of real processes with the same interface."""
 
 from __future__ import annotations
 
@@ -15,17 +15,18 @@ from quorate_testkit.broker.kafka import apache_kafka, kafka_jars
 
 HERE = paths.REPOSITORY / "broker" / "src"
 LARGEST_BATCH = 4 << 20
-"""Clients may exceed the size of a batch by what frames it."""
+"""The brokers' batch size limit. It leaves room for the overhead that clients add to a batch."""
 METRICS_S = 120
 TRAFFIC = {
     "produced": ("quorate_native_produced_bytes_total", "produce"),
     "fetched": ("quorate_native_fetched_bytes_total", "consume"),
 }
-"""For each direction, the metric of native bytes and the label of all bytes."""
+"""For each direction, the metric that counts the bytes of the native data path, and the label value
+that selects the total bytes."""
 
 
 class System(Protocol):
-    """Brokers with ids from 1. The constructor prepares their folder."""
+    """A cluster whose broker ids start at 1. The constructor prepares the brokers' folder."""
 
     @property
     def bootstrap(self) -> str: ...
@@ -43,19 +44,20 @@ class System(Protocol):
         """The CPU time so far of the kinds of threads that are reported separately."""
 
     def traffic(self) -> dict[str, tuple[float, float]]:
-        """The bytes served natively so far and all bytes, by direction; empty for Kafka."""
+        """Returns the native data path's bytes and the total bytes so far, by direction. The result
+        is empty for Kafka."""
 
     def start(self, *node_ids: int) -> None:
-        """These brokers, or all."""
+        """Starts the given brokers, or all brokers."""
 
     def kill(self, node_id: int) -> None: ...
 
     def kill_all(self) -> None:
-        """Nothing of it is needed any more."""
+        """Kills all brokers, when the cluster and its data are no longer needed."""
 
 
 class Quorate:
-    """`source` is the folder of another version's package."""
+    """A Quorate cluster. To run another version, pass the folder of its package as `source`."""
 
     def __init__(
         self,
@@ -70,7 +72,8 @@ class Quorate:
             settings.append("topic.delete.retention.ms=0")
         self._folder = folder
         self._cluster = processes.Cluster(folder, brokers, settings=settings)
-        # Also without another version: a Python shared with other checkouts may have their code.
+        # Always set the source path. The Python environment may be shared with other checkouts, and
+        # could import their code.
         self._cluster.sources = dict.fromkeys(self._cluster.nodes, source or HERE)
 
     @property
@@ -90,7 +93,7 @@ class Quorate:
         return self._cluster.add_tls_listener("secured", "SASL_SSL", server)
 
     def thread_seconds(self) -> dict[str, float]:
-        """The event loop runs in a broker's main thread."""
+        """Returns the CPU time by kind of thread. The event loop is a broker's main thread."""
         loop_s = sum(usage.thread_cpu_seconds(pid)[pid][1] for pid in self.pids())
         return {"loop": loop_s, "other_threads": cpu_seconds(self) - loop_s}
 
@@ -174,10 +177,10 @@ class Kafka:
 
 
 def cpu_seconds(system: System) -> float:
-    """Of all its brokers so far."""
+    """Returns the CPU time that all brokers of the system have used so far."""
     return sum(map(usage.tree_cpu_seconds, system.pids()))
 
 
 def resident_mb(system: System) -> float:
-    """Of all its brokers."""
+    """Returns the resident memory of all brokers of the system."""
     return sum(map(usage.tree_resident_bytes, system.pids())) / 1e6

@@ -1,4 +1,4 @@
-"""Topics for the loads: created, waited for and deleted by the same client on every system."""
+"""Creates and deletes the topics of the loads, with the same client for every system."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PARTITIONS_PER_REQUEST = 250
 
 
 class Topics:
-    """Of one system."""
+    """Manages the topics of one system."""
 
     def __init__(self, bootstrap: str, brokers: int) -> None:
         self._admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
@@ -27,7 +27,7 @@ class Topics:
         self.create_all([name], partitions)
 
     def create_all(self, names: Sequence[str], partitions: int) -> None:
-        """Returns once all replicas are in sync, and all leaders serve."""
+        """Creates topics, and waits until all replicas are in sync and all leaders respond."""
         settings = {"min.insync.replicas": str(self._replicas // 2 + 1)}
         eventually(lambda: self._has_brokers(), "all brokers", PATIENCE_S)
         topics = [NewTopic(name, partitions, self._replicas, config=settings) for name in names]
@@ -37,7 +37,8 @@ class Topics:
                 created.result(PATIENCE_S)
         for name in names:
             self.wait_in_sync(name, partitions)
-            # Kafka never takes a first batch that it has refused, once it has taken the second.
+            # If a Kafka leader is not ready, it may reject a producer's first batch and accept the
+            # second. It then rejects every retry of the first batch.
             has_leaders = functools.partial(self._has_leaders, name, partitions)
             eventually(has_leaders, f"leaders of {name} at {self._bootstrap}", PATIENCE_S)
 
@@ -45,7 +46,7 @@ class Topics:
         self._admin.delete_topics([name])[name].result(PATIENCE_S)
 
     def leader(self, name: str) -> int:
-        """Of partition 0."""
+        """Returns the leader of partition 0."""
         leader: int = self._partitions(name)[0].leader
         return leader
 

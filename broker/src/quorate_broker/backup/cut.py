@@ -2,7 +2,7 @@
 
 The leaders of the partitions cannot be stopped at the same instant, so the order of `STEPS` makes
 the cut consistent. Each step must have succeeded on all leaders before the next step begins. If a
-step fails, the attempt is void, and the backup starts a new one. This module performs no I/O.
+step fails, the backup discards this attempt and starts a new attempt. This module performs no I/O.
 Read next: `extents`, and `node.backups.attempt`, which runs the steps.
 """
 
@@ -34,7 +34,7 @@ class Action(enum.StrEnum):
     DRAIN = "drain"
     """Wait until all markers of the committed transactions are written."""
     MARK = "mark"
-    """Report the high watermark, once it is committed."""
+    """Report the high watermark, after the records below it are committed."""
     RELEASE = "release"
     """Let commits continue, and confirm that no transaction was committed since HOLD."""
 
@@ -55,13 +55,14 @@ class Step(NamedTuple):
 
 
 STEPS = (
-    # Pinning also shows that all leaders respond, before any client has to wait.
+    # The PIN step also verifies that all leaders respond, before HOLD delays any client.
     Step(Action.PIN, Subject.ALL),
     # After these two steps, each transaction has all its commit markers or none.
     Step(Action.HOLD, Subject.TRANSACTIONS),
     Step(Action.DRAIN, Subject.TRANSACTIONS),
-    # Committed offsets refer to records, and records refer to schemas. The target of a reference
-    # is older than the reference, so a later mark includes it.
+    # Committed offsets refer to records, and records refer to schemas. A record or schema always
+    # exists before the reference to it. The referenced partitions are therefore marked later, so
+    # that the backup includes everything that is referenced.
     Step(Action.MARK, Subject.GROUPS),
     Step(Action.MARK, Subject.RECORDS),
     Step(Action.MARK, Subject.SCHEMAS),
@@ -96,7 +97,9 @@ def subjects(image: Image) -> dict[PartitionId, Subject]:
 
 
 def check_partitions(covered: dict[PartitionId, Subject], image: Image) -> None:
-    """Raise BackupError unless the steps have covered exactly the partitions in `image`, which
-    must include all changes that were committed before the last step."""
+    """Raise BackupError unless the steps have covered exactly the partitions in `image`.
+
+    `image` must include all metadata changes that were committed before the last step.
+    """
     if covered != subjects(image):
         raise BackupError("partitions were created or deleted during the attempt")

@@ -17,14 +17,15 @@ from quorate_broker.wire import batch
 OBJECT_BYTES = 16 << 20
 """The size at which a data object is full. Its last batch may exceed this size."""
 SMALL_BYTES = 64 << 10
-"""A smaller last extent is uploaded again with the records that follow it. Otherwise frequent
-backups would leave a low-traffic partition with countless tiny extents."""
+"""If a partition's last extent is smaller than this size, the next backup uploads that extent
+again, together with the newer records. Otherwise, frequent backups would leave a low-traffic
+partition with many tiny extents."""
 
 
 def pack(
     key: str, runs: Mapping[PartitionId, Sequence[batch.Buffer]]
 ) -> tuple[bytes, list[tuple[PartitionId, Extent]]]:
-    """Return a data object and its extents. Each run holds consecutive batches, at least one."""
+    """Return a data object and its extents. A run is one or more consecutive batches."""
     data = b"".join(itertools.chain.from_iterable(runs.values()))
     found, position = [], 0
     for partition, chunks in runs.items():
@@ -60,8 +61,8 @@ def is_stored(extent: Extent, sizes: Mapping[str, int]) -> bool:
 
 
 def candidates(earlier: Sequence[Extent], mark: Mark) -> list[Extent]:
-    """Return the consecutive extents that the partition could begin with. They may be reused only
-    after the leader has compared them with its log."""
+    """Return the consecutive stored extents that may cover the start of the partition. They may be
+    reused only after the leader has compared them with its log."""
     kept = [one for one in earlier if mark.start_offset < one.next_offset <= mark.end_offset]
     if not kept or kept[0].base_offset > mark.start_offset:
         return []

@@ -9,9 +9,9 @@ An *extent* is a byte range of a data object that holds consecutive batches of o
 backup lists all its extents, including those that earlier backups have uploaded, so deleting one
 backup never affects another. RUN is random, so a key below data/ is never reused.
 
-The manifest has the checksum of the contents, which have the checksum of each extent. Readers
-ignore unknown fields. A change that older readers must not ignore needs a new `FORMAT`.
-Read next: `reading`.
+The manifest stores the checksum of the `contents` object, and that object stores the checksum of
+each extent. Readers ignore unknown fields. A change that older readers must not ignore needs a new
+`FORMAT`. Read next: `reading`.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class Extent(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class PartitionContents(msgspec.Struct, frozen=True):
-    """One partition at the cut. Its first extent may begin before `start_offset`."""
+    """The backed-up part of one partition. Its first extent may begin before `start_offset`."""
 
     topic_id: str
     index: _Count
@@ -112,7 +112,7 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     cluster_id: str
     started_ms: _Count
     cut_ms: _Count
-    """The moment that the backup restores."""
+    """The point in time whose state the backup contains."""
     completed_ms: _Count
     topics: _Count
     partitions: _Count

@@ -1,9 +1,9 @@
 """Keeps a deletion from removing objects that a running backup or restore needs.
 
-Each of the three writes a lease object, and then lists all leases. If it finds a conflicting lease,
-it removes its own and gives up. Stores are strongly consistent, so at least one of two concurrent
-processes sees the other, and no conditional write is needed. Only deletions conflict with backups
-and restores.
+Every backup, restore and deletion writes a lease object, and then lists all leases. If it finds a
+conflicting lease, it removes its own and gives up. Stores are strongly consistent, so at least one
+of two concurrent processes sees the other, and no conditional write is needed. A deletion conflicts
+with backups and restores, which do not conflict with each other.
 
 The lease of a crashed process expires. Its age is measured with the store's own timestamps, so the
 clocks of the processes need not agree. The holder trusts a lease for only half of its lifetime,
@@ -57,7 +57,8 @@ class Lease:
             )
 
     async def renew(self) -> None:
-        """Renew the lease until it is cancelled. An expired lease never becomes valid again."""
+        """Renew the lease until this task is cancelled. An expired lease never becomes valid
+        again."""
         while True:
             await asyncio.sleep(RENEW_S)
             started_s = self._now_s()

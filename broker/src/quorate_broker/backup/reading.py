@@ -77,8 +77,11 @@ async def read_contents(store: ObjectStore, manifest: Manifest) -> Contents:
 
 
 async def fetch_extent(store: ObjectStore, extent: Extent) -> bytes:
-    """Return bytes that the caller must pass to `formats.check_extent`, which is slow enough to
-    need a thread. Raises DamagedObjectError."""
+    """Download an extent without verifying it. Raises DamagedObjectError.
+
+    The caller must verify the bytes with `formats.check_extent`. That check is slow, so it should
+    run in a thread.
+    """
     try:
         return bytes(await store.get_range(extent.key, extent.position, extent.size))
     except ObjectNotFoundError as error:

@@ -55,8 +55,11 @@ class RestoredGroups:
     def batches(
         self, topics: Mapping[uuid.UUID, str], leader_epoch: int, wall_ms: int
     ) -> Iterator[bytearray]:
-        """Yield the new log, from offset 0. The offsets count as committed at `wall_ms`, so that
-        those of an old backup do not expire before their consumers have started."""
+        """Yield the batches of the new log, starting at offset 0.
+
+        All offsets get the commit time `wall_ms`. Otherwise, the offsets in an old backup could
+        expire before their consumers have started.
+        """
         written = [one for one in self._share_groups.values() if one.value is not None]
         for key, value in self._of_topics(topics).items():
             renewed = dataclasses.replace(
@@ -76,7 +79,8 @@ class RestoredGroups:
         for key, value in self.offsets.items():
             name = topics.get(value.topic_id)
             if name is not None and is_of_deleted_topic(key):
-                # The topic was undeleted just before the cut, and the coordinator was behind.
+                # The topic was undeleted just before the backup, and the group coordinator had not
+                # processed that change yet.
                 kept.setdefault(key._replace(topic=name), value)
             elif key.topic == name or (not value.topic_id.int and key.topic in names):
                 kept[key] = value

@@ -1,7 +1,8 @@
 """Derives the metadata of a new cluster from the metadata in a backup.
 
-Every founding broker computes the result on its own, so it must depend only on the backup and the
-genesis. This module performs no I/O. Read next: `restored_groups`.
+Every founding broker computes the result on its own, so the result must depend only on the backup
+and the genesis (the initial state on which the founding brokers have agreed). This module performs
+no I/O. Read next: `restored_groups`.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ from quorate_broker.cluster.genesis import Genesis, RestorePlan
 from quorate_broker.transactions.records import TOPIC as TRANSACTIONS_TOPIC
 
 SKIPPED_PRODUCER_IDS = 1_000_000_000
-"""The old cluster may have assigned more producer ids after the cut, and those producers may still
-be running."""
+"""The number of producer ids that the new cluster skips. The old cluster may have assigned more ids
+after the backup, and those producers may still be running."""
 _MAX_NAMED = 10
 
 
@@ -43,7 +44,7 @@ def read(contents: Contents, topics: Collection[str], known_level: int) -> snaps
 
 
 def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot.State:
-    """Replace the brokers of the old cluster with the founders, and place the replicas on them."""
+    """Replace the old cluster's brokers with the new cluster's, and assign the replicas to them."""
     topics: list[snapshot.StoredTopic] = []
     placed = 0
     for topic in _chosen(old, plan.topics):
@@ -72,7 +73,8 @@ def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot
         next_producer_id=old.next_producer_id + SKIPPED_PRODUCER_IDS,
         settings={0: settings} if has_settings and settings else {},
         settings_version=int(has_settings),
-        # Brokers create the bootstrap users as long as the cluster has no decoy key.
+        # A cluster gets its decoy key with its first user. Clearing the key therefore makes the
+        # brokers create the bootstrap users.
         decoy_key=b"" if plan.has_bootstrap_users else old.decoy_key,
     )
 
@@ -89,7 +91,8 @@ def _chosen(state: snapshot.State, names: Collection[str]) -> list[snapshot.Stor
 
 
 def _fit(settings: dict[str, str], brokers: int) -> dict[str, str]:
-    """Drop the replication factors with which the new cluster could not create a topic."""
+    """Drop the replication factor settings that exceed the number of brokers, because the new
+    cluster could not create topics with them."""
     return {
         name: text
         for name, text in settings.items()

@@ -1,4 +1,6 @@
-"""Derives from the batches of an extent what an object of tiered storage needs besides them.
+"""Finds the leader epochs and the aborted transactions in an extent of a backup.
+
+A restore needs this information to convert the extent into a tiered storage object.
 
 This module performs no I/O. Read next: `tiering.objects`.
 """
@@ -17,7 +19,10 @@ class Marker(NamedTuple):
 
 
 class Survey(NamedTuple):
-    """Describes one extent. A transaction counts as beginning at its first batch in the extent."""
+    """The leader epochs and transactions of one extent.
+
+    A transaction that began in an earlier extent is listed with its first offset in this extent.
+    """
 
     epochs: dict[int, int]
     """The first offset of each leader epoch."""

@@ -92,8 +92,11 @@ def confirm(chosen: Namespace, question: str, preview: Sequence[str] = ()) -> No
 
 @contextlib.contextmanager
 def progress() -> Iterator[Callable[[str], None]]:
-    """Yield a function that reports progress: in place on a terminal, and otherwise as an
-    occasional line. Work that ends quickly prints nothing."""
+    """Yield a function that reports progress.
+
+    On a terminal, the function updates one line. Otherwise, it prints a new line occasionally.
+    Nothing is printed if the work ends quickly.
+    """
     clock, is_terminal = SystemClock(), sys.stderr.isatty()
     began_ms = shown_ms = clock.monotonic_ms()
 

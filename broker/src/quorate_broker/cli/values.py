@@ -14,7 +14,7 @@ _UNIT_MS = {"s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 
 class Position(NamedTuple):
-    """A place in a partition. `number` counts milliseconds for a time or an age."""
+    """A position in a partition. For a time or an age, `number` is in milliseconds."""
 
     kind: Literal["offset", "before_end", "time", "age"]
     number: int

@@ -20,7 +20,8 @@ CREDENTIALS = {
     "gs": {"GOOGLE_SERVICE_ACCOUNT_KEY": "service_account_key"},
     "az": {"AZURE_STORAGE_ACCOUNT_KEY": "account_key", "AZURE_STORAGE_SAS_TOKEN": "sas_key"},
 }
-"""For each kind of store, the names of the files or environment variables, and obstore's names."""
+"""The credentials of each kind of store. The name of a credential's file or environment variable
+maps to the name of the obstore option."""
 _SUFFICIENT = {
     "s3": [["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"]],
     "gs": [["GOOGLE_SERVICE_ACCOUNT_KEY"]],
@@ -37,7 +38,8 @@ def build(location: StoreLocation, credentials: Mapping[str, str]) -> dict[str, 
         "az": {"endpoint": endpoint, "account_name": location.account},
     }[location.scheme]
     if location.scheme == "s3" and not endpoint.startswith("http://"):
-        found["unsigned_payload"] = "true"  # TLS protects the body, for less CPU time than SHA-256
+        # TLS already protects the body, so skipping the SHA-256 hash saves CPU time.
+        found["unsigned_payload"] = "true"
     if location.credentials_source != "workload-identity":
         found |= _keys(location, credentials)
     return {name: value for name, value in found.items() if value}
@@ -52,7 +54,7 @@ def _keys(location: StoreLocation, credentials: Mapping[str, str]) -> dict[str, 
         wanted = " or ".join(map(" and ".join, choices))
         raise StoreError(f"no credentials for {location.url}: provide {wanted} {place}")
     for name, value in values.items():
-        # Google's key is a JSON document. The others become HTTP headers.
+        # Google's key is a JSON document. All other credentials are used in HTTP headers.
         if location.scheme != "gs" and not (value.isascii() and value.isprintable()):
             raise StoreError(f"{name} {place} must be a single line of ASCII characters")
     return {names[name]: value for name, value in values.items()}

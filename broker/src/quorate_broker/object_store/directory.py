@@ -95,7 +95,7 @@ class DirectoryStore:
         with contextlib.suppress(FileNotFoundError):
             path.unlink()
             _sync(path.parent)
-        with contextlib.suppress(OSError):  # at the first folder that is not empty
+        with contextlib.suppress(OSError):  # stops at the first folder that is not empty
             for folder in self._folders_above(path):
                 folder.rmdir()
 

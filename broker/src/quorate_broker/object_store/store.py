@@ -13,7 +13,8 @@ from collections.abc import AsyncIterator
 from typing import Protocol
 
 MAX_OBJECT_BYTES = 256 << 20
-"""An object is written with one request, and may be read into memory as a whole."""
+"""The maximum size of an object. Each object is written with one request, and may be read into
+memory as a whole."""
 MAX_KEY_LENGTH = 512
 PAGE_SIZE = 1000
 
@@ -87,7 +88,7 @@ async def walk(store: ObjectStore, prefix: str) -> AsyncIterator[StoredObject]:
 
 
 def is_key(key: str) -> bool:
-    """Whether `key` names the same object in every store, and cannot leave a directory."""
+    """Whether `key` is valid in every kind of store, and cannot point outside a directory store."""
     return len(key) <= MAX_KEY_LENGTH and all(map(_KEY_PART.fullmatch, key.split("/")))
 
 

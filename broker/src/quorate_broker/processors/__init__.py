@@ -1,4 +1,4 @@
-"""Processors: Python functions from one record to none, one or several records.
+"""Processors: Python functions that turn each input record into any number of output records.
 
 A user's function imports only the three names of this module. The other modules implement the
 command `quorate-broker processor`, which runs as two processes beside each flanking node:

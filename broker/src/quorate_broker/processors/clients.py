@@ -87,7 +87,7 @@ class Clients:
             self._open.remove(producer)
 
     async def ensure_topics(self) -> None:
-        """Create the topics that this processor may create. Raises ProcessorError for the others.
+        """Create missing topics where allowed. Raises ProcessorError if a topic stays missing.
 
         All topics are listed, because a request for specific ones could create them automatically.
         """
@@ -148,7 +148,8 @@ class Clients:
     async def close(self) -> None:
         """Leave the group and close the clients, even if the brokers do not respond.
 
-        aiokafka's `stop` then waits forever, and some of its tasks ignore a first cancellation.
+        Without a response, aiokafka's `stop` waits forever. Some of aiokafka's tasks also ignore
+        their first cancellation.
         """
         closing = [client.stop() for client in self._open]
         closing += [] if self._client is None else [self._client.close()]

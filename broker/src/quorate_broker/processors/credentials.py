@@ -1,4 +1,6 @@
-"""Reads a processor's address and credentials from files, as the Secret of a BrokerUser has them.
+"""Reads the brokers' address and a processor's credentials from files.
+
+The files have the layout of a BrokerUser's Secret.
 
 Read next: `clients`.
 """

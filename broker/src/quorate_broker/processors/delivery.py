@@ -2,8 +2,8 @@
 
 aiokafka does not send the group's generation with transactional offsets (KIP-447), so the group
 cannot fence an instance that has lost a partition. Each input partition therefore has a
-transactional id of its own (KIP-98). Its new owner starts a producer with that id, which fences the
-previous owner and ends that owner's transaction. Read next: `worker`.
+transactional id of its own (KIP-98). The partition's new owner starts a producer with that id,
+which fences the previous owner and ends that owner's transaction. Read next: `worker`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,8 @@ from quorate_broker.processors.results import EncodedOutput, ProcessorError
 from quorate_broker.processors.status import Reason
 
 MAX_TRANSACTIONAL_PARTITIONS = 128
-"""The limit per instance. Each partition has a producer with its own connections."""
+"""The maximum number of input partitions per instance with exactly-once processing. Each partition
+needs a producer with its own connections."""
 PARALLEL_STARTS = 8
 OUTPUT_OVERHEAD_BYTES = 400
 """The approximate memory that an output needs besides its contents."""
@@ -59,7 +60,7 @@ class AtLeastOnce:
     async def deliver(self, batch: Batch) -> None:
         """Write the results, and then commit the offsets, so that a crash loses no record."""
         await write(self._producer, (one for some in batch.outputs.values() for one in some))
-        # If the group has moved on, the partitions' next owners repeat these records.
+        # The commit fails after a rebalance. The new owners then process these records again.
         with contextlib.suppress(errors.CommitFailedError):
             await self._consumer.commit(batch.offsets)
 
@@ -71,8 +72,8 @@ class ExactlyOnce:
         self._starts = asyncio.Semaphore(PARALLEL_STARTS)
 
     async def take_over(self, partitions: Collection[TopicPartition]) -> None:
-        """Fence the previous owners. No producer is kept, because another instance may have owned
-        its partition in the meantime."""
+        """Fence the previous owners of the partitions. All producers are replaced, because another
+        instance may have owned their partitions in the meantime."""
         if len(partitions) > MAX_TRANSACTIONAL_PARTITIONS:
             raise ProcessorError(
                 Reason.KAFKA_FAILED,

@@ -56,7 +56,8 @@ class Reporter:
                 self.log.warning("  %s", line)
 
     async def keep_writing(self) -> None:
-        """Write the status file every second. The node reports an old file as unresponsive."""
+        """Write the status file every second. If the file is outdated, the node reports the
+        processor as unresponsive."""
         while self._directory is not None:
             try:
                 status.write(self._directory, self.status)

@@ -130,8 +130,8 @@ def retry_delay_ms(options: Options, failure: Failure, attempts: int) -> int | N
 def dead_letter(options: Options, record: Record, failure: Failure, attempts: int) -> EncodedOutput:
     """Copy a record for the dead-letter topic, with the error in its headers.
 
-    If the copy is too large to be written, it keeps only the error's headers. These locate the
-    original, and the partition is not blocked.
+    If the copy is too large to be written, only the error headers are kept, so that the record does
+    not block its partition. Those headers identify the original record.
     """
     details = {
         "processor": options.name,

@@ -55,7 +55,8 @@ class Reason(enum.StrEnum):
 
 class ReportedError(msgspec.Struct, frozen=True):
     reason: Name
-    """A `Reason`. The type is open, because a processor may be newer than its node."""
+    """A value of `Reason`. Other names are accepted too, because a processor may run a newer
+    version than its node."""
     message: Annotated[str, msgspec.Meta(max_length=MAX_MESSAGE_CHARACTERS)]
     at_ms: Count
 
@@ -117,8 +118,11 @@ def read(directory: pathlib.Path, now_ms: int) -> ProcessorStatus:
 
 
 def _read_regular_file(path: pathlib.Path) -> tuple[bytes, int]:
-    """Return the contents and the modification time. A link could lead to the node's own files,
-    and a named pipe would block the node."""
+    """Return the contents and the modification time of a regular file.
+
+    Other file types are rejected. A symbolic link could lead to the node's own files, and a named
+    pipe would block the node.
+    """
     with contextlib.ExitStack() as stack:
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
         stack.callback(os.close, descriptor)

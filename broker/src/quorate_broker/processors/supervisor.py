@@ -98,7 +98,8 @@ class _Supervisor:
     async def _wait(
         self, seconds: float = math.inf, is_done: Callable[[], bool] = lambda: False
     ) -> None:
-        """Wait for the time or the condition. A signal or a changed file ends the wait early."""
+        """Wait until the time has passed or the condition is true. A signal or a changed file ends
+        the wait early."""
         deadline = self._now() + seconds
         while not (self._stop.is_set() or is_done()) and self._now() < deadline:
             if self._read_files() != self._files:

@@ -17,7 +17,8 @@ from quorate_broker.processors import credentials
 from quorate_broker.processors.options import Options
 
 MAX_ENTRIES = 2_000
-"""The number of directory entries that are searched for Python files, nearest first."""
+"""The maximum number of directory entries that are searched for Python files. The search begins
+with the top-level entries."""
 
 Fingerprint = dict[str, tuple[int, int, int]]
 

@@ -3,8 +3,9 @@
     poll -> call the function for each record -> write the results and commit -> poll
 
 The two middle stages form a *step*. A rebalance or a shutdown waits for the current step, so that
-it repeats no records. If a call takes too long for that, the call is abandoned: otherwise a record
-that causes an endless loop would move from member to member, and never use up its retries.
+no record is processed twice. If a call of the function takes too long during this wait, the call is
+abandoned. Otherwise, a record that causes an endless loop would move from member to member, and
+never use up its retries.
 
 Any error of the clients ends the worker, and `supervisor` starts a new one from the committed
 offsets. Read next: `delivery`.
@@ -56,9 +57,10 @@ class Worker(ConsumerRebalanceListener):  # type: ignore[misc]
         self._calls: asyncio.Timeout | None = None
         """The deadline of the current step's calls. `interrupt` sets it."""
         self._is_active = False
-        """False from the start of a rebalance or shutdown until partitions are taken over."""
+        """Whether the worker may process records. It is False from the start of a rebalance or
+        shutdown until `_take_over` has applied a new assignment."""
         self._assigned: set[TopicPartition] | None = None
-        """A new assignment that is not taken over yet."""
+        """A new assignment that `_take_over` has not applied yet."""
         self._committed: dict[TopicPartition, int | None] = {}
         """The partitions that this worker owns, with their committed offsets."""
         self._queue: collections.deque[Record] = collections.deque()
@@ -123,7 +125,8 @@ class Worker(ConsumerRebalanceListener):  # type: ignore[misc]
         partitions, consumer = self._assigned, self._consumer
         if partitions is None:
             return
-        # Fence first: until then, a previous owner could still commit a later offset.
+        # Fence the previous owners before reading the committed offsets. Until they are fenced,
+        # they could still commit a later offset.
         await delivery.take_over(partitions)
         committed = await self._clients.committed(partitions)
         starts = dict(committed)
@@ -181,7 +184,8 @@ class Worker(ConsumerRebalanceListener):  # type: ignore[misc]
         self._report(batch)
 
     async def _process(self, batch: Batch) -> None:
-        """Call the function until the batch is due, or until a record has to wait for a retry."""
+        """Call the function until it is time to write the batch, or until a record has to wait for
+        a retry."""
         if self._attempts and (delay_s := self._retry_at - self._now()) > 0:
             await asyncio.sleep(min(delay_s, COMMIT_INTERVAL_S))
             return

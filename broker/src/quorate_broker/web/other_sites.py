@@ -7,9 +7,9 @@ Such a site can send requests to a port in two ways:
 - It points its own DNS name at the port's address (DNS rebinding). `Host` then has that name.
 
 `dashboard.entry` refuses both kinds on a broker's Admin API. All other ports use `RebindingGuard`.
-On those ports, a forged request can change nothing: only the HTTP Proxy and the schema registry
-accept writes, and they refuse other sites unless the request requires a CORS preflight, which they
-never grant.
+On those ports, a forged request can change nothing. Only the HTTP Proxy and the schema registry
+accept writes. They refuse every cross-site write that a browser can send without a CORS preflight,
+and they never approve the preflight of a write.
 """
 
 from __future__ import annotations

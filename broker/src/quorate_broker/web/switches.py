@@ -1,4 +1,4 @@
-"""The settings that open records, or changes, to the clients of an HTTP port.
+"""The settings that allow the clients of an HTTP port to read records or to make changes.
 
 An HTTP port may be reachable where the Kafka listeners are not. These features are therefore off by
 default, and they admit anonymous clients only if a Kafka listener does.

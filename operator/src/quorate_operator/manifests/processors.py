@@ -35,8 +35,9 @@ _MECHANISMS: Final = {"scram": "scram-sha-512", "tls": "tls"}
 def find_listener(spec: BrokerClusterSpec) -> Listener | None:
     """Returns an internal listener that processors can use, or None.
 
-    Without authorization, an open listener is preferred. A user would restrict nothing there, and
-    the operator may lack the permission to write the user's Secret.
+    Without authorization, a listener without authentication is preferred. A `BrokerUser` would not
+    restrict the processor in such a cluster, and the operator may lack the permission to write the
+    user's Secret.
     """
     internal = [one for one in spec.listeners if not listeners.is_external(one)]
     internal.sort(key=lambda one: one.port)

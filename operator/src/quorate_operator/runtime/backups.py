@@ -3,9 +3,10 @@
     list the store -> create the scheduled BrokerBackup -> delete one expired backup
     -> start or poll one backup -> write the statuses
 
-The brokers do all work on the store, so the operator needs no credentials for it. A step waits for
-the store through a broker, which delays the worker; after an error, the next step therefore waits
-for `RETRY_S`. No request is sent for a cluster without a store and without a `BrokerBackup`.
+The brokers do all work on the store, so the operator needs no credentials for it. One run of the
+sequence above is a *step*. A slow store delays the step, and with it the worker. After an error,
+the next step therefore starts only after `RETRY_S`. No request is sent for a cluster without a
+store and without a `BrokerBackup`.
 
 Read next: `plan/backups/requests.py` and `plan/backups/schedule.py`.
 """
@@ -47,7 +48,7 @@ RETRY_S: Final = 20.0
 IDLE_S: Final = 300.0
 """The interval at which the store is listed, to find backups that others have taken or deleted."""
 MAX_WRITES: Final = 50
-"""The number of resources that one step updates or deletes."""
+"""The maximum number of resources that one step updates or deletes."""
 
 
 class BackupAdmin(Protocol):
@@ -111,7 +112,8 @@ class PassesWithBackups:
         )
 
     def _publish(self, key: Key, target: BackupTarget | None) -> None:
-        """Sets the metrics. They keep growing even if no later reconciliation succeeds."""
+        """Sets the metrics for the age of the last backup. They are computed at each scrape, so
+        they keep growing even if no later reconciliation succeeds."""
         if target is None or target.spec.object_store is None:
             BACKUP_AGE.remove(str(key))
             BACKUP_OVERDUE.remove(str(key))
@@ -190,7 +192,7 @@ class _Step:
         return schedule.summarize(target, [*self._requests.values()], listing, problem, self._now)
 
     async def _compare(self, target: BackupTarget, listing: StoreListing) -> None:
-        """Updates the resources to what the store contains."""
+        """Updates the `BrokerBackup` resources to match the backups in the store."""
         for one in schedule.find_obsolete(target, [*self._requests.values()], listing):
             del self._requests[one.name]
             if self._may_write("child"):
@@ -206,7 +208,8 @@ class _Step:
                 await self._report(one, Problem("InvalidSpec", one.invalid))
 
     async def _expire(self, target: BackupTarget, name: str, leader: str) -> str:
-        """Deletes a stored backup. A problem is only returned, so that it stops no new backup."""
+        """Deletes a stored backup. An error is returned instead of raised, so that it does not
+        prevent new backups."""
         try:
             done = await self._admin.delete_backup(leader, name)
         except AdminError as error:

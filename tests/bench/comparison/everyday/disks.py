@@ -1,4 +1,4 @@
-"""The disk of one broker as the benchmark controls it: it counts syncs, and can be made slow.
+"""Counts the disk syncs of one broker, and can slow them down.
 
 `disk.c` does the work inside the broker's process; this module shares a small file with it.
 """
@@ -38,7 +38,7 @@ class Disk:
         return self._words[SYNCS]
 
     def slow_down(self) -> None:
-        """Makes syncs as slow as on the default volume of a cloud."""
+        """Makes syncs as slow as on a cloud provider's default volume type."""
         self._words[INTERVAL_NS] = 1_000_000_000 // CLOUD_SYNCS_PER_S
         self._words[DURATION_NS] = CLOUD_SYNC_NS
 

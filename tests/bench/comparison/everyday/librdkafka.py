@@ -1,4 +1,4 @@
-"""An everyday load from librdkafka. It takes three more orders of `load_librdkafka`:
+"""Generates an everyday load with librdkafka. It adds three commands to `load_librdkafka`:
 
     open settings=FILE topics=A,B partitions=… producers=… members=… group=… record_bytes=…
          has_keys=0|1
@@ -33,7 +33,7 @@ SHORTEST_SLEEP_S = 0.001
 NUMBERS = struct.Struct(">ii")
 """Each value begins with the number of its window and its index in that window."""
 PROBE = 0
-"""The window of the records that show whether a partition is being read."""
+"""The window number of probe records, which show whether a partition is being read."""
 
 
 @dataclasses.dataclass(slots=True)
@@ -87,7 +87,7 @@ class Clients:
         self._has_keys = order["has_keys"] == "1"
         self._padding = os.urandom(int(order["record_bytes"]) - NUMBERS.size)
         settings: dict[str, Any] = {**read_settings(order), "log_level": 0}
-        # These two only spare the program a callback for each record that is delivered.
+        # These two settings only avoid a callback for each delivered record.
         reports = {"delivery.report.only.error": True, "on_delivery": self._failed}
         for _ in range(int(order["producers"])):
             self._producers.append(confluent_kafka.Producer(settings | reports))

@@ -1,4 +1,4 @@
-"""One system under everyday loads: starts it, connects the clients, and reads its costs."""
+"""Starts one system, connects the clients of everyday loads, and measures the resource usage."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class LoadHarness:
         self._shape = (0, 0)
 
     def create_topics(self, load: Load) -> None:
-        """Replaces the topics of the previous load, unless this load needs the same."""
+        """Replaces the topics of the previous load, unless this load needs the same topics."""
         if self._shape == (load.topics, load.partitions):
             return
         for name in self._names:
@@ -57,9 +57,10 @@ class LoadHarness:
 
     @contextlib.contextmanager
     def connected(self, load: Load, client: str, program: LoadProgram) -> Iterator[Session]:
-        """Opens the clients of a load, and gives the brokers its disks and its fault."""
+        """Opens the clients of a load, and applies the load's disk speed and fault to brokers."""
         self.create_topics(load)
-        os.sync()  # what another system has left in the page cache is not written during this load
+        # Flush the page cache, so that another system's data is not written during this load.
+        os.sync()
         try:
             program.run(
                 "open",
@@ -166,7 +167,8 @@ class Session:
         return values
 
     def _read_counters(self) -> collections.Counter[str]:
-        """CPU seconds are named after the values that they become."""
+        """Reads the counters. The `cores` entries hold CPU seconds, which the caller divides by the
+        elapsed time."""
         system = self._harness.system
         counters = {
             "seconds": time.perf_counter(),

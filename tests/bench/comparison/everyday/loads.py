@@ -9,7 +9,8 @@ DEAD_BROKER, HUNG_DISK = "dead-broker", "hung-disk"
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Load:
-    """Every producer writes to every topic. Each topic has one consumer group, which commits."""
+    """The definition of a load. Every producer writes to every topic. Each topic has one consumer
+    group, which commits its offsets."""
 
     topics: int
     partitions: int
@@ -63,13 +64,13 @@ DEFAULT = ("services", "services-cloud-disk", "services-tls", "wide", "openmessa
 
 
 def tiny(load: Load) -> Load:
-    """The same kind of load, in a size that only shows that it runs."""
+    """Returns a minimal version of the load, which only verifies that the load runs."""
     topics = min(load.topics, 2)
     return dataclasses.replace(load, topics=topics, partitions=4, producers=2, records_per_s=100)
 
 
 def describe(load: Load) -> str:
-    """One sentence for the report."""
+    """Describes the load in one sentence for the report."""
     topics = "1 topic" if load.topics == 1 else f"{load.topics} topics"
     groups = "1 group" if load.topics == 1 else f"{load.topics} groups"
     consumers = "1 consumer" if load.members == 1 else f"{load.members} consumers"

@@ -6,16 +6,20 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 
 LIMIT_MS = 250
-"""A rate is held if the 99th percentile of the end-to-end latency stays below this."""
+"""A system sustains a rate if the p99 of the end-to-end latency stays below this limit."""
 LOWEST_RATE = 50
 BISECTIONS = 2
-"""They leave less than a fifth between the rate that was held and one that was not."""
+"""The number of bisection steps. After them, the highest sustained rate and the lowest failed rate
+differ by less than 20%."""
 FLAT = 0.1
 COMPILING = 0.05
 
 
 def highest_rate(is_held: Callable[[int], bool], first: int, limit: int) -> int:
-    """Steps by a factor of two until the result changes, then bisects. 0 if no rate is held."""
+    """Returns the highest rate that the system sustains, or 0 if it sustains none.
+
+    The search changes the rate by a factor of two until the result changes, and then bisects.
+    """
     held, missed, rate = 0, 0, min(first, limit)
     while not (held and missed):
         if not LOWEST_RATE <= rate <= limit:

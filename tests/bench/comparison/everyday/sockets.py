@@ -1,4 +1,4 @@
-"""The load of thousands of producers, each a plain socket. It takes the orders of `librdkafka`.
+"""Simulates thousands of producers with plain sockets. The commands are those of `librdkafka`.
 
 Real clients would need threads for each connection, and more CPU than the broker. Each request is a
 Produce with one record and acks=all. Latency ends at the acknowledgement, since nothing is read.
@@ -26,7 +26,7 @@ CONNECTING = 50
 
 
 def request(topic: str, partition: int, record_bytes: int) -> bytes:
-    """A whole frame."""
+    """Builds a Produce request, including its length prefix."""
     fields = bytes(3) + _sized(os.urandom(8)) + _sized(os.urandom(record_bytes)) + bytes(1)
     now_ms = int(time.time() * 1e3)
     checked = struct.pack(">hiqqqhii", 0, 0, now_ms, now_ms, -1, -1, -1, 1) + _sized(fields)
@@ -47,7 +47,7 @@ def _sized(data: bytes) -> bytes:
 
 
 def error_code(response: bytes) -> int:
-    """The error code of the only partition in a whole frame."""
+    """Returns the error code of the only partition in a response with its length prefix."""
     name_bytes = int.from_bytes(response[12:14])
     return int.from_bytes(response[22 + name_bytes : 24 + name_bytes], signed=True)
 
@@ -75,7 +75,7 @@ class Connection:
 
 
 class Clients:
-    """The connections take turns, and so do the partitions."""
+    """The simulated producers. Connections and partitions are both used round-robin."""
 
     def __init__(self) -> None:
         self._connections: dict[int, Connection] = {}

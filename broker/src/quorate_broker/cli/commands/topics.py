@@ -155,7 +155,9 @@ def delete(session: Session, chosen: Namespace) -> None:
     output.confirm(
         chosen, f"Delete topic {name} with {counted(len(kafka.topic(name)), 'partition')}?"
     )
-    gone = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION  # the response to an earlier attempt was lost
+    # This error counts as success, because an earlier attempt whose response was lost may have
+    # deleted the topic.
+    gone = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     kafka.call(
         f"delete topic {name!r}",
         delete_topics.DeleteTopicsRequest(topic_names=[name], timeout_ms=BROKER_TIMEOUT_MS),

@@ -206,7 +206,8 @@ class Kafka:
 
         try:
             if self.target.forward:
-                # Start kubectl first, because its start may exceed the connection timeout.
+                # Start kubectl before connecting, because kubectl may take longer to start than the
+                # connection timeout allows.
                 self.target.forward(address)
             self.runner.run(exchange())
         except KafkaError as error:

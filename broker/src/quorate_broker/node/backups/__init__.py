@@ -2,7 +2,7 @@
 
 A broker imports these modules only when it needs them (`loader`). The broker that gets the request
 for a backup runs `service`, `run` and `attempt`. The leaders of the partitions run `participant`
-and `uploader`. The founders of a new cluster run `restore` and `log_builder`.
+and `uploader`. The founders (the initial brokers of a new cluster) run `restore` and `log_builder`.
 """
 
 METHOD = "backup"

@@ -1,7 +1,10 @@
-"""One attempt of a backup: takes a cut, and has the leaders upload the records up to it.
+"""Runs one attempt of a backup.
 
-Any failure voids the attempt. Nothing is repaired, because the next attempt reuses the extents
-that were already uploaded. Read next: `backup.cut`, then `participant`.
+An attempt first takes a cut, which is a consistent set of end offsets for all partitions. The
+partition leaders then upload the records up to those offsets.
+
+Any failure ends the whole attempt. Starting again is cheap, because the next attempt reuses the
+extents that were already uploaded. Read next: `backup.cut`, then `participant`.
 """
 
 from __future__ import annotations
@@ -63,7 +66,7 @@ class Attempt:
         self._marks: dict[PartitionId, Mark] = {}
 
     async def run(self) -> Taken:
-        """Take the cut and upload its records. Raises BackupError if the attempt is void."""
+        """Take the cut and upload its records. Raises BackupError if the attempt fails."""
         self._find_leaders()
         try:
             for step in cut.STEPS:
@@ -146,8 +149,11 @@ class Attempt:
     async def _find_reusable(self, node_id: int, mark: Mark) -> list[Extent]:
         """Return the stored extents that still match the log of the leader.
 
-        Two logs with the same batch also have the same earlier batches, unless compaction has
-        rewritten them. Old extents could then bring back a key whose tombstone is gone."""
+        Comparing the last batch is usually enough, because two logs with the same batch also have
+        the same earlier batches. Compaction rewrites earlier batches, so all extents of a compacted
+        partition are compared. An outdated extent could otherwise bring back a deleted key whose
+        tombstone has been removed.
+        """
         found = extents.candidates(self._uploads.extents.get(mark.partition, ()), mark)
         for at, extent in enumerate(found if mark.is_compacted else found[-1:]):
             request = messages.Compare(self._id, mark.partition, extent, mark.is_compacted)
@@ -156,7 +162,7 @@ class Attempt:
         return found
 
     async def _upload(self, node_id: int, marks: list[Mark]) -> None:
-        """Request objects until all records are stored. If a partition is unreadable, the other
+        """Request uploads until all records are stored. If a partition is unreadable, the other
         partitions are still uploaded, so that the next attempt has little to do."""
         uploads = self._uploads
         unreadable: dict[PartitionId, str] = {}
@@ -177,7 +183,7 @@ class Attempt:
 
 
 async def _all(calls: Iterable[Awaitable[T]]) -> None:
-    """Run the calls concurrently to their ends, and then raise the first error."""
+    """Run the calls concurrently, wait for all of them, and then raise the first error."""
     for result in await asyncio.gather(*calls, return_exceptions=True):
         if isinstance(result, BaseException):
             raise result

@@ -47,8 +47,11 @@ class LogBuilder:
         self._remote = UNUSED
 
     def begin(self, start_offset: int, end_offset: int, remote: RemoteLog = UNUSED) -> int:
-        """Return the first offset that is still needed. The batches of an interrupted restore are
-        kept, unless that restore may have begun to `finish`. `remote` has the earlier records."""
+        """Return the first offset that must still be restored.
+
+        The batches from an interrupted restore are kept, unless that restore may already have
+        called `finish`. `remote` describes the earlier records, which are in tiered storage.
+        """
         self._start_offset, self._remote = start_offset, remote
         log = self._log
         if log.corrupt is None and log.last_index < 0:
@@ -73,7 +76,7 @@ class LogBuilder:
         self._write()
 
     def put_snapshot(self, content: bytes, term: int) -> None:
-        """Store a state machine's snapshot, which stands for the offsets before the log start."""
+        """Store a state machine's snapshot, which replaces the records before the log start."""
         self._log.put_state(self._start_offset - 1, hosted.pack_state(self._start_offset, content))
         self._skip_to(self._start_offset, term)
 

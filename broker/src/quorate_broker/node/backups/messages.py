@@ -1,6 +1,6 @@
-"""The requests that the broker which takes a backup sends to other brokers. Read next: `attempt`.
+"""The requests that a broker sends to other brokers during a backup. Read next: `attempt`.
 
-`attempt` is the random id of one attempt to take the cut and upload it.
+The field `attempt` holds the random id of the backup attempt that a request belongs to.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ class RunStep(msgspec.Struct, frozen=True, tag="step"):
 
 
 class Compare(msgspec.Struct, frozen=True, tag="compare"):
-    """Check whether the log has the last batch of an extent or, with `is_whole`, all its bytes."""
+    """Check whether the log contains the last batch of an extent. With `is_whole`, all bytes of the
+    extent are compared."""
 
     attempt: str
     partition: PartitionId
@@ -34,7 +35,10 @@ class Compare(msgspec.Struct, frozen=True, tag="compare"):
 
 
 class Upload(msgspec.Struct, frozen=True, tag="upload"):
-    """Fill one object from these offset ranges, in order. All other partitions are finished."""
+    """Fill one object from these offset ranges, in order.
+
+    Partitions that are not listed need no more uploads, so their retention and compaction resume.
+    """
 
     attempt: str
     key: str

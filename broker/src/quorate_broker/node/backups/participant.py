@@ -1,7 +1,7 @@
-"""A broker's part in a backup: the steps of the cut and the uploads, for the partitions it leads.
+"""Runs the steps of `backup.cut` and the uploads for the partitions that this broker leads.
 
-All state is in memory and belongs to one attempt. A restart, a newer attempt or a timeout drops
-the state. Further requests of the attempt then fail, which voids it. Read next: `uploader`.
+All state is in memory and belongs to one attempt. A restart, a newer attempt or a timeout drops the
+state. Further requests of the attempt then fail, and so does the attempt. Read next: `uploader`.
 """
 
 from __future__ import annotations
@@ -71,7 +71,8 @@ class Participant:
                 reply = Reply(matches=matches)
             case messages.Upload():
                 reply = await self._upload(request)
-        self._check_attempt(request.attempt)  # the result is valid only if the pins have lasted
+        # The result is valid only if retention and compaction were suspended the whole time.
+        self._check_attempt(request.attempt)
         return reply
 
     def finish(self) -> None:
@@ -105,7 +106,8 @@ class Participant:
         pins = {one: self._pins[one] for one in partitions}
         match action:
             case Action.PIN:
-                await _confirm_leadership(pins)  # also wakes idle Raft groups before the hold
+                # This call also wakes idle Raft groups before the HOLD step delays commits.
+                await _confirm_leadership(pins)
             case Action.HOLD:
                 self._transactions.hold = CommitHold()
             case Action.DRAIN:
@@ -135,7 +137,7 @@ class Participant:
         await _confirm_leadership(pins)  # a new coordinator would not have held back commits
 
     def _release_hold(self) -> bool:
-        """Let commits continue, and return whether the hold was still intact."""
+        """Let transactions commit again. Return whether commits were blocked the whole time."""
         hold, self._transactions.hold = self._transactions.hold, None
         if hold is None or not hold.is_intact:
             return False
@@ -182,8 +184,9 @@ async def _mark(pins: dict[PartitionId, _Pin]) -> tuple[Mark, ...]:
 def _visible_end(pin: _Pin) -> int:
     """The offset after the last record that any consumer can have read.
 
-    A report of the native extension would not be enough. It omits the committed records that the
-    leader has not synced yet, although followers may already serve them.
+    The partition is first recalled from the native extension, because the offset that the extension
+    reports may be too low. That offset omits the committed records that the leader has not synced
+    yet, although followers may already serve them.
     """
     pin.source.partition.recall_loan()
     return pin.source.partition.state.high_watermark

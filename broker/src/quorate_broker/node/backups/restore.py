@@ -1,11 +1,12 @@
-"""Restores a backup on one founder of a new cluster, before the broker opens any replica.
+"""Restores a backup on a founder (an initial broker of a new cluster), before it opens replicas.
 
     preparing -> downloading -> waiting (for the other founders) -> completed
 
-The first seed chooses the backup, and the genesis fixes that choice for all founders. Each founder
-then builds its own replicas. A replica is complete once its term is in the vote journal, so a
-restart continues with the others. The metadata log is written last. Until then there is no
-cluster, so no client can see a partial restore.
+The first seed broker chooses the backup. The choice is stored in the genesis, which is the initial
+state that all founders share. Each founder then builds its own replicas. A replica is complete once
+its term is in the vote journal, so a restarted broker continues with the remaining replicas. The
+metadata log is written last. Until then there is no cluster, so no client can see a partial
+restore.
 
 Every failure is reported and retried, because an administrator may repair the store or the disk.
 Read next: `log_builder`.
@@ -80,7 +81,8 @@ class _Replica(NamedTuple):
 
     @property
     def term(self) -> int:
-        """A term above any that the old cluster's clients may have seen after the cut."""
+        """A Raft term above all leader epochs that the old cluster's clients may have seen, even
+        after the backup."""
         return self.contents.leader_epoch + TERMS_PER_RECOVERY
 
     @property
@@ -158,7 +160,7 @@ class Restorer:
     # -- choosing the backup
 
     async def add_plan(self, genesis: Genesis) -> Genesis | None:
-        """Add the plan to a new genesis. Returns None, after a pause, if that is not possible."""
+        """Add the restore plan to a new genesis. If that fails, wait briefly and return None."""
         try:
             plan = await self._plan(genesis.voters)
         except (BackupError, StoreError) as error:

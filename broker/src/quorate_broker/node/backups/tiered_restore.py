@@ -3,7 +3,7 @@
 Each extent of the backup becomes one data object of the new cluster. Names and contents depend only
 on the backup, so it is harmless if two brokers write the same object. The first replica does the
 work, and saves its progress in the store. The other replicas wait, and take over if the progress
-stops. The running cluster later deletes the progress, like any object that no log refers to.
+stops. The running cluster later deletes the progress object, like any object that no log refers to.
 
 Read next: `backup.restored_objects`.
 """
@@ -27,12 +27,16 @@ from quorate_broker.tiering.objects import Aborted
 
 POLL_S = 1.0
 TAKE_OVER_S = 60.0
-"""The second replica takes over after this time without progress, and the third after twice it."""
+"""The time without progress after which the second replica takes over. The third replica waits
+twice as long."""
 _CHECKSUM_BYTES = 32
 
 
 class Ports(NamedTuple):
-    """`fetch` returns a verified extent, and `report` receives the end of the restored offsets."""
+    """The I/O operations that the restore uses.
+
+    `fetch` returns a verified extent. `report` receives the offset after the last restored record.
+    """
 
     store: ObjectStore
     disks: Disks
@@ -98,7 +102,7 @@ class TieredRestore:
         return remote.extended(span, survey.epochs.items())
 
     async def _find_late_aborts(self, number: int, survey: Survey) -> list[Aborted]:
-        """Find out how the transactions end that are still open at the end of an extent."""
+        """Return the transactions that are open at the end of an extent and are aborted later."""
         extents, end_offset = self._contents.extents, self._contents.local_start_offset
         waiting = {producer: at for producer, at in survey.unfinished.items() if at < end_offset}
         aborted = []
@@ -127,5 +131,6 @@ class TieredRestore:
 
 
 def _name(base_offset: int, height: int, kind: str) -> str:
-    """Return a name as in `tiering.keys`, with the height instead of the random part."""
+    """Return an object name in the format of `tiering.keys`. The object's height in the tree
+    replaces the random part, so that all brokers choose the same name."""
     return f"{base_offset:020d}-{height:016x}.{kind}"

@@ -1,4 +1,4 @@
-"""Lets a backup copy the records of a tiered partition, wherever they are.
+"""Lets a backup copy the records of a tiered partition, from disk or from the object store.
 
 A backup never refers to the objects of tiered storage, so retention may delete them at any time.
 Read next: `uploader`.
@@ -29,7 +29,9 @@ class TieredSource(Source):
             try:
                 return await super().read(offset, end_offset, max_bytes)
             except BackupError:
-                if not is_remote(self.partition.state, offset):  # else local retention was faster
+                # Local retention may have deleted the segment during the read. In that case, the
+                # records are read from the object store.
+                if not is_remote(self.partition.state, offset):
                     raise
         try:
             return await self._read_remote(offset, end_offset, max_bytes)

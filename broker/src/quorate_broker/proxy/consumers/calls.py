@@ -49,7 +49,8 @@ class Reply(msgspec.Struct, frozen=True):
     media_type: str = CONTROL
     retry_after_s: int = 0
     receipt: int = 0
-    """If this is set, the instance moves past the records only when `CONFIRM` presents it."""
+    """The id of a poll, or 0. The instance advances its positions past the returned records only
+    when it receives a `CONFIRM` call with this id."""
 
     @classmethod
     def of(cls, content: object) -> Reply:

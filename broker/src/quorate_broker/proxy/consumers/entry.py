@@ -59,7 +59,8 @@ class Loader:
     def add_to(self, proxy: Starlette) -> None:
         for operation, (method, path) in _ROUTES.items():
             route = Route(path, functools.partial(self._handle, operation))
-            route.methods = {method}  # HEAD would skip the records that it does not deliver
+            # HEAD is not allowed, because it would consume records without delivering them.
+            route.methods = {method}
             proxy.router.routes.append(route)
 
     async def close(self) -> None:

@@ -24,7 +24,7 @@ MAX_SEARCHES = 16
 MEMBERS_MAX_AGE_MS = 10_000
 FIND_S = 8.0
 WORK_S = 30.0
-"""The time for an operation, which includes retries, in addition to the timeout of a poll."""
+"""The time limit of an operation, including its retries. A poll's own timeout is added to it."""
 ABSENT = Reply(calls.NO_INSTANCE)
 
 
@@ -78,7 +78,10 @@ class Forwarder:
         return reply
 
     async def find(self, key: Key, scope: Scope) -> int | None:
-        """Return the other node that has the instance. Raises Unreachable if that is uncertain."""
+        """Return the other node that has the instance.
+
+        Raises Unreachable if the instance may be on a node that does not respond.
+        """
         call, failure = Call(calls.FIND, key.group, key.name), None
 
         async def ask(node_id: int) -> tuple[int, Reply | Unreachable]:

@@ -1,4 +1,4 @@
-"""Forwards calls to the HTTP Proxy of another node, where one of the two is a flanking node.
+"""Forwards calls over HTTP, which is used if the sender or the receiver is a flanking node.
 
 Brokers do not trust flanking nodes, so the receiver authenticates the client's own Authorization
 header, and the sender presents no certificate. A request that came over HTTPS is forwarded only
@@ -26,7 +26,8 @@ from quorate_broker.tcp.reloading import CHECK_INTERVAL_S, FileReloader
 
 _ADDRESS = re.compile(r"([\w.-]+|\[[0-9a-fA-F:.]+\]):[0-9]{1,5}", re.ASCII)
 _NOT_FOR_THIS_USER = (401, 403, 404)
-"""The node does not admit the user, or is too old for consumers, so it has no such instance."""
+"""The statuses of a node that rejects the user, or whose version does not support consumers. Such a
+node cannot have the user's instance."""
 
 
 class HttpLink:

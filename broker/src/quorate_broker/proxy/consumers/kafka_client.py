@@ -1,7 +1,8 @@
 """Lets aiokafka send its requests through a user's `Gateway`, instead of its own connections.
 
-A broker has no credential with which aiokafka could sign in as a user who has a certificate. On a
-flanking node, the instances of a user share their connections. Read next: `kafka_consumer`.
+aiokafka cannot authenticate for a user who presented a client certificate, because the broker does
+not have the user's key. On a flanking node, the gateway also lets all instances of a user share
+their connections. Read next: `kafka_consumer`.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ class GatewayClient(AIOKafkaClient):  # type: ignore[misc]
         self.missing: set[str] = set()
         """The topics that the last metadata lacked."""
         self.failure: Exception | None = None
-        """Why the last request failed, if it did. aiokafka retries without reporting that."""
+        """The error of the last request, or None. aiokafka retries without reporting errors."""
 
     async def bootstrap(self) -> None:
         """Start the task that refreshes the metadata. `KafkaConsumer.leave` ends that task."""
@@ -88,7 +89,7 @@ class GatewayClient(AIOKafkaClient):  # type: ignore[misc]
 
 
 async def _check_committed_topics(gateway: Gateway, response: Any) -> None:
-    """Raise NotFound for a topic that was just deleted, whose commit aiokafka would repeat."""
+    """Raise NotFound if a topic was just deleted. aiokafka would keep retrying the commit."""
     for topic in response.topics:
         if any(one.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for one in topic.partitions):
             gateway.expire_metadata()

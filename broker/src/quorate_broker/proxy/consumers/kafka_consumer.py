@@ -1,7 +1,8 @@
-"""The aiokafka consumer of an instance, which has its membership, positions and commits.
+"""The aiokafka consumer that manages an instance's group membership, positions and commits.
 
-The consumer's partitions stay paused, and `reading.fetching` fetches the records at its positions.
-Otherwise, aiokafka would keep a batch of each partition in memory, whatever its fetch size is.
+The consumer's partitions stay paused, and `reading.fetching` fetches the records at the consumer's
+positions. Otherwise, aiokafka would keep a batch of each partition in memory, whatever its fetch
+size is.
 
 This module and `kafka_client` use private parts of aiokafka, so its minor version is pinned.
 """
@@ -33,7 +34,7 @@ LEAVE_VERSION = 2
 LEAVE_S = 10.0
 CANCEL_S = 0.05
 
-if not logging.getLogger("aiokafka").level:  # it logs each retry of each client as an error
+if not logging.getLogger("aiokafka").level:  # aiokafka logs each retry of each client as an error
     logging.getLogger("aiokafka").setLevel(logging.CRITICAL)
 
 
@@ -70,7 +71,8 @@ class KafkaConsumer(AIOKafkaConsumer):  # type: ignore[misc]
             auto_offset_reset=options.reset,
             enable_auto_commit=False,  # its timer would commit records that are being processed
             isolation_level="read_committed" if options.read_committed else "read_uncommitted",
-            # aiokafka joins once for each assignor, which would start further rebalances.
+            # Offer only one assignor. aiokafka joins the group once for each assignor, which would
+            # start further rebalances.
             partition_assignment_strategy=(RangePartitionAssignor,),
             session_timeout_ms=SESSION_TIMEOUT_MS,
             heartbeat_interval_ms=HEARTBEAT_INTERVAL_MS,
@@ -116,7 +118,7 @@ class KafkaConsumer(AIOKafkaConsumer):  # type: ignore[misc]
         await self._client.force_metadata_update()
 
     async def raise_errors(self) -> None:
-        """Raise what has failed in the background. This method never waits."""
+        """Raise the error of a failed background task, if any. This method never waits."""
         try:
             self._coordinator.check_errors()
             if self._fetcher.error_future.done():
@@ -153,7 +155,10 @@ class KafkaConsumer(AIOKafkaConsumer):  # type: ignore[misc]
         return {Partition(*one): (at.offset, at.metadata or "") for one, at in found.items()}
 
     async def leave(self) -> None:
-        """End the consumer. `stop` would wait for a rebalance, and would try only once to leave."""
+        """Leave the group and close the consumer.
+
+        aiokafka's `stop` would wait for a running rebalance, and would try only once to leave.
+        """
         self._closed = True
         with contextlib.suppress(TimeoutError):  # a member needs its id to leave
             await asyncio.wait_for(self._client.getting_member_id.acquire(), REQUEST_MS / 1000)

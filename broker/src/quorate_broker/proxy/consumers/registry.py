@@ -27,7 +27,8 @@ log = logging.getLogger(__name__)
 MAX_INSTANCES = 200
 MAX_INSTANCES_PER_USER = 100
 MAX_PARTITIONS = 20_000
-"""The limit for all instances of a node. Each one has the metadata of its topics' partitions."""
+"""The maximum number of partitions across all instances of a node. Each instance keeps the metadata
+of its topics' partitions in memory."""
 TICK_S = 1.0
 STOP_S = 3.0
 

@@ -1,6 +1,7 @@
 """Finds the topics of a subscription.
 
-aiokafka would match a pattern with `re`, with which a client could block the node for any time.
+Patterns are not passed to aiokafka, because it matches them with Python's `re`. A client could then
+block the node indefinitely with a slow pattern.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from quorate_broker.proxy.reading.gateway import Gateway, check
 
 
 async def resolve(gateway: Gateway, subscription: Subscription) -> dict[str, int]:
-    """Return the number of partitions of each topic, which is 0 until a named topic is created."""
+    """Return the partition count of each topic. A topic that does not exist yet has the count 0."""
     pattern = subscription.topic_pattern or ""
     try:
         matches = compile_regex(pattern)

@@ -34,7 +34,7 @@ class MemoryBudget:
                 held_bytes += size
             elif self._is_overdrawn:
                 raise Refusal(503, "too many concurrent requests; try again", retry_after_s=1)
-            else:  # the budget is for the other requests from now on
+            else:  # this request may exceed the budget, and no longer counts against it
                 self._is_overdrawn = is_exempt = True
                 self._used_bytes -= held_bytes
                 held_bytes = 0

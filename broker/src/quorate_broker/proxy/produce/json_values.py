@@ -117,7 +117,8 @@ def find_field(value: bytes, path: str) -> bytes:
 
 @functools.lru_cache(maxsize=256)
 def _path_decoder(path: str) -> tuple[msgspec.json.Decoder[Any], list[str]]:
-    """Return a decoder for the names with which the path can begin, and the path after each."""
+    """Return a decoder that treats each prefix of the path as a field name, and the rest of the
+    path after each prefix. For `a.b`, the field names are `a.b` and `a`."""
     parts = path.split(".")
     cuts = range(len(parts), 0, -1)
     names = {f"field{cut}": ".".join(parts[:cut]) for cut in cuts}

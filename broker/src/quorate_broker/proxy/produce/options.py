@@ -1,6 +1,6 @@
 """The query parameters of POST /topics/NAME/records.
 
-The options are in the URL, because the URL is all that many senders of webhooks let users choose.
+The options are in the URL, because many webhook senders let users configure only the URL.
 """
 
 from __future__ import annotations

@@ -38,7 +38,10 @@ _scope_decoder = msgspec.json.Decoder(_Scope)
 
 
 def log_records(body: bytes) -> Iterator[ProxyRecord | None]:
-    """Yield the records, and None for each resource and scope. Raises ValueError."""
+    """Yield one Kafka record for each log record. Raises ValueError.
+
+    None is yielded for each resource and scope, so that the caller can let other tasks run.
+    """
     text = json_text.to_utf8(body)
     if text.strip() == b"{}":  # the JSON encoding omits empty lists
         return

@@ -10,11 +10,11 @@ from quorate_broker.proxy.port import ProxyRecord
 
 STEP_BYTES = 128 * 1024
 ITEM_BYTES = 256
-"""The fixed work for a record or a header, as a number of bytes."""
+"""The fixed cost of processing a record or a header, as the equivalent number of bytes."""
 
 
 class Pacer:
-    """Tells a loop over records when to let other tasks run, which is every few milliseconds."""
+    """Decides when a loop over records lets other tasks run, which is every few milliseconds."""
 
     def __init__(self) -> None:
         self._bytes = 0

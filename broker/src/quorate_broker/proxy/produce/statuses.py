@@ -34,7 +34,7 @@ def unless_all_stored(placed: Sequence[RecordResult]) -> Refusal | None:
 
 
 def for_senders(refusal: Refusal) -> Refusal:
-    """Convert a failure on the server's side, or a timeout, to 503 with a time to wait."""
+    """Convert a server-side failure or a timeout to the status 503 with a Retry-After header."""
     if refusal.status < 500 and refusal.status != 408:
         return refusal
     code = refusal.code if refusal.status == 503 else 503

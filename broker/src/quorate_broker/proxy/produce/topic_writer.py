@@ -129,8 +129,9 @@ class TopicWriter:
             try:
                 return await self._write_as(producer, partition, built, deadline)
             except KafkaError as error:
-                # After this error, the log lacks the batch and earlier ones, for example because
-                # the topic was restored. Only a new producer can continue.
+                # OUT_OF_ORDER_SEQUENCE_NUMBER means that the log lacks this batch and earlier
+                # batches, for example because the topic was restored. Only a new producer id can
+                # continue.
                 if error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
                     raise
         producer = Producer(await self._retry(self.new_producer_id, deadline))
@@ -167,8 +168,8 @@ class TopicWriter:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, message) from None
 
     def _unknown_to_leader(self) -> KafkaError:
-        """Return a retriable error for a topic that the leader does not know. Its metadata may lag,
-        and a 404 would make a sender drop its records."""
+        """Return a retriable error for a topic that the leader does not know. The leader's metadata
+        may lag, and a 404 would make a sender drop its records."""
         message = f"the topic {self.topic} is being created or deleted: try again"
         return KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, message)
 

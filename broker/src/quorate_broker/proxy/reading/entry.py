@@ -52,7 +52,8 @@ class Loader:
     def add_to(self, proxy: Starlette, settings: Callable[[], config.Settings]) -> None:
         for path in ("/topics/{topic}/records", "/topics/{topic}/partitions/{partition}/records"):
             route = Route(path, self._read)
-            route.methods = {"GET"}  # HEAD would commit records that it does not deliver
+            # HEAD is not allowed, because it would commit offsets without delivering the records.
+            route.methods = {"GET"}
             proxy.router.routes.append(route)
         proxy.add_middleware(_AllowOrigins, settings)
 
@@ -76,8 +77,11 @@ class Loader:
 
 
 class _AllowOrigins:
-    """Lets the sites in `proxy.allowed.origins` read (CORS). A preflight has no credentials, so
-    this middleware runs before authentication. It never allows Content-Type, which writes need."""
+    """Lets the web sites in `proxy.allowed.origins` read records (CORS).
+
+    A preflight request has no credentials, so this middleware runs before authentication. The
+    middleware never allows the Content-Type header, so these sites cannot write records.
+    """
 
     def __init__(self, app: ASGIApp, settings: Callable[[], config.Settings]) -> None:
         self._app = app

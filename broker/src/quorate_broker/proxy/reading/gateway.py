@@ -1,8 +1,8 @@
 """Sends the Kafka requests of one user of the HTTP Proxy to the right brokers.
 
-A broker cannot use a Kafka client library for this, because it has no credential with which it
-could sign in as a user who has presented a certificate. The `Transport` hides this difference
-between brokers and flanking nodes. Read next: `pages`, `offsets`.
+A broker cannot use a Kafka client library for these requests, because it cannot authenticate as a
+user who presented a client certificate. Brokers and flanking nodes therefore run the requests
+differently, and `Transport` hides the difference. Read next: `pages`, `offsets`.
 """
 
 from __future__ import annotations

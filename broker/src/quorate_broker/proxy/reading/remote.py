@@ -18,7 +18,7 @@ from quorate_broker.proxy.sign_in import Credential
 from quorate_broker.wire.messages import fetch, find_coordinator, metadata
 
 MAX_SPARE = 4
-"""The number of idle connections for waiting requests that a user keeps to each broker."""
+"""The maximum number of idle connections that are kept for long polls, per user and broker."""
 
 
 class RemoteBackend:
@@ -50,7 +50,7 @@ class RemoteTransport:
     """Implements `gateway.Transport`.
 
     A broker answers the requests of a connection in order, and pauses a connection that exceeds a
-    quota. Fetches therefore have separate connections, and so has each request that waits.
+    quota. Fetches therefore have separate connections, and each long poll gets its own connection.
     """
 
     def __init__(self, make: Callable[[], Connections]) -> None:

@@ -1,1 +1,1 @@
-"""Decides about backups and restores: `requests`, `schedule` and `recovery`."""
+"""Plans backups and reports restores. Read next: `requests`, `schedule` and `recovery`."""

@@ -4,7 +4,7 @@
                        -> Failed
 
 The backups of a cluster run one at a time, oldest first. A backup that has completed or failed is
-never taken again, because it would then hold another moment.
+never taken again, because the same name would then refer to a different point in time.
 
 This module does no I/O. Read next: `schedule.py`.
 """

@@ -1,8 +1,8 @@
 """Decides when the schedule creates a `BrokerBackup`, and which backups the retention deletes.
 
-The retention looks only at the complete backups in the store. Failed backups therefore never push
-out good ones, and it does not matter whether a `BrokerBackup` still exists. Scheduled backups are
-recognized by their names.
+The retention looks only at the complete backups in the store. Failed backups therefore never cause
+the deletion of complete backups, and it does not matter whether a `BrokerBackup` still exists.
+Scheduled backups are recognized by their names.
 
 This module does no I/O. Read next: `runtime/backups.py`.
 """
@@ -32,10 +32,11 @@ from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.declared.owners import Problem
 
 RETRY_AFTER: Final = datetime.timedelta(minutes=15)
-"""The shortest time between a scheduled backup that fails and its repetition."""
+"""The minimum delay before a failed scheduled backup is retried."""
 KEPT_FAILURES: Final = 3
 MAX_CLOCK_SKEW: Final = datetime.timedelta(minutes=1)
-"""A backup that is this much older than a scheduled time counts for it, since clocks differ."""
+"""The tolerance for clock differences. A backup that was taken up to this long before a scheduled
+time counts as the backup for that time."""
 
 _parse_time = datetime.datetime.fromisoformat
 
@@ -55,7 +56,7 @@ class BackupTarget:
 
     @property
     def schedule(self) -> BackupSchedule | None:
-        """The schedule, unless no backups are expected."""
+        """The schedule, or None if it is unset or suspended, or if the cluster hibernates."""
         found = self.spec.backup
         return None if found is None or found.suspend or self.spec.hibernate else found
 
@@ -94,7 +95,7 @@ def _find_obstacle(spec: BrokerClusterSpec, status: BrokerClusterStatus) -> Prob
 
 
 def is_due(target: BackupTarget, several: Sequence[DeclaredBackup], now: datetime.datetime) -> bool:
-    """Whether to create a `BrokerBackup`. `several` has the existing ones, oldest first."""
+    """Whether to create a `BrokerBackup`. `several` lists the existing resources, oldest first."""
     scheduled = [one for one in several if target.is_scheduled(one.name)]
     if target.schedule is None or requests.choose_next(scheduled):
         return False
@@ -140,7 +141,8 @@ def find_expired(target: BackupTarget, listing: StoreListing, now: datetime.date
 def find_obsolete(
     target: BackupTarget, several: Sequence[DeclaredBackup], listing: StoreListing
 ) -> list[DeclaredBackup]:
-    """Returns the scheduled resources whose backup is gone, and those of older failures."""
+    """Returns the scheduled `BrokerBackup` resources that have finished and have no backup in the
+    store. The most recent `KEPT_FAILURES` failed resources are not returned."""
     stored = {*listing.unreadable, *(one.name for one in listing.backups)}
     ended = [one for one in several if target.is_scheduled(one.name) and requests.is_finished(one)]
     without = [one for one in ended if one.declares not in stored and not one.deleted]

@@ -1,4 +1,6 @@
-"""Decides whether a cluster can run processors at all. If not, its pods get no such containers.
+"""Decides whether a cluster can run processors at all.
+
+If it cannot, the operator adds no processor containers to the pods.
 
 This module does no I/O.
 """
@@ -34,8 +36,11 @@ def list_previous(context: ReconcileContext) -> list[ProcessorStatus]:
 
 
 def find_problem(context: ReconcileContext) -> Problem | None:
-    """Returns why no processor can run. While the brokers do not respond, their last known version
-    counts, so that an election does not change the pods."""
+    """Returns the reason why no processor can run, or None.
+
+    While the brokers do not respond, their last known version is used. Otherwise, a leader election
+    could change the pod template.
+    """
     if processors.find_listener(context.spec) is None:
         return NO_LISTENER
     is_supported = context.observed.processors.is_supported

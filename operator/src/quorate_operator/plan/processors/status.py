@@ -37,7 +37,8 @@ from quorate_operator.processor_facts import NodeReport
 CONDITION: Final = "ProcessorsReady"
 REFRESH_AFTER: Final = datetime.timedelta(seconds=20)
 RECENT: Final = datetime.timedelta(minutes=5)
-"""A crash counts as a problem for this long, and a new problem is polled quickly for this long."""
+"""How long a crash is reported as a problem. The operator also polls more often for this long after
+a new problem."""
 _CRASHES: Final = ("FunctionCrashed", "FunctionTimedOut")
 _NO_IMAGE: Final = "image {image} cannot be pulled. Correct source.image or spec.image.pullSecrets"
 _ADVICE: Final = {

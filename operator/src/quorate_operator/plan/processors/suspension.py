@@ -1,9 +1,10 @@
 """Keeps a flanking node's pod ready while the container of a processor cannot run.
 
-Such a container (its image is missing, or it runs out of memory repeatedly) would take the pod out
-of the HTTP Proxy's Service, and would block rolling updates. The operator therefore suspends the
-processor in that pod. It sets the container's image to the node's own, which Kubernetes allows in a
-running pod, and adds an annotation that keeps the container idle.
+A container cannot run if its image is missing, or if it runs out of memory repeatedly. Such a
+container would take the pod out of the HTTP Proxy's Service, and would block rolling updates. The
+operator therefore suspends the processor in that pod. It sets the container's image to the flanking
+node's image, which Kubernetes allows in a running pod, and adds an annotation that keeps the
+container idle.
 
     container cannot run --suspend--> container is idle --RETRY_AFTER--> the original image again
 
@@ -22,7 +23,8 @@ from quorate_operator.plan.actions import SetSuspension
 from quorate_operator.plan.context import ReconcileContext
 
 RETRY_AFTER: Final = datetime.timedelta(minutes=10)
-"""The kubelet resets a container's restart delay after the container has run for this long."""
+"""How long a processor stays suspended. The kubelet resets a container's restart backoff after the
+container has run for this long."""
 STAGGER: Final = datetime.timedelta(minutes=1)
 """The delay between the retries in neighbouring pods, since a retry makes a pod unready briefly."""
 STAGGERED_PODS: Final = 5

@@ -45,7 +45,7 @@ async def _with_users(kube: KubeClient, observed: Observed) -> Observed:
 async def _find_missing_config_maps(
     kube: KubeClient, context: ReconcileContext, facts: ProcessorFacts
 ) -> frozenset[str]:
-    """Looks up the ConfigMaps of the processors that work on no node."""
+    """Looks up the ConfigMaps of the processors that are not working on any node."""
     working = {
         name
         for name, report in facts.reports.items()
