@@ -25,7 +25,8 @@ Documents = dict[str, decoding.Document]
 
 
 class SchemaDecoding:
-    """If `is_required` is true, a failure ends the command. Otherwise, it causes one warning."""
+    """Decodes records with their schemas. If `is_required` is true, a failure ends the command.
+    Otherwise, the command prints one warning."""
 
     def __init__(self, session: Session, is_required: bool) -> None:
         self._session = session

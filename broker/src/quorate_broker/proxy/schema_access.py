@@ -1,4 +1,4 @@
-"""Gives the routes of the HTTP Proxy the schema registry, in the name of their client.
+"""Lets the routes of the HTTP Proxy call the schema registry on behalf of their client.
 
 Read next: `produce.schema_format`, `registry.decoding`.
 """
@@ -24,7 +24,7 @@ DISABLED = (
 
 @dataclass(frozen=True, slots=True)
 class SchemaAccess:
-    """Loads nothing until it is opened."""
+    """The proxy's access to the schema registry. Nothing is loaded until `open` is called."""
 
     loader: Loader | None
     make_client: Callable[[Loader], RegistryClient]

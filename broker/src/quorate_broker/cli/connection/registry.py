@@ -84,4 +84,4 @@ class Registry:
         return reply
 
     async def close(self) -> None:
-        """Each request has closed its own connection."""
+        """Do nothing, because each request closes its own connection."""

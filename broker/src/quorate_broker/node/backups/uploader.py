@@ -58,7 +58,7 @@ class Source:
     async def extract(
         self, disks: Disks, offset: int, end_offset: int, max_bytes: int
     ) -> tuple[list[bytes], int]:
-        """Return what a disk thread can read from a sealed segment, and the offset after it."""
+        """Return a part of a sealed segment for a disk thread to read, and the next offset."""
         log = self._replica.log
         extract = log.extract(offset, max_bytes, end_offset) if self._is_open else None
         if extract is not None:
@@ -134,7 +134,8 @@ class Uploader:
         return Uploaded(packed, unreadable)
 
     async def matches(self, source: Source, extent: Extent, is_whole: bool) -> bool:
-        """Whether the log has the last batch of the extent or, with `is_whole`, all its bytes."""
+        """Whether the log contains the last batch of the extent. With `is_whole`, all bytes of the
+        extent are compared."""
         end = extent.next_offset
         try:
             if not is_whole:

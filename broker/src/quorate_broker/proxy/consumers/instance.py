@@ -3,8 +3,9 @@
     fetched ──offer──▶ being sent ──confirm──▶ being processed ──next poll or commit──▶ done
 
 A position advances only on `confirm`. If the client or a forwarding node disappears during a poll,
-the next poll therefore returns the same records. Changes take turns under a lock. A poll waits for
-records without that lock, and starts over when a change interrupts it. Read next: `kafka_consumer`.
+the next poll therefore returns the same records. A lock serializes the operations that change the
+instance. A poll waits for records without that lock, and starts over when a change interrupts it.
+Read next: `kafka_consumer`.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ HANDOVER_S = 30.0
 REVIEW_MS = 5_000
 """The interval at which a poll looks for new topics, and for errors of the consumer."""
 PENDING_MS = 100
-"""The same interval while the assignment or a position is not known yet."""
+"""The interval that replaces `REVIEW_MS` while the assignment or a position is unknown."""
 
 
 class Instance:
@@ -52,7 +53,7 @@ class Instance:
         self.group = group
         self.options = options
         self.access = access
-        """Each request replaces this access, because the owner may have renewed a token."""
+        """The owner's access. Each request replaces it, because a token may have been renewed."""
         self.subscription: Subscription | None = None
         self.topics: dict[str, int] = {}
         """The number of partitions of each topic that the instance reads."""
@@ -198,7 +199,9 @@ class Instance:
                     f"nothing was committed, because group {self.group} has rebalanced or has "
                     "members that this instance is not one of: subscribe, and poll again",
                 )
-            if not self.options.auto_commit:  # otherwise, a rebalance would commit all records
+            # A waiting rebalance may now continue. With automatic commits it keeps waiting, because
+            # it would commit all delivered records, including unprocessed ones.
+            if not self.options.auto_commit:
                 self._is_done.set()
 
     async def committed(self, partitions: Set[Partition]) -> dict[Partition, tuple[int, str]]:
@@ -222,7 +225,8 @@ class Instance:
     # -- polls
 
     async def poll(self, timeout_ms: int, max_bytes: int) -> tuple[bytes, int]:
-        """Return a JSON array of records, and its receipt. A newer poll ends this one."""
+        """Return a JSON array of records, and a receipt to pass to `confirm`. A newer poll ends
+        this poll."""
         until_ms = self._now_ms() + timeout_ms
         self._polls = receipt = self._polls + 1
         self._interrupt()
@@ -235,7 +239,7 @@ class Instance:
                         if page.count:
                             self._is_done.clear()
                             return b"".join((b"[", page.body, b"]")), receipt
-                        self.confirm(receipt)  # the page may have passed aborted records
+                        self.confirm(receipt)  # even an empty page may advance past aborted records
             if self._now_ms() >= until_ms:
                 break
         return b"[]", 0

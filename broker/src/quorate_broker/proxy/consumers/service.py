@@ -98,7 +98,8 @@ class Consumers:
             access.schemas.open(40002)
         key = Key(self._owner(request.scope), _name(request, "group"), options.name)
         await access.gateway.retry(lambda: access.gateway.coordinator(key.group))  # checks the ACLs
-        # The instance is added before the search, so two nodes cannot both miss each other's.
+        # Add the instance before searching the other nodes. If two nodes create the same instance
+        # concurrently, at least one of them then finds the duplicate.
         self.registry.add(key, options, access)
         try:
             with contextlib.suppress(Unreachable):  # a failed node must not prevent new instances
@@ -126,11 +127,13 @@ class Consumers:
             self._budget.check()
             with self._budget.holding(len(reply.body)):
                 await output.start(reply.media_type, {"content-length": str(len(reply.body))})
-                # The last byte is held back, so the client's next request follows the confirmation.
+                # Hold back the last byte until the poll is confirmed. Otherwise, the client's next
+                # request could arrive before the positions have advanced.
                 await output.write(memoryview(reply.body)[:-1])
                 if reply.receipt and not output.has_hung_up:
                     confirm = Call(calls.CONFIRM, call.group, call.name, receipt=reply.receipt)
-                    with contextlib.suppress(Refusal):  # the client gets these records again
+                    # If the confirmation fails, the client gets these records again.
+                    with contextlib.suppress(Refusal):
                         await self._run(confirm, scope, access)
                 await output.write(reply.body[-1:])
 

@@ -1,4 +1,6 @@
-"""Decodes the bodies of consumer requests in all three dialects. This module does no I/O.
+"""Decodes the bodies of consumer requests in the dialects of Confluent, Strimzi and Redpanda.
+
+This module does no I/O.
 
 Unknown fields are ignored, because each dialect has settings that the others lack. All functions
 raise Refusal.
@@ -67,7 +69,8 @@ class _Offsets(msgspec.Struct):
 
 
 class _Commit(msgspec.Struct, forbid_unknown_fields=True):
-    """The body of a commit. Ignoring a misspelt key would commit all positions."""
+    """The body of a commit. Unknown fields are rejected, because a body with a misspelt field would
+    look empty, and an empty body commits all positions."""
 
     offsets: Annotated[list[_Offset], _FEW] | None = None
     partitions: Annotated[list[_Offset], _FEW] | None = None
@@ -110,7 +113,8 @@ def options(body: bytes, default_name: str) -> Options:
         format=_FORMATS[form],
         reset=reset,
         auto_commit=False not in (given.auto_commit_enable, given.enable_auto_commit),
-        # In doubt, offsets are stored as given: adding one for a Strimzi client skips a record.
+        # The commits of Confluent's clients are increased by one. That would skip a record for a
+        # Strimzi client, so offsets are stored unchanged if the dialect is unclear.
         is_confluent=given.auto_commit_enable is not None and given.enable_auto_commit is None,
         read_committed=given.isolation_level == "read_committed",
         timeout_ms=DEFAULT_POLL_MS if timeout_ms is None else timeout_ms,

@@ -60,7 +60,8 @@ class Handlers:
             placed = await self._produce(request, parse, reserve)
         refusal = statuses.unless_all_stored(placed)
         if refusal is None and formats.is_cloud_event(request.headers):
-            return Response(status_code=204)  # an event broker would take a body for a reply event
+            # A CloudEvents sender would interpret a response body as a reply event.
+            return Response(status_code=204)
         return _respond({"stored": statuses.count_stored(placed)}, "application/json", refusal)
 
     async def v2(self, request: Request) -> Response:
@@ -165,7 +166,7 @@ def _too_many(limit: str) -> Refusal:
 
 
 def _check_site(request: Request) -> None:
-    """Refuse what another web site can make a browser send without a CORS preflight."""
+    """Refuse cross-site requests that a browser can send without a CORS preflight."""
     media_type = payload.bare_media_type(request.headers.get("content-type", ""))
     is_simple = not media_type or media_type.startswith(_WITHOUT_PREFLIGHT)
     if is_simple and other_sites.is_from_another_site(request.method, request.headers):

@@ -73,7 +73,8 @@ def records(body: bytes, form: Format) -> Iterator[ProxyRecord]:
         listed = bytes(json_text.decode(_body_decoder, text).records)
     except ValueError as error:
         raise ValueError(f"{error}; {_OTHER_ROUTE}") from None
-    if text.count(b":") > listed.count(b":") + 1:  # the decoder has dropped the first list
+    # Extra colons mean that `records` occurs twice, and the decoder dropped the first list.
+    if text.count(b":") > listed.count(b":") + 1:
         raise ValueError("records is given twice")
     yield from elements(listed, form)
 

@@ -149,7 +149,7 @@ class Fetcher:
 
     async def _read_existing(self, access: Access, page: Page, give_up_ms: int) -> None:
         """Fetch records that already exist, and wait for them if they are in the object store.
-        The client would take an empty page for the end of the topic."""
+        Without this wait, the client would mistake an empty page for the end of the topic."""
         before = dict(page.positions)
         while True:
             page.awaits_store = False
@@ -199,7 +199,8 @@ class Fetcher:
     ) -> _Answers:
         if wait_ms := gateway.throttle_ms(leader):
             raise _Throttled(wait_ms)
-        # The queue for a broker that hangs must not wait for one timeout per reader.
+        # Check that this broker is still the leader. Otherwise, each reader that is queued for an
+        # unresponsive broker would wait for its own timeout.
         if leader not in await gateway.by_leader(led[:1]):
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self.budget.check()

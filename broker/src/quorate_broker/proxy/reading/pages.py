@@ -57,7 +57,7 @@ class Budget:
 
     held_bytes: int = 0
     decompressing: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Held by a reader with a decoder until its batch is counted in `held_bytes`."""
+    """A reader that decodes by schema holds this lock until its batch counts in `held_bytes`."""
 
     @property
     def page_bytes(self) -> int:

@@ -44,7 +44,8 @@ class Query:
     """Empty for all partitions."""
     group: str | None
     commits_sent: bool
-    """Whether records are committed when they are sent, and not only by the next cursor."""
+    """Whether offsets are committed as soon as the records are sent. Otherwise, they are committed
+    when the client passes the cursor in its next request."""
     media_type: str
     follows: bool
     encoding: Encoding

@@ -13,8 +13,8 @@ from quorate_broker.registry.decoding import NO_SCHEMAS, Document, Part, Parts, 
 from quorate_broker.wire.records import Record
 
 Render = Callable[[Partition, int, int, Record, Parts], bytes]
-"""Takes a record's partition, offset and timestamp, the record, and what its schemas have
-decoded. May raise Refusal."""
+"""A function that renders a record. It takes the partition, the offset, the timestamp, the record,
+and the parts that were decoded with a schema. It may raise Refusal."""
 Encoding = Literal["json", "text", "base64", "schema"]
 NOT_JSON = 40801
 
@@ -44,7 +44,8 @@ class _Record(msgspec.Struct, omit_defaults=True, gc=False):
 
 
 def plain(encoding: Encoding) -> Render:
-    """Render every record. A part that does not fit `encoding` is marked with the one it has."""
+    """Return a renderer that accepts every record. Data that is not valid in `encoding` is rendered
+    in another encoding, which the output names."""
     encoding = "json" if encoding == "schema" else encoding
 
     def render(

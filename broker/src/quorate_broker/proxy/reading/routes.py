@@ -30,8 +30,8 @@ def read_topic(reading: Reading, request: Request) -> Response:
         with reading.reader():
             await reader.start()
             await _send_page(reader, output)
-            # The response ends after the commit, so that the client's next request sees it. If
-            # the commit fails, that request gets the error, or the same records again.
+            # Commit before ending the response, so that the client's next request sees the new
+            # offsets. If the commit fails, the next request gets the error or the same records.
             if reader.needs_commit and not output.has_hung_up:
                 with contextlib.suppress(Refusal, KafkaError, AuthenticationFailed):
                     await reader.commit()

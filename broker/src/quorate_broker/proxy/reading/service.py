@@ -61,7 +61,8 @@ class Reading:
         self._gateways: weakref.WeakValueDictionary[Hashable, Gateway] = (
             weakref.WeakValueDictionary()
         )
-        """A gateway's idle timer keeps it here between the requests of its user."""
+        """The gateway of each user. The references are weak: between requests, only a gateway's
+        idle timer keeps the gateway alive."""
 
     def admit(self, request: Request, changes: bool = False) -> Access:
         """Raise Refusal unless the client may read. ACLs are checked later, by the Kafka API.

@@ -120,7 +120,8 @@ class Stream:
 
     async def _fail(self, refusal: Refusal) -> None:
         if not self._output.has_started:
-            # A browser never reconnects after an error status, so a temporary error is an event.
+            # A browser never reconnects after an error status, so a temporary error is sent as an
+            # event instead.
             is_temporary = refusal.status in (429, 503) or refusal.code == RETRIABLE
             if not (self._has_events and is_temporary):
                 raise refusal

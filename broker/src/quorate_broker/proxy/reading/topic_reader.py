@@ -1,7 +1,7 @@
 """The position of one request in a topic: where it starts, how it advances, and its commits.
 
-For each partition, the first of these that exists is the start: the request's cursor, the group's
-committed offset, and the request's time or offset. Read next: `fetching`.
+Each partition starts at its position in the request's cursor. Without such a position, it starts at
+the group's committed offset, or else at the request's time or offset. Read next: `fetching`.
 """
 
 from __future__ import annotations
@@ -135,7 +135,8 @@ class TopicReader:
                 if not firsts[one] <= offset <= end:
                     raise OutOfRange(one, offset)
             return dict.fromkeys(firsts, offset)
-        # The ends come first, so that a record that arrives between two requests is not skipped.
+        # Look up the end offsets before the time. In the opposite order, a record that arrives
+        # between the two lookups would be skipped.
         ends = await offsets.find(gateway, firsts, offsets.LATEST, query.read_committed)
         if query.time_ms is not None:
             return ends | await offsets.find(gateway, firsts, query.time_ms, query.read_committed)
