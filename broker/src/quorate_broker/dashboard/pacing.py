@@ -16,7 +16,7 @@ STEP_S = 0.0004
 PAUSE_S = 0.001
 
 
-async def paced(items: Iterable[T]) -> AsyncIterator[T]:
+async def paced(items: Iterable[T], pause_s: float = PAUSE_S) -> AsyncIterator[T]:
     """Yield the items, and pause whenever the caller has worked on them for `STEP_S`.
 
     The steps grow if other tasks prolong the pauses, so that a busy broker still answers in time.
@@ -26,5 +26,5 @@ async def paced(items: Iterable[T]) -> AsyncIterator[T]:
     for item in items:
         yield item
         if (paused_s := now()) >= until_s:
-            await asyncio.sleep(PAUSE_S)
-            until_s = now() + (now() - paused_s) * STEP_S / PAUSE_S
+            await asyncio.sleep(pause_s)
+            until_s = now() + STEP_S * max(1, (now() - paused_s) / PAUSE_S)

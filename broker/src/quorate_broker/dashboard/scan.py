@@ -15,6 +15,7 @@ from typing import NamedTuple, cast
 import msgspec
 
 from quorate_broker.cluster.image import Topic
+from quorate_broker.dashboard.pacing import paced
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.registry import decoding
 from quorate_broker.wire import batch, compression, records
@@ -79,7 +80,9 @@ class Scan:
     read_bytes: int = 0
     problem: str = ""
 
-    async def run(self, wanted: Filter, max_bytes: int) -> AsyncGenerator[Match]:
+    async def run(
+        self, wanted: Filter, max_bytes: int, pause_s: float = 0
+    ) -> AsyncGenerator[Match]:
         """Yield matches until `max_bytes` of decompressed data are read.
 
         Raises KafkaError or decoding.UnavailableError.
@@ -87,7 +90,8 @@ class Scan:
         literal = wanted._replace(key=b"", value=b"") if self.decoder else wanted
         while self.offset < self.end:
             before = self.offset
-            for header, payload, outcome in await self._fetch(min(max_bytes, FETCH_BYTES)):
+            fetched = await self._fetch(min(max_bytes, FETCH_BYTES))
+            async for header, payload, outcome in paced(fetched, pause_s):
                 try:
                     plain = b"" if header.is_control else await self._decompress(header, payload)
                     # Most batches of a search contain no match, and need not be decoded.

@@ -17,6 +17,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from quorate_broker.cluster.image import Topic
+from quorate_broker.dashboard.pacing import PAUSE_S
 from quorate_broker.dashboard.questions import Log
 from quorate_broker.dashboard.scan import Filter, Match, Scan
 from quorate_broker.dashboard.user import Int32, Int64, Name, User
@@ -146,7 +147,8 @@ class Search:
     async def _collect(self, scan: Scan, max_bytes: int, kept: deque[Match]) -> int:
         count = 0
         try:
-            async with contextlib.aclosing(scan.run(self._filter, max_bytes)) as matches:
+            pause_s = PAUSE_S if self._query.start == "live" else 0  # users wait for other searches
+            async with contextlib.aclosing(scan.run(self._filter, max_bytes, pause_s)) as matches:
                 async for match in matches:
                     kept.append(match)
                     count += 1
