@@ -28,7 +28,8 @@ class TieredStorageSettings(ObjectStoreSettings):
         "remote.log.manager.task.interval.ms",
         Kind.INTEGER,
         1000,
-        "How often a leader looks for segments to upload, and applies local retention",
+        "How often a leader looks for segments to upload, and applies local retention. An idle"
+        " partition is checked once in ten intervals",
         unit="ms",
         minimum=1,
         maximum=MAX_INT64,

@@ -31,12 +31,18 @@ class Leadership:
         """The wall-clock time since which the task has been failing, and its last error."""
         self.rolled_ms = NEVER_MS
         self._term = partition.state.term
+        self._polled_index = -1
 
     @property
     def is_current(self) -> bool:
         partition = self.partition
         is_same = partition.state.term == self._term and partition.replica.log is self.log
         return is_same and partition.is_leader
+
+    def poll_activity(self) -> bool:
+        """Whether the log has grown since the last call, or has closed segments to upload."""
+        before, self._polled_index = self._polled_index, self.log.last_index
+        return before != self._polled_index or self.log.uploaded_offset < self.log.active_offset
 
     def check_current(self) -> None:
         if not self.is_current:

@@ -54,7 +54,7 @@ class TieringMonitor:
     def _find_failure(self) -> tuple[str, str]:
         reads = self._reader.stats
         errors = {
-            "upload": self._uploads.status().error,
+            "upload": self._uploads.find_failure()[1],
             "read": reads.error or next(iter(reads.damaged.values()), ""),
             "delete": self._cleaner.error,
         }

@@ -34,6 +34,10 @@ log = logging.getLogger(__name__)
 
 MAX_INTERVAL_MS = 60_000
 """The longest wait between two checks, so that a changed interval takes effect."""
+IDLE_INTERVALS = 10
+"""An idle partition is checked once in this many intervals."""
+
+_Led = tuple[uuid.UUID, int, TopicConfig, Leadership]
 
 
 class UploadStatus(NamedTuple):
@@ -71,10 +75,14 @@ class TieredStorage:
         assert location is not None, "tiered storage runs only with an object store"
         return self._open_store(location, self._parts.random)
 
+    def find_failure(self) -> tuple[int | None, str]:
+        """Returns the start time and the error of the longest current failure, if there is one."""
+        failures = [one.failure for one in self._leaders.values() if one.failure and one.is_current]
+        return min(failures or self._copier.list_overdue(), default=(None, ""))
+
     def status(self) -> UploadStatus:
         led = [(config, leader) for _, _, config, leader in self._list_led()]
-        failures = [one.failure for _, one in led if one.failure]
-        since_ms, error = min(failures or self._copier.list_overdue(), default=(None, ""))
+        since_ms, error = self.find_failure()
         return UploadStatus(
             error=error,
             failing_since_ms=since_ms,
@@ -94,10 +102,8 @@ class TieredStorage:
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
-            while True:
-                for leader in [one for one in self._leaders.values() if not one.is_current]:
-                    self._end(leader)
-                for topic_id, index, config, leader in self._list_led():
+            for due in self._plan_checks():
+                for topic_id, index, config, leader in due:
                     self._apply_local_retention(leader, config)
                     if leader.task is not None:
                         continue
@@ -110,7 +116,20 @@ class TieredStorage:
 
     # -- leaderships
 
-    def _list_led(self) -> Iterator[tuple[uuid.UUID, int, TopicConfig, Leadership]]:
+    def _plan_checks(self) -> Iterator[list[_Led]]:
+        """Yields the partitions for each check. Most checks leave out the idle partitions."""
+        parts = self._parts
+        while True:
+            versions = parts.controller.image.version, parts.leaders.version
+            for leader in [one for one in self._leaders.values() if not one.is_current]:
+                self._end(leader)
+            yield (led := list(self._list_led()))
+            for _ in range(IDLE_INTERVALS - 1):
+                if versions != (parts.controller.image.version, parts.leaders.version):
+                    break
+                yield [one for one in led if one[-1].poll_activity() and one[-1].is_current]
+
+    def _list_led(self) -> Iterator[_Led]:
         """Yields the led partitions that are tiered, or still have records in the store."""
         for topic in self._parts.controller.image.topics.values():
             config = topic.effective_config(self._parts.settings)
