@@ -13,7 +13,7 @@ import pytest
 from quorate_testbed import debian, pages, paths
 from quorate_testkit.broker import processes
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.full]
 
 GUIDE = "schema-registry"
 SETTINGS = (

@@ -6,6 +6,7 @@ The test of the schema registry shares this cluster.
 import json
 import uuid
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -13,6 +14,7 @@ from quorate_testbed import cluster as clusters
 from quorate_testbed import images, install, kube, paths, product
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import FIRST_FLANKING_ID, BrokerCluster, Json
+from quorate_testbed.terminal import Shell
 
 SOON_S = 300
 LISTENERS = [{"name": "clients", "port": 9093, "tls": True, "authentication": {"type": "scram"}}]
@@ -196,7 +198,9 @@ def test_a_missing_image_or_config_map_and_an_import_error_are_named_and_stop_no
     eventually(is_exported, deadline_s=SOON_S, what="the metrics of the processors")
 
 
-def test_the_registry_serves_a_user_at_the_url_in_its_secret(shop: BrokerCluster) -> None:
+def test_the_registry_serves_a_user_at_the_url_in_its_secret(
+    shop: BrokerCluster, tmp_path: Path
+) -> None:
     url = shop.client.run("cat", "/bindings/app/schema.registry.url").strip()
     assert url == shop.status()["schemaRegistryUrl"]
     flanking, schema = f"https://{shop.host(FIRST_FLANKING_ID)}", '"string"'
@@ -204,6 +208,8 @@ def test_the_registry_serves_a_user_at_the_url_in_its_secret(shop: BrokerCluster
     send(shop, f"{flanking}:8082/topics/notes", body, "application/vnd.kafka.avro.v2+json")
     for registry in (url, "https://shop-registry:8081", f"{flanking}:8081"):
         send(shop, f"{registry}/subjects/notes-value", {"schema": schema})
+    line = "quorate consume notes --count 1 --decode --cluster shop --broker-user app"
+    assert '"hello"' in Shell(shop.kubectl, tmp_path, tmp_path).run(line)
 
 
 @pytest.mark.full
