@@ -119,7 +119,7 @@ def _seal(partition: Partition) -> None:
     """Makes all records eligible for compaction, which would otherwise take many seconds."""
     replica = partition.replica
     partition.feed(replica.roll)
-    partition.feed(replica._checkpoint, replica._raft.now_ms)
+    partition.feed(replica.checkpoint, replica._raft.now_ms)
 
 
 def _wake_compaction(machine: Machine) -> None:
