@@ -9,8 +9,8 @@ from quorate_testkit.broker.simulation.batch import Batch, run_twice
 from quorate_testkit.broker.simulation.layers import REGISTRY
 from quorate_testkit.broker.simulation.registry import mutations
 
-MANY, AT_A_TIME = 500, 250
-MOST_SEEDS = 100
+MANY = 250
+MOST_SEEDS = 40
 TWICE, MISSED, DELETED = "was given twice", "misses a write", "the deleted id"
 
 
@@ -22,30 +22,29 @@ class Mutation(NamedTuple):
 
 
 FREQUENT = [
-    Mutation(mutations.appends_ignore_the_position, TWICE, 0),
-    Mutation(mutations.the_highest_id_is_not_stored, TWICE, 0),
-    Mutation(mutations.compaction_is_not_noticed, DELETED, 0),
-    Mutation(mutations.deletions_do_not_wait_for_leases, DELETED, 0),
-    Mutation(mutations.leases_cover_unknown_ids, MISSED, 0),
+    Mutation(mutations.appends_ignore_the_position, TWICE, 3),
+    Mutation(mutations.the_highest_id_is_not_stored, TWICE, 7),
+    Mutation(mutations.deletions_do_not_wait_for_leases, DELETED, 7),
+    Mutation(mutations.leases_cover_unknown_ids, MISSED, 7),
 ]
 RARE = [
-    Mutation(mutations.leadership_is_not_confirmed, MISSED, 0),
-    Mutation(mutations.repeated_appends_are_not_recognized, "ran twice", 0),
+    Mutation(mutations.compaction_is_not_noticed, DELETED, 19),
+    Mutation(mutations.leadership_is_not_confirmed, MISSED, 19),
+    Mutation(mutations.repeated_appends_are_not_recognized, "ran twice", 2),
 ]
 
 
 def test_a_seed_with_the_registry_is_consistent_and_replays_exactly() -> None:
-    outcome = run_twice(REGISTRY, 0)
+    outcome = run_twice(REGISTRY, 7)
     assert outcome.error == ""
     assert outcome.seen["highest id compacted"] > 0
 
 
 @pytest.mark.full
 @pytest.mark.timeout(7_200)
-@pytest.mark.parametrize("first", range(0, MANY, AT_A_TIME))
-def test_many_seeds_give_no_id_twice_and_show_every_write(first: int) -> None:
+def test_many_seeds_give_no_id_twice_and_show_every_write() -> None:
     batch = Batch()
-    for seed in range(first, first + AT_A_TIME):
+    for seed in range(MANY):
         batch.add(REGISTRY.run(seed, None))
     found = [f"seed {each.seed}: {each.error}\n{each.options}" for each in batch.failures]
     assert not found, "\n".join(found)

@@ -11,6 +11,8 @@ from quorate_broker.cluster import commands
 from quorate_broker.registry.errors import RegistryError
 from quorate_broker.registry.state import State
 from quorate_broker.security.principal import UNKNOWN
+from quorate_broker.wire import batch
+from quorate_broker.wire.transaction_marker import TransactionMarker
 from quorate_testkit.broker.harnesses.registry import Registry, avro, on_brokers
 
 
@@ -149,6 +151,28 @@ async def test_the_numbers_of_contexts_and_ids_are_limited(r: Registry) -> None:
     await r.produce(*(stored(f":.c{n}:a", 1, (1 << 31) - 1) for n in range(1_000)))
     for subject, words in ((":.more:a", "1000 contexts"), (":.c1:b", "highest possible id")):
         assert (await r.register(subject, '"int"'), words in r.message) == (42205, True)
+
+
+@on_brokers()
+async def test_only_committed_transactions_take_effect(r: Registry) -> None:
+    await r.get("/subjects")
+    partition = r.cluster.replicas("_schemas")[1]
+    for sequence, subject in enumerate(("aborted", "committed")):
+        built = batch.build(
+            [batch.Record(*stored(subject, 1, 9 - sequence))],
+            timestamp_ms=r.cluster.clock.wall_ms(),
+            producer_id=7,
+            producer_epoch=0,
+            base_sequence=sequence,
+            attributes=batch.TRANSACTIONAL,
+        )
+        partition.feed(partition.replica.propose, built, batch.parse_header(built))
+        assert await r.register("own", '"int"') == 50002
+        assert "transaction" in r.message
+        assert await r.get("/subjects") == []
+        await partition.end_transaction(TransactionMarker(7, 0, subject == "committed"), 0)
+    assert await r.get("/subjects") == ["committed"]
+    assert await r.register("own", '"int"') == 9
 
 
 @on_brokers(4)

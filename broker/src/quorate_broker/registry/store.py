@@ -40,11 +40,13 @@ class Chunk(msgspec.Struct, frozen=True):
     batches: bytes
     position: Position
     end_offset: int
-    """The end of the committed records."""
+    """The end of the committed records, or the start of an open transaction."""
     is_from_start: bool
     """Whether the batches begin at the log's start, because it lacks the requested position."""
     edition: tuple[int, int]
     """Changes when another replica leads, or when the leader has compacted its log."""
+    aborted: frozenset[int]
+    """The base offsets of the batches that belong to aborted transactions."""
 
 
 class SchemaLog(Protocol):
@@ -108,7 +110,7 @@ class Store:
             elif chunk.edition != edition and _is_compacted(chunk, position):
                 position = Position()  # a tombstone that this state needs may be gone
                 continue
-            _apply(state, chunk.batches)
+            _apply(state, chunk)
             position = chunk.position
             is_done = position.offset >= chunk.end_offset
             if is_done or state is self.state:
@@ -122,14 +124,16 @@ def _is_compacted(chunk: Chunk, start: Position) -> bool:
     return count != chunk.position.offset - start.offset
 
 
-def _apply(state: State, batches: bytes) -> None:
+def _apply(state: State, chunk: Chunk) -> None:
     """Apply the batches. Any client may have written them, so invalid records are skipped."""
     skipped: list[tuple[int, Exception]] = []
-    for at, header in batch.headers(batches):
+    for at, header in batch.headers(chunk.batches):
+        if header.is_control or header.base_offset in chunk.aborted:
+            continue
         try:
-            records = () if header.is_control else batch.records(batches, at)
+            records = batch.records(chunk.batches, at)
         except batch.BatchError as error:
-            records = ()
+            records = []
             skipped.append((header.base_offset, error))
         for record in records:
             try:

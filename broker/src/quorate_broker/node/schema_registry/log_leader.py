@@ -82,13 +82,16 @@ class LogLeader:
     async def _read(self, position: Position) -> Chunk:
         await self._confirm_leadership()
         topic_id, partition = self._find_partition()
-        end = _committed_offset(partition)
+        end = min(_committed_offset(partition), partition.state.last_stable_offset)
         is_known = position.offset <= end and _contains(topic_id, partition, position)
         offset = position.offset if is_known else partition.state.start_offset
         found = b"".join(partition.scan(offset, CHUNK_BYTES, end)) if offset < end else b""
         after = max((header.next_offset for _, header in batch.headers(found)), default=end)
         edition = partition.state.term, partition.replica.log.clean_to
-        return Chunk(found, _position_at(topic_id, partition, after), end, not is_known, edition)
+        aborted = _find_aborted(partition, found)
+        return Chunk(
+            found, _position_at(topic_id, partition, after), end, not is_known, edition, aborted
+        )
 
     async def _confirm_leadership(self) -> None:
         await self._find_partition()[1].confirm_leadership()
@@ -109,6 +112,8 @@ class LogLeader:
         end = _committed_offset(partition)
         if offset >= end or not _contains(topic_id, partition, request.position):
             return False
+        if offset == partition.state.last_stable_offset:
+            raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS, "a transaction on it is still open")
         return any(
             batch.parse_header(one).crc == header.crc for one in partition.scan(offset, 1, end)
         )
@@ -154,6 +159,17 @@ class LogLeader:
 def _committed_offset(partition: Partition) -> int:
     """With write caching, the high watermark would include records that can still be lost."""
     return partition.replica.log.high_watermark(partition.state.commit_index)
+
+
+def _find_aborted(partition: Partition, batches: bytes) -> frozenset[int]:
+    """MirrorMaker can copy the topic in transactions."""
+    return frozenset(
+        header.base_offset
+        for _, header in batch.headers(batches)
+        if header.is_transactional
+        for one in partition.state.aborted_transactions(header.base_offset, header.next_offset)
+        if one.producer_id == header.producer_id
+    )
 
 
 def _position_at(topic_id: str, partition: Partition, offset: int) -> Position:

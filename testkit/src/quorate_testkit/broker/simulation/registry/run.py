@@ -1,17 +1,20 @@
 """Runs one seed of whole brokers with the schema registry, under the faults of the layer `whole`.
 
 The topic `_schemas` is compacted all the time, and keeps no tombstones. At the end, the schema with
-the highest id is deleted and compacted away, and all brokers restart. Next: `clients`.
+the highest id is deleted and compacted away, all brokers restart, and the leader is deposed.
+Next: `clients`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable
 from unittest import mock
 
 from quorate_broker.cluster.topic_names import SCHEMAS_TOPIC
 from quorate_broker.node.maintenance.log_maintenance import compaction
+from quorate_testkit.broker.simulation.backups.probe import Probe
 from quorate_testkit.broker.simulation.registry.clients import Clients, NoAnswer
 from quorate_testkit.broker.simulation.report import LineWriter, Report
 from quorate_testkit.broker.simulation.whole.run import HEAL_US, STEP, WholeSimulation
@@ -62,6 +65,7 @@ class RegistrySimulation(WholeSimulation):
         self._until(self._is_at_rest, HEAL_US, "G: not all in sync")
         self._complete(lambda: self._clients.register("after"))
         self._complete(self._check_all_ids)
+        self._complete(self._depose_leader)
         self._check()
         return healed_us
 
@@ -84,9 +88,9 @@ class RegistrySimulation(WholeSimulation):
         for url in ("subjects/last", "subjects/last?permanent=true"):
             await clients.write("DELETE", url, None, machine)
         clients.settled[schema_id] = None
-        for _ in range(12):
+        for _ in range(16):
             await clients.write("PUT", "config/x", {"compatibilityGroup": "x" * 2_048}, machine)
-            await asyncio.sleep(0.5)
+            await asyncio.sleep(1)  # two compactions are needed, each after a checkpoint
             replicas = [one for some in self._groups().values() for one in some]
             logs = [one.replica.log for one in replicas if one.name == f"{SCHEMAS_TOPIC}-0"]
             stored = (bytes(data) for log in logs for *_, data in log.walk(log.first_index, STEP))
@@ -94,7 +98,31 @@ class RegistrySimulation(WholeSimulation):
                 self.seen["highest id compacted"] += 1
                 return
 
+    async def _depose_leader(self) -> None:
+        """Registers a schema with a new leader, before the old leader knows of the election."""
+        probe = Probe(self.scheduler, self.machines)
+        found, replicas = probe.leader(SCHEMAS_TOPIC), list(probe.replicas(SCHEMAS_TOPIC))
+        if found is None or len(replicas) < 3:
+            return
+        old, leader = found
+        assert old.node is not None
+        with (
+            mock.patch.object(leader, "receive", _drop),
+            mock.patch.object(old.node.broker, "receive", _drop),
+            contextlib.suppress(NoAnswer),
+        ):
+            others = [one for one in replicas if one != found]
+            for machine, partition in others:
+                assert machine.loop is not None
+                machine.loop.call_soon(partition.peer_lost, old.node_id)
+            await asyncio.sleep(0.4)
+            await self._clients.register("deposed", others[0][0])
+
     async def _check_all_ids(self) -> None:
         for schema_id, text in self._clients.settled.items():
             if await self._clients.check_id(schema_id, text) < len(self.machines):
                 raise NoAnswer
+
+
+def _drop(*_: object) -> None:
+    """Loses a message."""
