@@ -10,6 +10,7 @@ import contextlib
 import os
 import shutil
 import signal
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -126,6 +127,7 @@ def running(brokers: Cluster) -> Iterator[Cluster]:
         yield brokers
     finally:
         brokers.stop()
+        sys.stderr.writelines(map(brokers.log, brokers.nodes))
     for node in brokers.nodes.values():
         assert "Traceback" not in node.log_file.read_text()
 
@@ -294,13 +296,13 @@ def replace_broker(topic: Topic, node_id: int) -> None:
 def test_a_topic_of_many_times_the_disk_survives_a_new_broker_and_a_restore(
     tmp_path: Path, s3: S3Server, times: int
 ) -> None:
-    disk_mb, prefix = 64, f"small-{times}"
+    disk_mb, prefix = 40, f"small-{times}"
     settings = (*SETTINGS, *s3.settings(prefix))
     with on_small_disks(Cluster(tmp_path / "old", 3, settings=settings), disk_mb) as brokers:
         topic = Topic(brokers, "large")
         while topic.count < times * disk_mb * PER_MIB:
-            topic.write(8)
-            topic.wait_uploaded(12)
+            topic.write(4)
+            topic.wait_uploaded(8)
         os.kill(s3.pid, signal.SIGSTOP)  # the new replica needs nothing from the store
         try:
             replace_broker(topic, 2)
@@ -309,7 +311,7 @@ def test_a_topic_of_many_times_the_disk_survives_a_new_broker_and_a_restore(
         transfer = "/v1/partitions/kafka/large/0/transfer_leadership?target=2"
         eventually(lambda: brokers.post(1, transfer) > 0 and topic.leader == 2, "the new leader")
         eventually(lambda: brokers.post(1, "/v1/backups/b", "PUT") == 202, "the backup's start")
-        eventually(lambda: (brokers.get(1, "/v1/backups/b") or {}).get("completed_at"), "it", 600)
+        eventually(lambda: (brokers.get(1, "/v1/backups/b") or {}).get("completed_at"), "backup b", 600)
     restoring = (*settings, *s3.settings(prefix, "restore"))
     topic.brokers = Cluster(tmp_path / "new", 2, settings=restoring)
     with on_small_disks(topic.brokers, disk_mb), topic.consumer() as consumer:

@@ -16,7 +16,7 @@ BUCKET = "backups"
 KEYS = {"AWS_ACCESS_KEY_ID": "key-of-the-test", "AWS_SECRET_ACCESS_KEY": "secret-of-the-test"}
 FLAGS = (
     *("server", "-s3", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3.port.iceberg=0"),
-    *("-master.telemetry=false", "-master.volumeSizeLimitMB=256", "-volume.max=20"),
+    *("-master.telemetry=false", "-master.volumeSizeLimitMB=256", "-volume.max=40"),
     *("-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"),
     "-metricsIp=127.0.0.1",
 )
