@@ -37,7 +37,7 @@ class Link:
                     threading.Thread(target=_copy, args=way, daemon=True).start()
 
     def _delay(self, data: memoryview) -> None:
-        time.sleep(self.latency_s if data[:4] == b"GET " else 0)
+        time.sleep(self.latency_s if bytes(data[:4]) == b"GET " else 0)
 
     def _pace(self, data: memoryview) -> None:
         with self._lock:

@@ -123,6 +123,7 @@ class Topic:
 def running(brokers: Cluster) -> Iterator[Cluster]:
     try:
         brokers.start()
+        eventually(lambda: brokers.get(1, "/v1/status/ready") == {"status": "ready"}, "a start", 600)
         brokers.wait_ready()
         yield brokers
     finally:
