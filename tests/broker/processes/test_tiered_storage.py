@@ -123,7 +123,9 @@ class Topic:
 def running(brokers: Cluster) -> Iterator[Cluster]:
     try:
         brokers.start()
-        eventually(lambda: brokers.get(1, "/v1/status/ready") == {"status": "ready"}, "a start", 600)
+        eventually(
+            lambda: brokers.get(1, "/v1/status/ready") == {"status": "ready"}, "a start", 600
+        )
         brokers.wait_ready()
         yield brokers
     finally:
@@ -312,7 +314,9 @@ def test_a_topic_of_many_times_the_disk_survives_a_new_broker_and_a_restore(
         transfer = "/v1/partitions/kafka/large/0/transfer_leadership?target=2"
         eventually(lambda: brokers.post(1, transfer) > 0 and topic.leader == 2, "the new leader")
         eventually(lambda: brokers.post(1, "/v1/backups/b", "PUT") == 202, "the backup's start")
-        eventually(lambda: (brokers.get(1, "/v1/backups/b") or {}).get("completed_at"), "backup b", 600)
+        eventually(
+            lambda: (brokers.get(1, "/v1/backups/b") or {}).get("completed_at"), "backup b", 600
+        )
     restoring = (*settings, *s3.settings(prefix, "restore"))
     topic.brokers = Cluster(tmp_path / "new", 2, settings=restoring)
     with on_small_disks(topic.brokers, disk_mb), topic.consumer() as consumer:

@@ -267,14 +267,14 @@ async def test_the_lag_of_a_group_has_the_age_of_a_record_in_the_store(site: Sit
 @on_site
 async def test_an_http_reader_never_takes_a_slow_store_for_the_end(site: Site) -> None:
     async def read(name: str) -> bytes:
-        wanted = pages.Wanted(render=lambda *parts: bytes(parts[-1].value))
+        wanted = pages.Wanted(render=lambda *parts: bytes(parts[3].value))
         return bytes((await fetcher.read(access, {gateway.Partition(name, 0): 0}, wanted)).body)
 
     async with site.serving(1), asyncio.TaskGroup() as tasks:
         slow, hung = await uploaded(site, "slow", b"a"), await uploaded(site, "hung", b"b")
         await site.write(await site.create("local"), b"c")
         transport = LocalBackend(site.broker.context, site.broker.parts.peers).connect(UNKNOWN)
-        access = fetching.Access(gateway.Gateway(transport, site.clock), lambda: None)
+        access = fetching.Access(gateway.Gateway(transport, site.clock), lambda: None, None)
         fetcher = fetching.Fetcher(tasks, asyncio.Event(), 1)
         with slow.delayed(0.9), hung.delayed():
             waiting = tasks.create_task(read("slow"))
@@ -291,7 +291,7 @@ async def test_the_dashboard_waits_for_a_slow_store_and_marks_aborted_records(si
         topic = await TieredTopic.create(site)
         await topic.write_transactions()
         user = types.SimpleNamespace(leader=lambda *_: 1, send=lambda sent, *_: topic.ask(sent, 12))
-        scan = Scan(cast(User, user), site.broker.context.image.topics["t"], 0, 0, 2)
+        scan = Scan(cast(User, user), site.broker.context.image.topics["t"], 0, 0, 2, None)
         with topic.delayed(0.9):
             found = [one.transaction async for one in scan.run(Filter(), 1 << 20)]
         assert (found, scan.problem) == (["aborted", "committed"], "")
