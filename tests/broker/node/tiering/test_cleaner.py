@@ -1,6 +1,5 @@
 """Unused objects leave the store, and all others stay. The simulator adds faults to this."""
 
-import asyncio
 import uuid
 from unittest import mock
 
@@ -8,6 +7,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.node.tiering import cleaner
 from quorate_broker.object_store.store import StoreError
 from quorate_broker.tiering import keys, tree
+from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.tiered_cluster import TieredCluster, on_tiered_cluster, until
 
 QUICKLY = "remote.log.cleanup.interval.ms=1000"
@@ -25,13 +25,13 @@ async def fill(cluster: TieredCluster, records: int = 9) -> set[str]:
     await cluster.create()
     await cluster.write(records)
     await cluster.drained()
-    await asyncio.sleep(ROUNDS_S)
+    await virtual_time.advance(ROUNDS_S)
     return set(cluster.store.objects)
 
 
 async def until_clean(cluster: TieredCluster) -> None:
     folder = folder_of(cluster)
-    await asyncio.sleep(ROUNDS_S)
+    await virtual_time.advance(ROUNDS_S)
     spans = tree.walk(cluster.led.state.remote, tree.loader(cluster.store, folder))
     needed = {folder + span.name async for span in spans}
     await until(lambda: cluster.store.objects.keys() == needed)
@@ -41,7 +41,7 @@ async def until_clean(cluster: TieredCluster) -> None:
 async def test_deleted_and_expired_records_leave_the_store(cluster: TieredCluster) -> None:
     stored = await fill(cluster, 41)
     await cluster.led.move_start(15)
-    await asyncio.sleep(0.99)
+    await virtual_time.advance(0.99)
     assert cluster.store.objects.keys() == stored, "running reads get one interval"
     await until_clean(cluster)
     await cluster.check(15, 41)
@@ -91,15 +91,15 @@ async def test_a_deleted_topic_keeps_its_objects_until_it_is_purged(cluster: Tie
         await cluster.store.put(key, b"")
     deletion = commands.DeleteTopics(("t",), deleted_ms=cluster.clock.wall_ms())
     await context.controller(deletion)
-    await asyncio.sleep(ROUNDS_S)
+    await virtual_time.advance(ROUNDS_S)
     await context.controller(commands.RestoreTopic(str(topic_id)))
-    await asyncio.sleep(2 * ROUNDS_S)
+    await virtual_time.advance(2 * ROUNDS_S)
     await cluster.check(0, 9)
 
     await context.controller(deletion)
-    await asyncio.sleep(ROUNDS_S)
+    await virtual_time.advance(ROUNDS_S)
     await context.controller(commands.PurgeTopics((str(topic_id),)))
-    await asyncio.sleep(ROUNDS_S)
+    await virtual_time.advance(ROUNDS_S)
     assert cluster.store.objects.keys() == foreign
 
 
@@ -123,7 +123,7 @@ async def test_a_topic_without_garbage_is_not_listed(cluster: TieredCluster) -> 
     await fill(cluster)
     with mock.patch.object(cluster.store, "list", wraps=cluster.store.list) as listing:
         await cluster.write(10)
-        await asyncio.sleep(30)
+        await virtual_time.advance(30)
     assert not listing.called
 
 

@@ -1,9 +1,8 @@
 """Every broker reports an outage of the store, and the sizes of partitions that others lead."""
 
-import asyncio
-
 from quorate_broker.admin import shapes
 from quorate_broker.dashboard.views import health
+from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.tiered_cluster import TieredCluster, on_tiered_cluster, until
 
 
@@ -16,7 +15,7 @@ async def test_a_follower_reports_the_outage_of_the_leader(cluster: TieredCluste
     await until(lambda: shapes.health_overview(view.overview())["tiered_storage_errors"])
     (finding,) = health.explain(view.overview())
     assert finding["message"].startswith(f"Tiered storage fails on broker {leader}: t-0: ")
-    await asyncio.sleep(15)
+    await virtual_time.advance(15)
     assert health.explain(view.overview()) == [finding], "retries do not change the text"
     during = (await view.tiered_usage(["t"]))["t"][0]
     assert 0 == during["remote_bytes"] < during["pending_bytes"] <= during["local_bytes"]

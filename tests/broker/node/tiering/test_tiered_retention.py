@@ -10,6 +10,7 @@ import pytest
 from quorate_broker.cluster import commands
 from quorate_broker.errors import KafkaError
 from quorate_broker.object_store.store import StoreError
+from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.tiered_cluster import (
     VALUE_BYTES,
     TieredCluster,
@@ -29,7 +30,7 @@ async def test_the_size_limit_reaches_into_list_objects(cluster: TieredCluster) 
     await until(lambda: led.state.start_offset >= 50)
     await cluster.check(50, 101)
     await cluster.write(4)
-    await asyncio.sleep(1)
+    await virtual_time.advance(1)
     await cluster.check(54, 105)
 
 
@@ -37,7 +38,7 @@ async def test_the_size_limit_reaches_into_list_objects(cluster: TieredCluster) 
 async def test_records_in_the_store_expire(cluster: TieredCluster) -> None:
     led = await cluster.create(retention_ms="20000")
     await cluster.write(20)
-    await asyncio.sleep(15)
+    await virtual_time.advance(15)
     await cluster.write(21)
     await until(lambda: led.state.start_offset >= 20)
     await cluster.check(20, 41)
@@ -56,7 +57,7 @@ async def test_failed_uploads_do_not_count_towards_retention(cluster: TieredClus
     led = await cluster.create(retention_bytes=str(9 * VALUE_BYTES))
     cluster.store.after_put = fail_the_second
     await cluster.write(9)
-    await asyncio.sleep(12)
+    await virtual_time.advance(12)
     assert len(cluster.store.objects) > 9
     assert led.state.remote.next_offset == led.state.local_start_offset == 2
     cluster.store.after_put = str
@@ -87,7 +88,7 @@ async def test_uploads_continue_after_delete_records(cluster: TieredCluster) -> 
         await until(lambda: cluster.store.held)
         await led.move_start(start)
         cluster.store.respond()
-        await asyncio.sleep(1)
+        await virtual_time.advance(1)
         for replica in cluster.replicas("t").values():
             await cluster.check(start, led.state.next_offset, replica)
     await cluster.write(3)
@@ -120,7 +121,7 @@ async def test_tiering_can_be_paused_disabled_and_enabled_again(cluster: TieredC
     await until(lambda: led.state.local_start_offset == 4)
     await cluster.configure(remote_log_copy_disable="true", local_retention_bytes="-2")
     await cluster.write(4)
-    await asyncio.sleep(1)
+    await virtual_time.advance(1)
     assert (led.state.local_start_offset, led.state.remote.next_offset) == (4, 6)
     await cluster.check(0, 11)
     await cluster.configure(remote_storage_enable="false", remote_log_copy_disable="false")
@@ -138,7 +139,7 @@ async def test_a_new_default_policy_compacts_no_tiered_topic(cluster: TieredClus
     await cluster.write(9)
     change = commands.ChangeSettings(put={"log.cleanup.policy": "compact"})
     await cluster.broker().context.controller(change)
-    await asyncio.sleep(20)
+    await virtual_time.advance(20)
     assert led.replica.log.clean_to == 0
 
 
@@ -163,7 +164,7 @@ async def test_a_followers_full_disk_frees_only_uploaded_segments(cluster: Tiere
     cluster.store.is_down = True
     await cluster.write(20)
     await make_scarce(cluster, led.state.leader_id % 3 + 1)
-    await asyncio.sleep(15)
+    await virtual_time.advance(15)
     assert led.state.local_start_offset == 4
     await cluster.check(0, 25)
 
@@ -178,9 +179,9 @@ async def test_drop_oldest_takes_uploaded_segments_before_older_ones(
     cluster.store.holds = True
     await cluster.write(21)
     await make_scarce(cluster)
-    await asyncio.sleep(2)
+    await virtual_time.advance(2)
     cluster.store.respond()
-    await asyncio.sleep(10)
+    await virtual_time.advance(10)
     assert (plain.state.start_offset, led.state.local_start_offset) == (0, 20)
     await cluster.check(0, 21)
 
@@ -193,7 +194,7 @@ async def test_drop_oldest_takes_other_segments_only_in_an_outage(cluster: Tiere
     cluster.store.holds = True
     await cluster.write(20)
     await make_scarce(cluster)
-    await asyncio.sleep(20)
+    await virtual_time.advance(20)
     assert cluster.tiering.status().error == "t-0: an upload has not finished after 15 s"
     await cluster.check(0, 25)
     await until(lambda: led.state.start_offset)
@@ -223,7 +224,7 @@ async def test_disks_that_filled_up_in_an_outage_recover_without_loss(
         while cluster.led.state.next_offset < end:
             with contextlib.suppress(KafkaError):
                 await cluster.write(1)
-            await asyncio.sleep(0.05)
+            await virtual_time.advance(0.05)
 
     await cluster.create(local_retention_bytes="-2")
     spaces = {node_id: cluster.broker(node_id).disk_space for node_id in cluster.nodes}
@@ -234,7 +235,7 @@ async def test_disks_that_filled_up_in_an_outage_recover_without_loss(
         cluster.disks[node_id].capacity = used + space.reserve_bytes + 300_000 + 40_000 * node_id
     cluster.store.is_down = True
     writing = asyncio.create_task(write_up_to(200))
-    await asyncio.sleep(10)
+    await virtual_time.advance(10)
     assert 20 < cluster.led.state.high_watermark < 60
     cluster.store.is_down = False
     await writing

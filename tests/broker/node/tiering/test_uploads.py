@@ -59,7 +59,7 @@ async def test_closed_segments_move_from_all_disks_to_the_store(cluster: TieredC
     led = await cluster.create()
     await cluster.write(81)
     await cluster.drained()
-    await asyncio.sleep(1)
+    await virtual_time.advance(1)
     for replica in cluster.replicas("t").values():
         assert replica.state.remote == led.state.remote
         assert replica.state.size_bytes < 3 * VALUE_BYTES
@@ -84,11 +84,11 @@ async def test_a_large_segment_becomes_several_objects(cluster: TieredCluster) -
 async def test_a_quiet_partition_is_uploaded_at_its_local_age(cluster: TieredCluster) -> None:
     led = await cluster.create(local_retention_bytes="-2", local_retention_ms="3000")
     await cluster.write(3)
-    await asyncio.sleep(2)
+    await virtual_time.advance(2)
     assert (led.state.remote.next_offset, led.state.local_start_offset) == (2, 0)
     await until(lambda: led.state.size_bytes < VALUE_BYTES)
     last_index = led.replica.log.last_index
-    await asyncio.sleep(15)
+    await virtual_time.advance(15)
     assert (led.replica.log.last_index, len(cluster.store.objects)) == (last_index, 2)
     await cluster.write(1)
     await cluster.check(0, 4)
@@ -100,7 +100,7 @@ async def test_nothing_is_uploaded_after_the_last_stable_offset(cluster: TieredC
     await cluster.write(3)
     propose(cluster, 7, batch.TRANSACTIONAL)
     await cluster.write(5)
-    await asyncio.sleep(2)
+    await virtual_time.advance(2)
     assert (led.state.remote.next_offset, led.state.last_stable_offset) == (2, 3)
     await abort(cluster, 7)
     await cluster.drained()
@@ -228,7 +228,7 @@ async def test_a_lagging_replica_copies_only_the_tail_and_can_lead(cluster: Tier
 async def test_uploads_keep_to_the_rate_limit(cluster: TieredCluster) -> None:
     await cluster.create()
     await cluster.write(41)
-    await asyncio.sleep(5)
+    await virtual_time.advance(5)
     assert len(cluster.store.objects) == 4
     reset = commands.ChangeSettings(put={"remote.log.manager.copy.max.bytes.per.second": "9999999"})
     await cluster.broker().context.controller(reset)
@@ -264,7 +264,7 @@ async def test_cached_writes_are_uploaded_only_once_committed(cluster: TieredClu
         for follower in set(cluster.replicas("t").values()) - {led}:
             patch.setattr(follower.replica.log, "take_job", lambda: None)
         await cluster.write(3)
-        await asyncio.sleep(0.6)
+        await virtual_time.advance(0.6)
         assert cluster.tiering.status().pending_bytes
         assert (led.state.high_watermark, cluster.store.objects) == (3, {})
     await cluster.drained()

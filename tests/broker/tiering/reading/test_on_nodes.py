@@ -27,6 +27,7 @@ from quorate_broker.wire.messages import (
     share_group_heartbeat,
 )
 from quorate_testkit.broker.clients.kafka_client import committed_records, fetch_request
+from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.store_site import Site, on_site, until
 from quorate_testkit.broker.harnesses.tiered_topic import HOUR_MS, TieredTopic
 
@@ -79,7 +80,7 @@ async def test_a_hung_download_delays_no_other_partition(site: Site) -> None:
         with hung.delayed():
             began_ms = now_ms()
             waiting = asyncio.create_task(fetch_all(hung, "hl", max_wait_ms=5_000, min_bytes=1))
-            await asyncio.sleep(0.01)
+            await virtual_time.advance(0.01)
             await site.write(local, b"local")
             assert await waiting == await fetch_all(hung, "hl") == {"h": [], "l": [b"local"]}
             assert now_ms() - began_ms < 20
@@ -278,7 +279,7 @@ async def test_an_http_reader_never_takes_a_slow_store_for_the_end(site: Site) -
         fetcher = fetching.Fetcher(tasks, asyncio.Event(), 1)
         with slow.delayed(0.9), hung.delayed():
             waiting = tasks.create_task(read("slow"))
-            await asyncio.sleep(0.1)
+            await virtual_time.advance(0.1)
             assert await asyncio.wait_for(read("local"), 0.01) == b"c"
             assert await waiting == b"a"
             with pytest.raises(Refusal, match="the object store does not respond"):

@@ -33,7 +33,7 @@ class Store(MemoryStore):
 
     async def get_range(self, key: str, start: int, length: int) -> bytes:
         assert self.aborted or self.reader.cached_bytes <= max(CACHE_BYTES, 1.1 * length)
-        await asyncio.sleep(LATENCY_S)
+        await virtual_time.advance(LATENCY_S)
         return self.objects[key][start : start + length]
 
     async def upload(self, folder: str, batches: Sequence[bytes], per_object: int) -> RemoteLog:
@@ -80,7 +80,7 @@ async def consume(partition: RemotePartition, max_bytes: int) -> None:
     offset = 0
     while offset in partition.offsets:
         offset = (await read(partition, offset, max_bytes)).next_offset
-        await asyncio.sleep(0.001)
+        await virtual_time.advance(0.001)
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -131,7 +131,7 @@ def test_read_ahead_hides_the_latency_and_readers_share_downloads() -> None:
             await asyncio.gather(consume(partition, 20_000), consume(partition, 30_000))
             assert stats.read_bytes < 1.01 * sum(map(len, store.objects.values()))
             assert now_s() - began_s < stats.requests * LATENCY_S / 4
-            await asyncio.sleep(2 * cache.IDLE_S)
+            await virtual_time.advance(2 * cache.IDLE_S)
             assert store.reader.cached_bytes == 0
 
     virtual_time.run(scenario())

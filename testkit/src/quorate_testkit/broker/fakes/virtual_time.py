@@ -67,6 +67,12 @@ class LoopClock:
         return int(self._loop.time() * 1000)
 
 
+async def advance(seconds: float) -> None:
+    """Lets virtual time pass. Unlike a real sleep, this does not depend on the machine's load."""
+    assert isinstance(asyncio.get_running_loop(), NodeLoop), "run this test with virtual_time.run"
+    await asyncio.sleep(seconds)
+
+
 def run(test: Coroutine[Any, Any, T]) -> T:
     """Runs the coroutine to its end in virtual time."""
     with asyncio.Runner(loop_factory=NodeLoop) as runner:
