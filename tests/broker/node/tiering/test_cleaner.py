@@ -103,6 +103,22 @@ async def test_a_deleted_topic_keeps_its_objects_until_it_is_purged(cluster: Tie
     assert cluster.store.objects.keys() == foreign
 
 
+@on_tiered_cluster(3, "remote.log.cleanup.interval.ms=100")
+async def test_a_cut_off_leader_spares_objects_that_it_does_not_know(
+    cluster: TieredCluster,
+) -> None:
+    await fill(cluster)
+    key = folder_of(cluster) + NAME
+    await cluster.store.put(key, b"")
+    cluster.tiering.orphaned.add(cluster.led.group)
+    for node_id in cluster.nodes:
+        cluster.isolate(node_id)
+    await virtual_time.advance(ROUNDS_S)
+    assert key in cluster.store.objects
+    cluster.network.heal()
+    await until(lambda: key not in cluster.store.objects)
+
+
 @on_tiered_cluster(3)
 async def test_a_cut_off_metadata_leader_spares_topics_that_it_does_not_know(
     cluster: TieredCluster,

@@ -15,6 +15,7 @@ from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering.objects import Aborted
 from quorate_broker.wire import batch
 from quorate_broker.wire.transaction_marker import TransactionMarker
+from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.tiered_cluster import (
     VALUE_BYTES,
     TieredCluster,

@@ -48,14 +48,6 @@ def a_sweep_does_not_wait_for_uploads(patch: Patch) -> None:
     patch.setattr(Leadership, "settled_log", confirmed)
 
 
-def a_sweep_does_not_confirm_the_leader(patch: Patch) -> None:
-    async def unconfirmed(self: Leadership) -> Any:
-        async with self.lock:
-            return self.log.planned_remote
-
-    patch.setattr(Leadership, "settled_log", unconfirmed)
-
-
 def deleted_topics_count_as_purged(patch: Patch) -> None:
     patch.setattr(cleaner, "_is_purged", lambda image, one: one not in image.topics_by_id)
 
