@@ -148,6 +148,9 @@ def find_unused(settings: Settings) -> Iterator[str]:
         # With HTTPS, the HTTP Proxy uses the truststore to verify the nodes that it forwards to.
         unused = ("ssl.principal.mapping.rules",) if settings.proxy_tls else _CLIENT_CERTIFICATES
         groups["no port asks clients for a certificate"] = _changed(settings, unused)
+    if not settings.registry_enable:
+        of_registry = ("registry.authentication.", "registry.protocol", "registry.ssl.")
+        groups["registry.enable is false"] = _changed(settings, of_registry)
     if settings.node_role == "broker":
         for switch, names in (
             ("authorizer.class.name", _AUTHORIZER),
