@@ -51,6 +51,8 @@ READ_WHILE_LOADING = {
     "admin.protocol",
     "admin.ssl.client.auth",
     "proxy.protocol",
+    "registry.protocol",
+    "registry.urls",
     "proxy.ssl.client.auth",
     "rpc.advertised.address",
     "rpc.ssl.keystore.key.location",

@@ -45,6 +45,8 @@ class LogClient:
         self._parts = parts
         self._leader = leader
         self._me = parts.settings.node_id
+        self._compacted: Topic | None = None
+        """The topic as it was when its cleanup policy was last found correct."""
 
     async def read(self, position: Position) -> Chunk:
         return msgspec.msgpack.decode(await self._ask(log_leader.Read(position)), type=Chunk)
@@ -99,7 +101,11 @@ class LogClient:
         if len(topic.partitions) != 1:
             count = len(topic.partitions)
             raise _unusable(f"it has {count} partitions; create it again with one partition")
-        if topic.config.get("cleanup.policy") != "compact":
+        if topic is self._compacted:
+            return topic
+        if topic.effective_config(self._parts.settings).cleanup_policy == "compact":
+            self._compacted = topic
+        else:
             log.warning(
                 "Setting cleanup.policy=compact on %s, so that no schema expires", topic.name
             )
