@@ -92,7 +92,8 @@ class Broker:
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
         resources.view.attach_backups(broker.backups.load)
-        resources.view.registry = broker.registry
+        if broker.registry.is_enabled:
+            resources.view.attach_registry(broker.registry.statistics)
         return broker
 
     def __init__(

@@ -65,7 +65,7 @@ from quorate_broker.node.security.security_status import SecurityState
 from quorate_broker.node.security.users import Users
 from quorate_broker.partition.partition import Traffic
 from quorate_broker.partition.replica_state import NO_LEADER
-from quorate_broker.registry.entry import Loader
+from quorate_broker.registry.entry import Statistics
 
 SCAN_US_PER_PARTITION = 5
 APPLY_TIMEOUT_S = 5.0
@@ -102,7 +102,7 @@ class NodeView:
         self.serving = False
         self.servers: list[Server] = []
         self.restore = no_restore()
-        self.registry: Loader | None = None
+        self._registry: Statistics | None = None
         self._load_backups: Callable[[], Backups] | None = None
         self.report_tiering: Callable[[], TieredStorageReport | None] = lambda: None
 
@@ -118,6 +118,9 @@ class NodeView:
         self._parts, self._flanking_nodes, self._transfers = parts, flanking_nodes, transfers
         self._users, self._context = users, context
         self.refresh()
+
+    def attach_registry(self, statistics: Statistics) -> None:
+        self._registry = statistics
 
     def attach_backups(self, load: Callable[[], Backups]) -> None:
         self._load_backups = load
@@ -203,9 +206,7 @@ class NodeView:
             tiered_storage=self.report_tiering(),
             transactions=None if self._context is None else self._context.transactions.report(),
             groups=self._group_counters(),
-            registry=self.registry.statistics
-            if self.registry and self.registry.is_enabled
-            else None,
+            registry=self._registry,
             clients=() if self._context is None else self._context.client_metrics.report(now_ms),
         )
 
