@@ -186,7 +186,7 @@ def consume(bootstrap: str, records: int) -> float:
 
 
 def reads(options: Options) -> None:
-    """A consumer of old records takes turns with downloads of the same objects."""
+    """Compares a consumer of old records with direct downloads of the same objects."""
     with started(1, options) as setup:
         setup.create("t", TIERED)
         before = setup.requests()
@@ -299,7 +299,7 @@ async def idle(site: Site, options: Options) -> None:
 
 
 async def many_objects(site: Site, options: Options) -> None:
-    """The memory that a broker needs for a million objects. The objects are only described."""
+    """Measures a broker's memory with a million objects. Only their metadata is created."""
     dice, each, now_ms = random.Random(1), 1_000_000 // options.partitions, site.clock.wall_ms()
 
     async def save(spans: Sequence[Span]) -> Span:

@@ -67,7 +67,8 @@ def caller_of(scope: Scope) -> Caller:
 
 
 def _call_of(scope: Scope, body: bytes) -> Call:
-    """Split the path before decoding it, because a subject may contain slashes."""
+    """Convert a request to a `Call`. The path is split before it is percent-decoded, because a
+    subject may contain slashes."""
     raw: bytes = scope["raw_path"].strip(b"/")
     try:
         path = tuple(unquote_to_bytes(part).decode() for part in raw.split(b"/"))
@@ -81,7 +82,8 @@ def _check_body_headers(request: Request) -> None:
     content_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
     if content_type not in _REQUEST_TYPES:
         raise RegistryError(415, "HTTP 415 Unsupported Media Type")
-    # The other types need a CORS preflight, which this port never grants.
+    # With any accepted Content-Type, a cross-site request needs a CORS preflight, which this port
+    # never approves. Only a request without a Content-Type must therefore be checked.
     if not content_type and other_sites.is_from_another_site(request.method, request.headers):
         raise RegistryError(403, "Pages of other sites may not send requests to the registry")
 

@@ -1,4 +1,4 @@
-"""The registry as the dashboard, the HTTP Proxy and the `quorate` command use it."""
+"""The registry client that the dashboard, the HTTP Proxy and the `quorate` command use."""
 
 from __future__ import annotations
 
@@ -55,7 +55,8 @@ class RegistryClient:
         return await self.request("POST", *path, body=body, **query)
 
     async def by_id(self, schema_id: int, subject: str = "") -> Found:
-        """`subject` selects the context, since each context has its own ids."""
+        """Look up a schema by id. `subject` selects the context, as each context has its own
+        ids."""
         found = await self.get("schemas", "ids", schema_id, subject=subject)
         return await self._resolve({"id": schema_id, "subject": subject} | found)
 

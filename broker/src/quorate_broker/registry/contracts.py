@@ -17,7 +17,7 @@ class Metadata(msgspec.Struct, frozen=True, omit_defaults=True):
     sensitive: list[str] | None = None
 
     def texts(self) -> Iterator[str]:
-        """Yield the values that enter the schema's GUID."""
+        """Yield the values from which the schema's GUID is computed."""
         for path, tags in sorted((self.tags or {}).items()):
             yield from (path, *sorted(tags))
         for pair in sorted((self.properties or {}).items()):
@@ -47,7 +47,7 @@ class RuleSet(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
 
 
 def merge_metadata(*layers: Metadata | None) -> Metadata | None:
-    """Combine the layers. A later layer wins. Empty metadata is None."""
+    """Merge metadata. Later values override earlier values. Return None if the result is empty."""
     found = [one for one in layers if one is not None]
     merged = Metadata(
         {path: sorted(tags) for one in found for path, tags in (one.tags or {}).items()} or None,
@@ -58,7 +58,7 @@ def merge_metadata(*layers: Metadata | None) -> Metadata | None:
 
 
 def merge_rules(*layers: RuleSet | None) -> RuleSet | None:
-    """Combine the layers. A rule replaces an earlier rule of the same name."""
+    """Merge rule sets. A rule replaces an earlier rule of the same name."""
     fields: dict[str, Any] = {}
     for layer in filter(None, layers):
         for field, value in msgspec.structs.asdict(layer).items():

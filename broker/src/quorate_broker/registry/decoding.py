@@ -1,4 +1,4 @@
-"""Decodes the keys and values of records by their schemas, for the page, the proxy and `quorate`.
+"""Decodes record keys and values with their schemas, for the dashboard, the proxy and `quorate`.
 
 Schemas are looked up as the reading user, so the ACLs of subjects apply. Read next: `client`,
 `schemas.framing`.
@@ -27,8 +27,8 @@ CHUNK_RECORDS = 250
 CHUNK_BYTES = 256 << 10
 MAX_CACHED_SCHEMAS = 64
 MAX_MISSES = 16
-"""The number of failed look-ups for the keys or the values of one chunk. Other binary data can
-begin with a zero byte too, and may then seem to have a different schema id in every record."""
+"""The maximum number of failed look-ups for the keys or the values of one chunk. Other binary data
+can begin with a zero byte too, and may then seem to have a different schema id in every record."""
 
 
 class Document(NamedTuple):

@@ -67,7 +67,8 @@ class Loader:
 
     @functools.cached_property
     def backend(self) -> Backend:
-        """Raises RegistryError if the registry is disabled."""
+        """Return the backend that answers calls. Raises RegistryError if the registry is
+        disabled."""
         if not self.is_enabled:
             from quorate_broker.registry.errors import RegistryError
 

@@ -1,4 +1,4 @@
-"""Has the package `schemas` parse and compare schemas, and caches the results for stored ones."""
+"""Parses and compares schemas with the package `schemas`, and caches results for stored schemas."""
 
 from __future__ import annotations
 
@@ -37,7 +37,8 @@ def find_target(state: State, subject: str, number: int, with_deleted: bool) -> 
 
 
 class Parser:
-    """The methods raise RegistryError, and SchemaError if the worker process fails."""
+    """Parses and compares schemas. The methods raise RegistryError, or SchemaError if the worker
+    process fails."""
 
     def __init__(self, engine: SchemaEngine) -> None:
         self.engine = engine

@@ -75,7 +75,7 @@ class Content(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", g
         return self.schema_type or "AVRO"
 
     def without_defaults(self) -> Content:
-        """Return the one form in which equal contents compare as equal."""
+        """Return the canonical form, so that equivalent contents compare as equal."""
         schema_type = None if self.type == "AVRO" else self.type
         references = self.references or None
         return Content(self.schema, schema_type, references, self.metadata, self.rule_set)

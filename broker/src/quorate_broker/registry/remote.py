@@ -19,9 +19,10 @@ from quorate_broker.registry.errors import Code, RegistryError
 
 TIMEOUT = aiohttp.ClientTimeout(total=45.0, sock_connect=3.0)
 SHORT_TIMEOUT_S = 6.0
-"""If a request can be repeated, a broker that hangs is given up after this time."""
+"""The timeout for each attempt of a request that can safely be retried."""
 MIN_ATTEMPTS = 3
-"""A single URL may be a Kubernetes Service, where the next attempt reaches another broker."""
+"""The minimum number of attempts. Even a single URL is retried, because it may be a Kubernetes
+Service that sends the next attempt to another broker."""
 _FORWARDED_HEADERS = ("Allow", "Retry-After", "WWW-Authenticate")
 _NOT_SENT = (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError)
 

@@ -5,8 +5,9 @@
         └───────────────────────────────────┘
 
 A look-up by id skips the first step if the broker has caught up within `LEASE_MS`, because an id
-never changes its meaning. Only a permanent deletion ends an id, so its reply waits until all such
-leases have expired. Read next: `routes`.
+never changes its meaning. This period is the broker's *lease*. Only a permanent deletion
+invalidates an id, so the reply to such a deletion waits until the leases of all brokers have
+expired. Read next: `routes`.
 """
 
 from __future__ import annotations
@@ -104,7 +105,8 @@ class Service:
         return Reply(200, result if isinstance(result, bytes) else msgspec.json.encode(result))
 
     def _check_authenticated(self, caller: Caller) -> None:
-        """The HTTP Proxy and the dashboard may admit clients that the registry's port refuses."""
+        """Reject anonymous callers if the registry requires authentication. The HTTP Proxy and the
+        dashboard may admit clients that the registry's own port would refuse."""
         settings = self._ports.settings()
         needs_certificate = settings.registry_ssl_client_auth == "required"
         is_required = settings.registry_authentication_required or needs_certificate
@@ -135,7 +137,7 @@ class Service:
     async def _commit(
         self, position: Position, outcome: object, decide: Callable[[], Awaitable[Decision]]
     ) -> object:
-        """Append a change. Whenever another write has overtaken it, decide again."""
+        """Append a change. If another write was appended first, run the operation again."""
         log, has_turn = self._ports.log, False
         try:
             while isinstance(outcome, Change):

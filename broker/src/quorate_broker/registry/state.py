@@ -69,7 +69,8 @@ class State:
         self._kept_ids: dict[str, int] = {}
         """For each context, the id in its NOOP record."""
         self._spellings: dict[Key, set[bytes]] = {}
-        """The bytes of the keys that another program has written with another order of fields."""
+        """Alternative encodings of each key, which other programs wrote with another field
+        order."""
 
     # -- reading
 
@@ -106,7 +107,11 @@ class State:
     # -- writing
 
     def encode(self, entries: Sequence[Entry]) -> list[Record]:
-        """Return the records for these entries, with those that make them survive compaction."""
+        """Return the records for these entries.
+
+        Additional records keep the state correct after compaction. They store the highest ids, and
+        delete the alternative encodings of each key.
+        """
         found = []
         for key, value in (*self._keep_highest_ids(entries), *entries):
             found += [Record(other, None) for other in sorted(self._spellings.get(key, ()))]

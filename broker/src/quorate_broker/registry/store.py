@@ -1,11 +1,11 @@
 """Keeps a broker's copy of the state in step with the topic `_schemas`.
 
     catch_up   reads the records that the partition's leader has committed
-    append     writes records, but only if the log still ends where they were decided
+    append     writes records, but only if the log has not grown since the state was read
 
-The first rule makes every broker show an acknowledged write. The second rule keeps two brokers from
-giving out the same id, and lets any Kafka client write to the topic as well. Read next: `service`;
-`node.schema_registry`, which implements `SchemaLog`.
+`catch_up` makes an acknowledged write visible on every broker. The condition of `append` keeps two
+brokers from giving out the same id, and lets any Kafka client write to the topic as well. Read
+next: `service`; `node.schema_registry`, which implements `SchemaLog`.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class Chunk(msgspec.Struct, frozen=True):
     end_offset: int
     """The end of the committed records, or the start of an open transaction."""
     is_from_start: bool
-    """Whether the batches begin at the log's start, because it lacks the requested position."""
+    """Whether the batches begin at the log start, because the log lacks the requested position."""
     edition: tuple[int, int]
     """Changes when another replica leads, or when the leader has compacted its log."""
     aborted: frozenset[int]
@@ -59,7 +59,8 @@ class SchemaLog(Protocol):
     async def append(self, position: Position, records: Sequence[Record]) -> bool:
         """Commit the records at `position`, or return False if other records are already there.
 
-        After False, other brokers briefly wait for this broker's next append, or for `pass_turn`.
+        If the result is False, other brokers briefly wait for this broker's next append, or for
+        `pass_turn`.
         """
         ...
 
@@ -108,7 +109,9 @@ class Store:
             if chunk.is_from_start:
                 state, edition = State(), chunk.edition
             elif chunk.edition != edition and _is_compacted(chunk, position):
-                position = Position()  # a tombstone that this state needs may be gone
+                # Read from the start, because compaction may have removed a tombstone that this
+                # broker has not applied yet.
+                position = Position()
                 continue
             _apply(state, chunk)
             position = chunk.position

@@ -105,7 +105,10 @@ def _parse(schema: Schema) -> ParsedSchema:
 
 
 def _storable(text: str) -> str:
-    """Formatting can make a text longer, and a stored text must be usable in later requests."""
+    """Return the formatted text, or raise InvalidSchemaError if it exceeds the size limit.
+
+    Formatting can make a text longer, and a stored text must be usable in later requests.
+    """
     if (size := len(text.encode())) > model.MAX_SCHEMA_BYTES:
         raise InvalidSchemaError(
             f"the formatted schema has {size:,} bytes, but the limit is {model.MAX_SCHEMA_BYTES:,}"

@@ -1,7 +1,8 @@
 """Runs the schema libraries in a child process, which exists only while it is needed.
 
-The child handles one request at a time, so an exceeded limit always belongs to a known request.
-The next request starts a new child. Read next: `worker_host`, the child's side.
+The child handles one request at a time, so an exceeded limit always belongs to a known request. An
+exceeded limit ends the child, and the next request starts a new child. Read next: `worker_host`,
+the child's side.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ from quorate_broker.schemas.model import InvalidSchemaError, SchemaError, Worker
 logger = logging.getLogger(__name__)
 
 _INHERITED_VARIABLES = ("PYTHON", "LD_", "PATH", "HOME", "TMPDIR")
-"""Prefixes of environment variables. The others can contain the node's credentials."""
+"""The prefixes of the environment variables that the child inherits. Other variables can contain
+the node's credentials."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +72,7 @@ class _KilledError(WorkerUnavailableError):
 
 
 class _OutOfMemoryError(InvalidSchemaError):
-    """The schemas that the worker kept from earlier requests may be the cause."""
+    """The worker ran out of memory, possibly because of schemas cached from earlier requests."""
 
 
 class WorkerEngine(SchemaEngine):

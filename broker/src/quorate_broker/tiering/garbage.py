@@ -22,7 +22,8 @@ _NAME_IN_TOPIC = re.compile(rf"[0-9]+/{_NAME.pattern}")
 _TOPIC_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 Settle = Callable[[], Awaitable[RemoteLog]]
-"""Returns a log that names every object that was stored before the call and will ever be needed."""
+"""Returns the remote log after running uploads have ended. If an object was stored before the call
+and this log does not refer to it, the object will never be needed."""
 
 
 async def list_topics(store: ObjectStore, cluster_id: str) -> list[uuid.UUID]:
@@ -54,7 +55,8 @@ async def of_partition(
 
 
 async def _find_unused(names: Sequence[str], remote: RemoteLog, load: tree.Load) -> list[str]:
-    """Reads only those list objects whose offsets overlap the offsets in `names`."""
+    """Returns the names that the remote log does not refer to. Reads only those list objects whose
+    offsets overlap the offsets in `names`."""
     lowest, highest = _offset(min(names)), _offset(max(names))
     unused = set(names)
     async for span in tree.walk(remote, load, lambda span: span.next_offset > lowest):

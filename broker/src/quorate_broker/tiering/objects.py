@@ -2,7 +2,7 @@
 
 A *data object* holds consecutive record batches of one partition, followed by an index. The index
 divides the batches into *blocks*, which can be read and verified separately. A *list object* holds
-the spans of other objects.
+the spans of other objects. A *span* describes one object, including its name and its offset range.
 
 Checksums form a chain that begins in the Raft log: a span has the CRC-32C of its index or list, and
 an index has the CRC-32C of each block. Read next: `tree`.

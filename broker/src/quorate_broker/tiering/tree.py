@@ -1,8 +1,10 @@
 """Keeps the list of a partition's objects small, by storing most of it in the object store.
 
-The spans of a `RemoteLog` are the root of a tree. When the last `FANOUT` spans have the same
-height, they are *folded* into one list object. When retention reaches a list object, that object is
-*unfolded* again. The heights in the root therefore rise and then fall:
+The spans (object descriptions) of a `RemoteLog` are the root of a tree. A data object has the
+height 0, and a list object is one level higher than the objects that it lists. When the last
+`FANOUT` spans have the same height, they are *folded* into one list object. When retention reaches
+a list object, that object is *unfolded* again. The heights in the root therefore rise and then
+fall:
 
     0 0 1 1 1 2 3 3 2 2 1 0 0 0
 

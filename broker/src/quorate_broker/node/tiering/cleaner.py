@@ -1,10 +1,11 @@
 """Deletes the objects that tiered storage no longer needs.
 
-Each round deletes the garbage that the previous round has found, so that running reads can finish.
-A partition's leader finds the partition's garbage, and the metadata leader finds the objects of
-purged topics. Finding garbage needs a confirmation by a majority. Deleting it does not, because
-garbage never becomes needed again. Nothing is stored: after a crash, the next leader finds the same
-objects. Read next: `tiering.sweeps` and `tiering.garbage`.
+Each round deletes the garbage (unused objects) that the previous round has found, so that running
+reads can finish. A partition's leader finds the partition's garbage, and the metadata leader finds
+the objects of purged topics. To find garbage, a leader needs a majority to confirm its leadership.
+Deleting needs no confirmation, because an unused object is never needed again. Nothing is stored:
+after a crash, the next leader finds the same objects. Read next: `tiering.sweeps` and
+`tiering.garbage`.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class _Led(NamedTuple):
 
 
 class StoreCleaner:
-    """A background task. `error` is a failure of the last round, or empty."""
+    """Deletes unused objects in the background. `error` is the last round's error, or empty."""
 
     def __init__(self, parts: BrokerComponents, uploads: TieredStorage) -> None:
         self._parts = parts
@@ -69,7 +70,9 @@ class StoreCleaner:
             try:
                 await self._sweep_topics()
             except StoreError as error:
-                if self._stored_topics or self._schedules:  # otherwise it may hold only backups
+                # Without tiered topics, the store may hold only backups, so its failure is not a
+                # tiered storage error.
+                if self._stored_topics or self._schedules:
                     self._record(error)
             self._schedule()
             await self._work_through(self._due, self._sweep_partition)
@@ -80,10 +83,11 @@ class StoreCleaner:
     async def _work_through(
         self, waiting: dict[K, V], handle: Callable[[K], Awaitable[None]]
     ) -> None:
-        """Call `handle` for each item. It removes the items that it has finished.
+        """Call `handle` for each item. `handle` removes the items that it has finished.
 
         A worker stops at its first failure, which limits the requests during an outage. The failed
-        item moves to the end, so that it cannot block the others."""
+        item moves to the end, so that it cannot block the others.
+        """
         items = iter(tuple(waiting))
 
         async def work() -> None:
@@ -175,7 +179,8 @@ class StoreCleaner:
                 yield key
 
     async def _read_current_image(self) -> Image:
-        """In outdated metadata, a new topic would look like a purged one. Raises KafkaError."""
+        """Return up-to-date metadata, because a new topic would look like a purged topic in
+        outdated metadata. Raises KafkaError."""
         controller = self._parts.controller
         await controller.partition.confirm_leadership()
         if not controller.caught_up:

@@ -1,4 +1,4 @@
-"""One term in which this broker leads a tiered partition, and what is due in it.
+"""Tracks the work for a tiered partition during one term in which this broker leads it.
 
 All decisions start from the partition's log, so a new leader needs nothing from its predecessor.
 Read next: `copier`.
@@ -76,8 +76,8 @@ class Leadership:
     def apply_local_retention(self, config: TopicConfig, wall_ms: int, may_roll: bool) -> bool:
         """Deletes the uploaded segments that exceed the local limits. Raises KafkaError.
 
-        If the active segment exceeds them too, it is rolled, so that it can be uploaded. Returns
-        whether that has happened.
+        If the active segment exceeds those limits too, it is rolled, so that it can be uploaded.
+        Returns whether the segment was rolled.
         """
         log, limits = self.log, topic_local_retention(config)
         if not limits.deletes or log.start_offset == log.next_offset:

@@ -162,7 +162,8 @@ class TieredStorage:
     # -- the work for one partition
 
     def _apply_local_retention(self, leader: Leadership, config: TopicConfig) -> None:
-        """Rolls rarely, because a short local retention would otherwise create tiny objects."""
+        """Applies local retention. The active segment is rolled at most once per retention check
+        interval, because a short local retention would otherwise create tiny objects."""
         clock, interval_ms = self._parts.clock, self._parts.settings.log_retention_check_interval_ms
         may_roll = clock.monotonic_ms() - leader.rolled_ms >= interval_ms
         with contextlib.suppress(KafkaError):
@@ -211,7 +212,8 @@ class TieredStorage:
             raise round_.error
 
     async def _unfold(self, leader: Leadership, topic_id: uuid.UUID, folder: str) -> None:
-        """Lets retention continue inside the list object that it has reached."""
+        """Replaces a list object at the start of the remote log with the objects that it lists, so
+        that retention can delete them individually."""
         if tree.begins_folded(remote := leader.log.planned_remote):
             async with self._copier.slots:
                 remote = await tree.unfold(remote, tree.loader(self.store, folder))

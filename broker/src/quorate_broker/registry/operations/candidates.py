@@ -87,7 +87,7 @@ async def read(request: Request, subject: str) -> Candidate:
 
 
 def _pin(request: Request, subject: str, reference: Reference) -> Reference:
-    """Check that the client may read the target, and replace -1 by the latest version."""
+    """Check that the client may read a referenced subject, and resolve version -1 to the latest."""
     target = names.qualify(reference.subject, names.context_of(subject))
     request.permissions.require(Operation.DESCRIBE, target)
     with_deleted = reference.version != LATEST

@@ -47,7 +47,7 @@ async def check(request: Request) -> object:
 
 
 async def find_problems(request: Request, new: Candidate, versions: list[Version]) -> list[str]:
-    """Describe the conflicts with the latest version that has any."""
+    """Describe the incompatibilities with the most recent incompatible version."""
     name = new.config.compatibility_level or ""
     level = LEVELS.get(name, LEVELS["BACKWARD"])
     if not (level.backward or level.forward):

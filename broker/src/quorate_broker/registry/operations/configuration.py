@@ -42,7 +42,8 @@ async def put_config(request: Request) -> object:
     request.require_writable(scope)
     if body.alias:
         check_name(body.alias)
-        # Otherwise the alias could lead another user's deletion to a subject of someone else.
+        # An alias requires permission on its target. Otherwise, a client could redirect another
+        # user's DELETE request to a subject that the client may not change.
         target = names.qualify(body.alias, names.context_of(scope))
         request.permissions.require(Operation.ALTER_CONFIGS, target)
     config = request.state.configs.get(scope, Config()).updated(body).updated(Config(level))

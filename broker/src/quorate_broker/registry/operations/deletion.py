@@ -60,7 +60,11 @@ async def delete_version(request: Request) -> object:
 
 
 def _check_unreferenced(state: State, versions: Sequence[Version], is_permanent: bool) -> None:
-    """A soft-deleted schema can still be read by its id, so its references must also resolve."""
+    """Raise RegistryError if another schema refers to one of these versions.
+
+    A reference from a soft-deleted schema prevents only a permanent deletion. Such a schema can
+    still be read by its id, so its references must still resolve.
+    """
     keys = {one.key for one in versions}
     for version in versions:
         others = (one for one in state.referrers[version.key] if one.key not in keys)

@@ -79,6 +79,6 @@ def _subjects(request: Request, default_prefix: str) -> list[str]:
 
 
 def _filter_of(request: Request) -> Callable[[bool], bool]:
-    """Return a function that takes whether an item is soft-deleted, and says if it is listed."""
+    """Return a predicate that decides from an item's soft-deleted flag whether to list the item."""
     only_deleted, with_deleted = request.flag("deletedOnly"), request.flag("deleted")
     return lambda is_deleted: is_deleted if only_deleted else with_deleted or not is_deleted

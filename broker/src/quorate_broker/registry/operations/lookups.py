@@ -104,7 +104,11 @@ def _places_of_id(request: Request) -> list[tuple[str, int]]:
 
 
 def _versions_of_id(request: Request) -> Iterator[Version]:
-    """A subject without a context selects the first context in which that subject has the id."""
+    """Return the readable versions that have the requested id.
+
+    If the request names a subject without a context, the first context in which that subject has
+    the id is used.
+    """
     state, (schema_id, subject) = request.state, _id_and_subject(request)
     context = names.context_of(subject)
     if subject and context == names.DEFAULT_CONTEXT:

@@ -28,7 +28,8 @@ async def look_up(request: Request) -> object:
 
 
 async def register(request: Request) -> object:
-    """Add a version, unless the subject has the schema. That case succeeds in every mode."""
+    """Add a version to a subject. If the subject already has the schema, the request adds nothing,
+    and succeeds even in read-only mode."""
     state, subject = request.state, request.subject(Operation.WRITE)
     check_name(subject)
     candidate = await candidates.read(request, subject)
@@ -88,7 +89,11 @@ async def _evolve(request: Request, candidate: Candidate, number: int) -> Versio
 
 
 async def _import(request: Request, candidate: Candidate, schema_id: int, number: int) -> Version:
-    """Keep the text as it is, because the GUID depends on it."""
+    """Build a version with an id that the client has chosen.
+
+    The schema's GUID depends on its text. The text is therefore kept unchanged, unless it is a
+    Protobuf descriptor or the client requests normalization.
+    """
     request.permissions.require_administrator()  # the ids are shared by all subjects
     state, subject, body = request.state, candidate.subject, candidate.body
     text = candidate.content.schema

@@ -16,7 +16,8 @@ from quorate_broker.schemas.json_text import quote
 from quorate_broker.schemas.model import InvalidSchemaError
 
 MAX_FIELDS = 10_000
-"""Per record. The library's search for duplicate fields takes quadratic time."""
+"""The maximum number of fields in a record. The library's search for duplicate fields takes
+quadratic time."""
 RECORDS = ("record", "error")
 ELEMENT_KEYS = {"array": "items", "map": "values"}
 
@@ -135,7 +136,8 @@ def check(definitions: Definitions) -> None:
 
 
 def _properties(node: dict[str, Any]) -> dict[str, Any]:
-    """Keys such as `name` and `doc` have no meaning in a type without a name."""
+    """Return the custom properties of an unnamed type. Reserved keys such as `name` and `doc` have
+    no meaning in such a type."""
     return {key: value for key, value in node.items() if key not in SCHEMA_RESERVED_PROPS}
 
 

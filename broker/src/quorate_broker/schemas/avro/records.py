@@ -28,7 +28,8 @@ from quorate_broker.text import counted
 
 FREE_VALUES = 20_000
 VALUES_PER_BYTE = 10
-"""A null takes no bytes, so a tiny record could otherwise contain billions of values."""
+"""The maximum number of decoded values per byte of payload. A null takes no bytes, so a tiny record
+could otherwise contain billions of values."""
 MAX_DECIMAL_DIGITS = 1000
 _EXACT = decimal.Context(prec=MAX_DECIMAL_DIGITS, traps=[decimal.Inexact, decimal.InvalidOperation])
 _JSON = msgspec.json.Encoder(decimal_format="number")

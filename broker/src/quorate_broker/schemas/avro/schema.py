@@ -83,7 +83,7 @@ class AvroSchema:
         return Printer({}, normalize=normalize).text(self._document)
 
     def identity(self, *, normalize: bool) -> str:
-        """Java's serializer sends a schema with its references inlined."""
+        """Return the text with all references inlined, which is how Java's serializer sends it."""
         return Printer(self._definitions, normalize=normalize).text(self._document)
 
     def render(self) -> str:
@@ -101,7 +101,8 @@ class AvroSchema:
 
 
 def _innermost(error: BaseException) -> BaseException:
-    """The library wraps every error once per enclosing type, and quotes each of these types."""
+    """Return an error with only the root cause. The library wraps every error once per enclosing
+    type, and quotes each of these types."""
     while isinstance(error, avro.errors.AvroException) and error.__context__:
         error = error.__context__
     if isinstance(error, MemoryError | RecursionError):

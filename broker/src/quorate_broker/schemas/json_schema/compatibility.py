@@ -25,7 +25,11 @@ class Comparison:
         self._reused: set[tuple[Subschema, Subschema]] = set()
 
     def run(self, reader: Subschema, writer: Subschema) -> Findings:
-        """A recursive pair counts as compatible while its own comparison is running."""
+        """Return the incompatibilities between two schemas.
+
+        Recursive schemas can lead back to a pair that is still being compared. Such a pair is
+        assumed to be compatible.
+        """
         pair = (reader, writer)
         if pair in self._results:
             self._reused.add(pair)
@@ -33,7 +37,9 @@ class Comparison:
         self._results[pair] = []
         known = len(self._results)
         found = list(dict.fromkeys(self._terms(reader, writer)))[:MAX_INCOMPATIBILITIES]
-        if found and pair in self._reused:  # later results may rely on that wrong assumption
+        # The pair was wrongly assumed to be compatible, so discard the results that may rely on
+        # that assumption.
+        if found and pair in self._reused:
             later = [self._results.popitem() for _ in range(len(self._results) - known)]
             self._results.update((key, findings) for key, findings in later if findings)
         self._results[pair] = found
@@ -65,7 +71,7 @@ class Comparison:
         for index, case in enumerate(writer.cases if writer.branches is None else writer.branches):
             if any(not self.run(branch, case) for branch in _starting_at(index, branches)):
                 continue
-            if writer.branches:  # several of the reader's branches may cover it together
+            if writer.branches:  # several of the reader's branches may together cover this case
                 yield from self.run(reader, case)
                 continue
             similar = (branch for branch in branches if _has_types_of(branch, case))
@@ -158,14 +164,15 @@ class Comparison:
 
 
 def _starting_at(index: int, schemas: list[Subschema]) -> Iterator[Subschema]:
-    """A part's counterpart is usually at or near the same position, so search outwards from it."""
+    """Order the parts by their distance from a position. The matching part of the other schema is
+    usually at or near the same position."""
     for step in range(len(schemas)):
         distance = (step + 1) // 2
         yield schemas[(index + (distance if step % 2 else -distance)) % len(schemas)]
 
 
 def _fewest(attempts: Iterable[Findings]) -> Findings:
-    """Return the findings of the closest attempt, and stop at an attempt without findings."""
+    """Return the shortest list of findings. Stop early at an attempt without findings."""
     failed = []
     for findings in attempts:
         if not findings:

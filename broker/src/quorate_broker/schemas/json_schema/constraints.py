@@ -126,7 +126,7 @@ def _tightest(schema: Subschema, keyword: str) -> tuple[float, bool, str] | None
 
 
 def _comparable(value: object) -> object:
-    """In JSON, 1 equals 1.0, but does not equal true."""
+    """Return a form of the value for comparing by JSON's rules: 1 equals 1.0, but not true."""
     return value if type(value) in (int, float) else json_text.write(value, sort_keys=True)
 
 

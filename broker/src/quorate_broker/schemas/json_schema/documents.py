@@ -65,7 +65,8 @@ class Documents:
     def _load(self, contents: Any) -> referencing.Resource[Any]:
         draft = self._validate(contents)
         if isinstance(contents, dict):
-            # At a `$schema`, the library switches to its own validator, without our keywords.
+            # Keep `$schema` only if the draft differs. That keyword makes the library switch to its
+            # standard validator, which lacks the adaptations in `drafts`.
             contents.pop("$schema", None)
             if draft is not self._draft:
                 contents["$schema"] = draft.META_SCHEMA["$schema"]
@@ -81,7 +82,8 @@ class Documents:
         return draft
 
     def _retrieve(self, uri: str) -> referencing.Resource[Any]:
-        """Find a reference whose name is relative, as the `$ref` was before it was resolved."""
+        """Find the reference with the longest name that `uri` ends with. A reference's name may be
+        relative, but the library has already resolved the `$ref` to a full URI."""
         names = [name for name in self._named if f"/{uri}".endswith(f"/{name}")]
         return self._named[max(names, key=len)]
 

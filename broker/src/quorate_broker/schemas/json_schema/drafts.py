@@ -26,7 +26,7 @@ _DRAFTS: dict[str, Draft] = {
     "2020-12": jsonschema.Draft202012Validator,
 }
 WITH_REF_SIBLINGS = (_DRAFTS["2019-09"], _DRAFTS["2020-12"])
-"""Older drafts ignore the keywords beside a `$ref`."""
+"""The drafts that apply the keywords next to a `$ref`. Older drafts ignore those keywords."""
 _EVALUATED_WITH = {
     "then": "if",
     "else": "if",
@@ -54,7 +54,7 @@ def check_schema(draft: Draft, contents: Any) -> None:
 
 
 def _is_harmless(error: ValidationError) -> bool:
-    if error.context:  # of an anyOf, which needs one branch without a serious error
+    if error.context:  # an anyOf error is harmless if one branch has no serious error
         serious = {one.schema_path[0] for one in error.context if not _is_harmless(one)}
         return any(one.schema_path[0] not in serious for one in error.context)
     keyword = list(error.absolute_schema_path)[-2:][0]
@@ -72,7 +72,8 @@ def specification(draft: Draft) -> referencing.Specification[Any]:
 
 @functools.cache
 def _specification(uri: str) -> referencing.Specification[Any]:
-    """The library would take a list of names in `dependencies` for a schema."""
+    """Return a draft's rules for resolving references, with only objects counted as subschemas. The
+    library would otherwise mistake a list of names in `dependencies` for a schema."""
     standard: Any = referencing.jsonschema.specification_with(uri)
     return referencing.Specification(  # type: ignore[call-arg]
         name=standard.name,
@@ -90,7 +91,7 @@ def for_records(draft: Draft) -> Draft:
 
 
 def is_multiple(number: float, step: float) -> bool:
-    """Compute in decimal, where 19.99 is a multiple of 0.01."""
+    """Check `multipleOf` with decimal arithmetic, in which 19.99 is a multiple of 0.01."""
     return Fraction(str(number)) % Fraction(str(step)) == 0
 
 
@@ -100,6 +101,6 @@ def _multiple_of(_: Validator, step: float, value: Any, __: object) -> Iterator[
 
 
 def _pattern(_: Validator, pattern: str, value: object, __: object) -> Iterator[ValidationError]:
-    """Unlike `re`, the module `regex` supports Unicode properties."""
+    """Check `pattern` with the module `regex`, which supports Unicode properties, unlike `re`."""
     if isinstance(value, str) and not regex.search(pattern, value):
         yield ValidationError(f"{value!r} does not match {pattern!r}")

@@ -24,7 +24,8 @@ class JsonSchema:
 
     @functools.cached_property
     def _documents(self) -> Documents:
-        """Validation is slow, and neither look-ups nor decoding need it."""
+        """The validated documents. They are built on first use, because validation is slow, and
+        neither lookups nor decoding need it."""
         return Documents(self._schema)
 
     def validate(self, *, normalize: bool) -> None:
@@ -43,7 +44,7 @@ class JsonSchema:
         return compatibility.Comparison(roles).run(self._documents.root, writer._documents.root)
 
     def decode(self, payload: bytes, *, tagged_unions: bool) -> Decoded:
-        """A stored record is shown even if it breaks its schema, as deserializers do by default."""
+        """Decode a record without validating it, as deserializers do by default."""
         json_text.read_record(payload)
         return Decoded(_compact(payload))
 

@@ -49,7 +49,8 @@ class Subschema:
 
     @cached_property
     def terms(self) -> list[Subschema]:
-        """The conditions that a value must meet. Each is either a choice or plain constraints."""
+        """The conditions that a value must meet. Each term is either a choice between schemas, such
+        as `anyOf`, or a set of plain constraints."""
         return [term for part in self.parts for term in part._own_terms]
 
     @cached_property

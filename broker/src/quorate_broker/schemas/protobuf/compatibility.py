@@ -137,6 +137,7 @@ def _oneofs(message: DescriptorProto) -> dict[str, dict[int, str]]:
 
 
 def _exclusive_group(field: Field) -> int | str:
-    """Two fields can be set in the same record if this function differs for them."""
+    """Return the index of the field's oneof, or else the field's name. Two fields can be set in the
+    same record only if their results differ."""
     index = oneof_of(field)
     return field.name if index is None else index

@@ -39,7 +39,8 @@ class FileSet:
         return message if message and message.options.map_entry else None
 
     def shortest_name(self, name: str, scope: str) -> str:
-        """Return how the scope can refer to a name. Names of other packages keep their package."""
+        """Return the shortest form of `name` that resolves correctly in `scope`. A name from
+        another package keeps its package prefix."""
         parts = name[1:].split(".")
         is_local = name.startswith(f"{scope_of(self.root)}.")
         for start in reversed(range(len(parts) if is_local else 1)):
@@ -49,7 +50,8 @@ class FileSet:
         return name
 
     def option_name(self, name: str, scope: str) -> str:
-        """Unlike the name of a type, the simple name of an option can be hidden by a field."""
+        """Like `shortest_name`, but return the full name if a field hides the short name. Fields
+        can hide the names of options, but not the names of types."""
         short = self.shortest_name(name, scope)
         return name if any(f"{one}.{short}" in self._fields for one in _enclosing(scope)) else short
 

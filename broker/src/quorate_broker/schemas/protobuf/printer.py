@@ -97,7 +97,11 @@ class Printer:
         )
 
     def _find_maps(self, message: DescriptorProto, scope: str) -> None:
-        """An entry type before another message stays visible, to keep that message's index."""
+        """Find the map entry types that can be printed as `map<…>` fields.
+
+        An entry type that precedes another nested message is printed as a message, so that the
+        other message keeps its index.
+        """
         fields = {x.type_name: x.name for x in message.field if x.label == Field.LABEL_REPEATED}
         for nested in reversed(message.nested_type):
             name = f"{scope}.{nested.name}"

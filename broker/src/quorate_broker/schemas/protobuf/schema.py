@@ -32,7 +32,7 @@ class ProtobufSchema:
         self._records = records.Converter(self._files)
 
     def validate(self, *, normalize: bool) -> None:
-        """The compiler has already applied all checks."""
+        """Do nothing, because the compiler has already applied all checks."""
 
     def text(self, *, normalize: bool) -> str:
         return Printer(self._files, normalize=normalize).text()

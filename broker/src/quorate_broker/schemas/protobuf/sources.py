@@ -24,7 +24,7 @@ from quorate_broker.schemas.protobuf import built_in, descriptors, protoc
 ROOT = "default"
 """The file name in the descriptors that Confluent's registry returns."""
 MAX_NESTING = 31
-"""The limit of protoc for messages. Here it also applies to the values of options."""
+"""The maximum nesting depth of messages in protoc. Here it also applies to option values."""
 _STRING = r"""(?:"(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?)"""
 _COMMENT = re.compile(rf"({_STRING})|//[^\n]*|/\*(?s:.*?)\*/|(/\*(?s:.*))")
 _IMPORT = re.compile(rf"{_STRING}|\bimport\b\s*+\w*+\s*+((?:{_STRING}\s*+)++)")

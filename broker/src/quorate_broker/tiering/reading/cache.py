@@ -42,7 +42,8 @@ class Need(enum.Enum):
 
 
 class Download(NamedTuple, Generic[T]):
-    """`load` raises KafkaError, or returns a result that takes about `size` bytes of memory."""
+    """Describes one download. `load` returns a result that takes about `size` bytes of memory, or
+    raises KafkaError."""
 
     key: Hashable
     size: int
@@ -64,7 +65,8 @@ class _Entry:
 
 
 class DownloadCache:
-    """`run` performs the downloads. A result that exceeds the whole budget is held alone."""
+    """A cache whose background task `run` performs the downloads. A result that exceeds the whole
+    budget is held only while the cache holds nothing else."""
 
     def __init__(self, max_bytes: int) -> None:
         self.held_bytes = 0

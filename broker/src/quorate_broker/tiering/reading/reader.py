@@ -68,7 +68,8 @@ class RemoteReader:
     def __init__(self, store: Callable[[], ObjectStore], clock: Clock, cache_bytes: int) -> None:
         """`store` is called at the first read, because a cloud client needs 10 MB of memory."""
         self.stats = ReadStats()
-        # A fetch needs all three kinds of results together, so they must not evict each other.
+        # A fetch needs lists, an index and records at the same time. Each kind has a separate
+        # cache, so that they cannot evict each other.
         self.lists = DownloadCache(cache_bytes // 16)
         self.indexes = DownloadCache(cache_bytes * 2 // 16)
         self.records = DownloadCache(cache_bytes * 13 // 16)

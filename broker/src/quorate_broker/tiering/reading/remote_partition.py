@@ -1,6 +1,6 @@
 """Reads the records of one partition that are only in the object store.
 
-A record is reached in up to three kinds of downloads: list objects, the index of a data object, and
+Reading a record takes up to three kinds of downloads: list objects, the index of a data object, and
 a chunk. `prefetch` and `read` never wait for a download, so a request can serve its other
 partitions meanwhile. A reader that reaches the end of a chunk counts as sequential, and the
 following chunks are then downloaded in advance. Read next: `reader`.
@@ -82,7 +82,8 @@ class RemotePartition:
 
     def read(self, offset: int, max_bytes: int) -> RemoteRecords:
         """Return the cached batches from `offset` on, if any. Only the first batch that has records
-        may exceed `max_bytes`. Raises the error of a recent download of the first batch."""
+        may exceed `max_bytes`. If the download of the first batch has failed recently, its error is
+        raised."""
         buffers: list[memoryview] = []
         aborted: dict[int, Aborted] = {}
         has_records = is_sequential = False
@@ -177,7 +178,8 @@ class RemotePartition:
         return await TimeSearch(self).first_not_older(self._spans, timestamp_ms)
 
     async def max_timestamp(self, local: Found | None) -> Found | None:
-        """Return the first record with the greatest timestamp, given that of the local log."""
+        """Return the first record with the greatest timestamp in the partition. `local` is the
+        result of the same search in the local log."""
         return await TimeSearch(self).newest(self._spans, local)
 
 
