@@ -17,6 +17,9 @@ const ZEROED_WRITES: u64 = 32;
 /// Writes below this size are synced in the append journal. A full batch of the Java producer is
 /// larger, so it is written only once.
 const JOURNAL_WRITE_BYTES: u64 = 12 << 10;
+/// A short write gets zeros and direct I/O only if its segment was synced within this time. In a
+/// slower log they gain little, and a recovery would have to read all the zeros from the disk.
+const BUSY_MS: i64 = 1_000;
 
 /// After a consumer had to read the file, writes go through the page cache for this long.
 const CACHE_MISS_MS: i64 = 10_000;
@@ -48,6 +51,7 @@ pub struct Space {
     zeroed: u64,
     pub is_direct: bool,
     buffered_until_ms: i64,
+    busy_until_ms: i64,
     journal_name: Option<Bytes>,
 }
 
@@ -59,6 +63,7 @@ impl Space {
             zeroed: 0,
             is_direct: false,
             buffered_until_ms: i64::MIN,
+            busy_until_ms: i64::MIN,
         }
     }
 
@@ -80,12 +85,15 @@ impl Space {
         let mut padded = end;
         let journal_name = (self.journal_name.clone()).filter(|_| size < JOURNAL_WRITE_BYTES);
         let syncs_segment = journal_name.is_none();
-        if syncs_segment && size < SHORT_WRITE_BYTES && end > self.zeroed {
+        let is_bulk = syncs_segment && (size >= SHORT_WRITE_BYTES || now_ms < self.busy_until_ms);
+        if syncs_segment {
+            self.busy_until_ms = now_ms + BUSY_MS;
+        }
+        if is_bulk && size < SHORT_WRITE_BYTES && end > self.zeroed {
             let ahead = (size * ZEROED_WRITES).max(LEAST_PREALLOCATION).min(chunk);
             padded = (end + ahead).min(limits.segment_bytes).max(end);
         }
-        let is_direct =
-            syncs_segment && self.is_direct && chunk > 0 && now_ms >= self.buffered_until_ms;
+        let is_direct = is_bulk && self.is_direct && chunk > 0 && now_ms >= self.buffered_until_ms;
         if is_direct {
             padded = padded.next_multiple_of(limits.block_bytes);
         }
@@ -107,5 +115,26 @@ impl Space {
             block_bytes: is_direct.then_some(limits.block_bytes),
             journal_name,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lending::test_loans::{lead, make_spec};
+
+    #[test]
+    fn only_a_busy_log_gets_zeros_and_direct_io_for_a_short_write() {
+        let mut spec = make_spec(lead());
+        (spec.limits.preallocate_bytes, spec.limits.segment_bytes) = (1 << 20, 1 << 30);
+        let mut space = Space::new(&spec.segment);
+        space.is_direct = true;
+        let mut plan = |at, now_ms| {
+            let write = space.plan(0, at, vec![vec![1; 20_000].into()], &spec.limits, now_ms);
+            (!write.padding.is_empty(), write.block_bytes.is_some())
+        };
+        assert_eq!(plan(0, 0), (false, false));
+        assert_eq!(plan(20_000, BUSY_MS), (false, false));
+        assert_eq!(plan(40_000, BUSY_MS + 1), (true, true));
     }
 }

@@ -40,3 +40,11 @@ def test_new_logs_do_not_all_write_their_first_checkpoints_together(logs, is_imm
 
 def test_no_log_waits_longer_than_five_minutes():
     assert max(list_waits_ms(10_000, 1)) <= checkpoint_schedule.MAX_WAIT_MS == 300_000
+
+
+def test_a_new_log_that_grows_fast_has_its_first_checkpoint_within_five_seconds():
+    log = SimpleNamespace(last_index=-1, checkpoint_index=-1, bytes_since_checkpoint=1 << 20)
+    schedule = CheckpointSchedule("topic-0", log, RaftSettings())
+    schedule.count_logs = lambda: 1_000
+    assert not schedule.is_due_by_time(0)
+    assert schedule.is_due_by_time(5_000)

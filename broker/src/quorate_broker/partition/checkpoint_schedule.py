@@ -63,7 +63,8 @@ class CheckpointSchedule:
         start of a broker, or the first writes to a new topic.
         """
         if self._last_ms == NEVER_MS and (self._was_recovered or self.count_logs() >= MANY_LOGS):
-            self._last_ms = now_ms + self._hash % (self._settings.checkpoint_ms + 1)
+            spread_ms = self._hash % (self._settings.checkpoint_ms + 1)
+            self._last_ms = now_ms + spread_ms if self._was_recovered else now_ms - spread_ms
         return now_ms >= self.due_ms
 
     def is_due_by_size(self, now_ms: int) -> bool:
