@@ -28,8 +28,9 @@ use crate::wire::rpc::{self, Append, AppendHead, Reply};
 
 /// With `keeps_batches`, a report becomes urgent when the loan holds this many bytes.
 const REPORT_BYTES: u64 = 1 << 20;
-/// A log that has grown by this many bytes is part of the next regular report.
-const GROWTH_BYTES: u64 = 256 << 10;
+/// A log that has grown by this many bytes is part of the next regular report. The value equals
+/// `partition.checkpoint_schedule.MIN_SHARE_BYTES`, so that no checkpoint waits for a report.
+const GROWTH_BYTES: u64 = 128 << 10;
 /// A leader waits for a disk that ends no write for this part of `stall_ms`, if a majority has
 /// the entry already.
 const HUNG_DISK_PARTS: i64 = 4;

@@ -17,8 +17,8 @@ const ZEROED_WRITES: u64 = 32;
 /// Writes below this size are synced in the append journal. A full batch of the Java producer is
 /// larger, so it is written only once.
 const JOURNAL_WRITE_BYTES: u64 = 12 << 10;
-/// A short write gets zeros and direct I/O only if its segment was synced within this time. In a
-/// slower log they gain little, and a recovery would have to read all the zeros from the disk.
+/// A write gets zeros and direct I/O only if its segment was synced within this time. In a
+/// slower log they gain little, and a recovery would have to read all of it from the disk.
 const BUSY_MS: i64 = 1_000;
 
 /// After a consumer had to read the file, writes go through the page cache for this long.
@@ -85,15 +85,15 @@ impl Space {
         let mut padded = end;
         let journal_name = (self.journal_name.clone()).filter(|_| size < JOURNAL_WRITE_BYTES);
         let syncs_segment = journal_name.is_none();
-        let is_bulk = syncs_segment && (size >= SHORT_WRITE_BYTES || now_ms < self.busy_until_ms);
+        let is_busy = syncs_segment && now_ms < self.busy_until_ms;
         if syncs_segment {
             self.busy_until_ms = now_ms + BUSY_MS;
         }
-        if is_bulk && size < SHORT_WRITE_BYTES && end > self.zeroed {
+        if is_busy && size < SHORT_WRITE_BYTES && end > self.zeroed {
             let ahead = (size * ZEROED_WRITES).max(LEAST_PREALLOCATION).min(chunk);
             padded = (end + ahead).min(limits.segment_bytes).max(end);
         }
-        let is_direct = is_bulk && self.is_direct && chunk > 0 && now_ms >= self.buffered_until_ms;
+        let is_direct = is_busy && self.is_direct && chunk > 0 && now_ms >= self.buffered_until_ms;
         if is_direct {
             padded = padded.next_multiple_of(limits.block_bytes);
         }
@@ -124,7 +124,7 @@ mod tests {
     use crate::lending::test_loans::{lead, make_spec};
 
     #[test]
-    fn only_a_busy_log_gets_zeros_and_direct_io_for_a_short_write() {
+    fn only_a_busy_log_gets_zeros_and_direct_io() {
         let mut spec = make_spec(lead());
         (spec.limits.preallocate_bytes, spec.limits.segment_bytes) = (1 << 20, 1 << 30);
         let mut space = Space::new(&spec.segment);
