@@ -426,14 +426,18 @@ class PartitionContext(Context, Protocol):
         """Return this broker's replica, or None if it has none."""
         ...
 
-    def remote_partition(self, topic_id: uuid.UUID, index: int) -> RemotePartition:
-        """Return a local replica's records that are only in the object store. Raises KafkaError."""
-        ...
-
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership: ...
 
     @property
     def live_brokers(self) -> frozenset[int]: ...
+
+
+class ReadContext(PartitionContext, Protocol):
+    """Extends the context with the records in the object store."""
+
+    def remote_partition(self, topic_id: uuid.UUID, index: int) -> RemotePartition:
+        """Return a local replica's records that are only in the object store. Raises KafkaError."""
+        ...
 
 
 class ControllerContext(Context, Protocol):

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from quorate_broker.api.context import PartitionContext
+from quorate_broker.api.context import ReadContext
 from quorate_broker.api.fetch.fetch_sessions import FetchSessions
 
 
-class FetchContext(PartitionContext, Protocol):
+class FetchContext(ReadContext, Protocol):
     """Extends the context with the fetch sessions."""
 
     @property

@@ -20,7 +20,7 @@ import enum
 from collections import Counter
 from collections.abc import Sequence
 
-from quorate_broker.api.context import Call, PartitionContext
+from quorate_broker.api.context import Call, ReadContext
 from quorate_broker.api.fetch.fetch_wait import READ_COMMITTED, end_offset
 from quorate_broker.api.fetch.time_lookup import Found, TimeLookup
 from quorate_broker.api.topics import lookup
@@ -52,7 +52,7 @@ Answer = list_offsets.ListOffsetsPartitionResponse
 
 
 async def handle(
-    context: PartitionContext, call: Call, request: list_offsets.ListOffsetsRequest
+    context: ReadContext, call: Call, request: list_offsets.ListOffsetsRequest
 ) -> list_offsets.ListOffsetsResponse:
     """Look up the offsets, after confirming this broker's leadership of each partition."""
     known = context.image.topics
@@ -107,7 +107,7 @@ def _merge_duplicates(
 
 
 async def _answer(
-    context: PartitionContext,
+    context: ReadContext,
     call: Call,
     topic: Topic | None,
     one: list_offsets.ListOffsetsPartition,

@@ -14,7 +14,7 @@ import uuid
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from quorate_broker.api.context import Call, PartitionContext
+from quorate_broker.api.context import Call, ReadContext
 from quorate_broker.api.fetch import fetch_wait
 from quorate_broker.errors import KafkaError
 from quorate_broker.wire.messages import fetch
@@ -38,7 +38,7 @@ class RemoteWait:
 
     def __init__(
         self,
-        context: PartitionContext,
+        context: ReadContext,
         call: Call,
         request: fetch.FetchRequest,
         positions: Sequence[Position],

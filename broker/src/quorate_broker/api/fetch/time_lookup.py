@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Awaitable
 from typing import NamedTuple
 
-from quorate_broker.api.context import PartitionContext, PartitionView, is_remote
+from quorate_broker.api.context import PartitionView, ReadContext, is_remote
 from quorate_broker.errors import ErrorCode, KafkaError
 
 Found = tuple[int, int] | None
@@ -20,7 +20,7 @@ class TimeLookup(NamedTuple):
     The local log is searched first, because records may leave it while the store is read.
     """
 
-    context: PartitionContext
+    context: ReadContext
     view: PartitionView
     partition: tuple[uuid.UUID, int]
     timeout_ms: int

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from quorate_broker.api.context import PartitionContext, PartitionView, ShareStates, is_remote
+from quorate_broker.api.context import PartitionView, ReadContext, ShareStates, is_remote
 from quorate_broker.api.fetch.time_lookup import TimeLookup
 from quorate_broker.api.share import reading
 from quorate_broker.config import group_configs
@@ -83,7 +83,7 @@ def rules_of(context: ShareStateContext, group_id: str) -> Rules:
     return Rules(*(int(own.get(name, value)) for name, value in defaults.items()))
 
 
-class ShareStateContext(PartitionContext, Protocol):
+class ShareStateContext(ReadContext, Protocol):
     """Extends the context with the share group state that the coordinators store."""
 
     @property
