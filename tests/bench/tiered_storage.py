@@ -90,6 +90,10 @@ class Setup(NamedTuple):
         await client.close()
         return int(found.topics[0].partitions[0].offset)
 
+    def uploaded_bytes(self) -> float:
+        urls = map(self.brokers.url, self.brokers.running)
+        return sum(usage.read_metric(url, "quorate_tiered_uploaded_bytes_total") for url in urls)
+
     def cpu_s(self) -> float:
         return sum(usage.cpu_seconds(self.brokers.pid(one)) for one in self.brokers.running)
 
@@ -117,6 +121,8 @@ def started(count: int, options: Options) -> Iterator[Setup]:
             port = stack.enter_context(link.relaying(int(s3.endpoint.rpartition(":")[2])))
             s3 = dataclasses.replace(s3, endpoint=f"http://{slow_link.HOST}:{port}")
         settings = [*s3.settings("b"), f"object.store.ca.file={s3.ca_file}"]
+        if options.network == "none":
+            settings = [f"object.store.url={store}/directory"]
         brokers = stack.enter_context(processes.cluster(folder, count, settings=settings))
         client = stack.enter_context(load_programs.started([LIBRDKAFKA], folder))[LIBRDKAFKA]
         yield Setup(brokers, s3, client)
@@ -132,13 +138,12 @@ def uploads(options: Options) -> None:
 
     Neither topic deletes segments, because a deletion delays the writes of any topic."""
     with started(3, options) as setup:
-        before = setup.requests()["PUT"]
         for thread in usage.thread_cpu_seconds(setup.s3.pid):  # a real store has its own cores
             os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
         for topic in ("plain", "tiered"):
             setup.create(topic, {"remote.storage.enable": str(topic == "tiered").lower()})
             setup.write(topic, 40)
-        eventually(lambda: setup.requests()["PUT"] >= before + 2, "the first uploads", 600)
+        eventually(lambda: setup.uploaded_bytes() > 30 * MIB, "the first uploads")
         os.sync()
         found = collections.defaultdict(list)
         load = {"per_s": options.per_s, "record_bytes": options.record_bytes}
@@ -151,7 +156,6 @@ def uploads(options: Options) -> None:
             found["p99", topic].append(statistics.quantiles(connected, n=100)[98])
         compare("p99 latency in ms", found["p99", "plain"], found["p99", "tiered"])
         compare("CPU seconds of all brokers", found["cpu", "plain"], found["cpu", "tiered"])
-        print("requests:", dict(setup.requests()))
 
 
 async def download(s3: s3_server.S3Server, parallel: int) -> float:
@@ -335,7 +339,12 @@ VIRTUAL = {"idle": idle, "objects": many_objects}
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("measurement", choices=[*REAL, *VIRTUAL])
-    parser.add_argument("--network", choices=["plain", "tls", "gigabit"], default="plain")
+    parser.add_argument(
+        "--network",
+        choices=["plain", "tls", "gigabit", "none"],
+        default="plain",
+        help="the way to SeaweedFS; with none, `uploads` uses a directory instead",
+    )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=6)
     parser.add_argument("--per-s", type=int, default=1_000)
