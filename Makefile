@@ -24,7 +24,7 @@ setup: ## Install uv and the Python environment, and build the native extension 
 	@testbed/setup
 
 demo: ## Run the demo on a local Kubernetes cluster: produce, consume, raise alerts from logs, kill the leader
-	@echo "Quorate on a Kubernetes of its own: about three minutes the first time on two cores, one later on."
+	@echo "The demo starts its own Kubernetes. On two cores, it takes about three minutes the first time, and one minute after that."
 	@since=$$(date +%s) && testbed/setup --without-extension && $(BED) demo --since $$since
 
 demo-down: setup ## Remove everything that the demo created

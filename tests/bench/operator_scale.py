@@ -2,14 +2,15 @@
 
     python tests/bench/operator_scale.py [--clusters 100] [--brokers 3] [--seconds 60] [--json]
 
-The real operator in a process of its own; beside it, over real HTTP, an API server with watches
-(`quorate_testkit.operator`) and the brokers' Admin APIs, all of them quiet. First the operator
-creates everything, then it is idle for a while, then a new operator process starts on the existing
-objects. The bars: with 100 clusters of three at most 90 MiB and 2 % of a core while idle, no write;
-1,000 looked at within 60 s. Exit code 1 when one is missed.
+The real operator runs in its own process, and talks HTTP to a simulated API server and simulated
+brokers. First it creates all clusters, and then it is idle for a while. Finally, a new operator
+process starts and finds the existing objects. The exit code is 1 unless these limits hold:
 
-Some packages import others where they are there, which costs memory (prometheus-client: snappy).
-The image has only what the operator asks for; so has an environment made by
+- With 100 idle clusters, the operator uses at most 90 MiB and 2 % of a core, and writes nothing.
+- The operator reconciles 1,000 clusters within 60 s.
+
+Some packages import optional dependencies if those are installed, which costs memory. This command
+creates an environment with only the packages of the operator's image:
 
     UV_PROJECT_ENVIRONMENT=/tmp/operator uv sync --frozen --no-dev --package quorate-operator
 """

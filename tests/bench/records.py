@@ -4,7 +4,7 @@
     records.py --before REV    whole brokers, both versions in turns, under the same load: minutes
 
 REV is a commit of this repository, whose source is taken from its history. Batches are of 64 KiB.
-Processor time is the figure to look at: on shared cores MB/s are of use as a ratio only.
+Compare the CPU times. On shared cores, only the ratio of two throughputs is meaningful.
 """
 
 from __future__ import annotations

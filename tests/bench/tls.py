@@ -2,9 +2,9 @@
 
     python tests/bench/tls.py [--rounds 5] [--megabytes 256]
 
-One broker each, librdkafka as the client, one partition, acks=all, batches of 128 KiB. CPU seconds
-of the broker per GB are what survives a noisy machine: "of plain text" is how much of its plain
-throughput a core keeps with TLS.
+Each system has one broker and one partition. The client is librdkafka, with acks=all and batches of
+128 KiB. On a busy machine, the broker's CPU time per GB is the most reliable figure. The column
+"of plain text" is the throughput per core with TLS, as a share of the throughput without TLS.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ fall:
 
     0 0 1 1 1 2 3 3 2 2 1 0 0 0
 
-Both ends of the root are data objects, so uploads and retention rarely need a list object.
+The root usually begins and ends with data objects, so retention rarely has to read a list object.
 """
 
 from __future__ import annotations

@@ -209,7 +209,7 @@ PARTS = (
     _oldest(Tier.FULL, 3, Track.ALONE, 80),
     # Fuzzing runs for a fixed time, so it starts first.
     *_area("fuzzing", Tier.FULL, Track.BACKGROUND, 260),
-    *_area("simulation", Tier.FULL, Track.BACKGROUND, 270, 270),
+    *_area("simulation", Tier.FULL, Track.BACKGROUND, 410, 410),
     *_area("unit", Tier.FULL, Track.BACKGROUND, 15),
     *(part for name in WITHOUT_LONG_TESTS for part in _area(name, Tier.FULL, Track.BACKGROUND, 5)),
     Part(
