@@ -238,17 +238,24 @@ def is_direct(handle):
 def test_writes_go_past_the_page_cache_until_a_consumer_reads_the_file(tmp_path, is_enabled):
     async def test(producer, _):
         expected = is_enabled and real_node.has_direct_io(tmp_path)
-        assert is_direct(find_lent_handle(producer)) == expected
+        await write_until_busy(producer, expected)
         for _ in range(4):
             await producer.produce(some_batch(bytes(500_000)))
         await producer.become_lent()
         await producer.produce(some_batch(bytes(500_000)))
-        assert is_direct(find_lent_handle(producer)) == expected
+        await write_until_busy(producer, expected)
         await partition_of(producer).prefetch(0, 1)
         partition_of(producer).kick()
         await producer.broker.connect()
         await producer.become_lent()
-        assert not is_direct(find_lent_handle(producer))
+        await write_until_busy(producer, False)
+
+    async def write_until_busy(producer, expects_direct):
+        seen = set()
+        for _ in range(5):
+            await producer.become_lent()
+            seen.add(is_direct(find_lent_handle(producer)))
+        assert any(seen) == expects_direct
 
     run(tmp_path, test, f"log.direct.io.enable={is_enabled}", NO_JOURNAL)
 

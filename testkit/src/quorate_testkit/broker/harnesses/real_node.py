@@ -88,7 +88,8 @@ class RealNode:
 
         def is_led(index: int) -> bool:
             partition = self.replicas.get(topic.id, index)
-            return partition is not None and partition.is_leader
+            is_announced = self.node.context.leader(topic.id, index).leader_id >= 0
+            return partition is not None and partition.is_leader and is_announced
 
         await until(lambda: all(map(is_led, range(partitions))))
         return topic
