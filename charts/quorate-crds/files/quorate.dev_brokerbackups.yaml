@@ -140,7 +140,7 @@ spec:
                 type: string
                 maxLength: 253
               backupTime:
-                description: Moment that the backup restores.
+                description: Point in time of the backed-up data.
                 type: string
                 format: date-time
                 maxLength: 40
@@ -158,7 +158,7 @@ spec:
                 type: integer
                 format: int64
               uploadedBytes:
-                description: Bytes uploaded so far. Records that an earlier backup has are not uploaded.
+                description: Bytes uploaded so far. Records from earlier backups are not uploaded again.
                 type: integer
                 format: int64
             default:

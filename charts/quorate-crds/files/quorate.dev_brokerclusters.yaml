@@ -2879,7 +2879,7 @@ spec:
                     maxLength: 253
                     minLength: 1
                   lastBackupTime:
-                    description: Moment that the newest completed backup restores.
+                    description: Point in time of the newest completed backup.
                     type: string
                     format: date-time
                     maxLength: 40
@@ -2919,7 +2919,7 @@ spec:
                     maxLength: 253
                     minLength: 1
                   backupTime:
-                    description: Moment that the backup restores.
+                    description: Point in time of the backed-up data.
                     type: string
                     format: date-time
                     maxLength: 40

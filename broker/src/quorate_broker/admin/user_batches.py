@@ -2,7 +2,7 @@
 
 Redpanda's Admin API has no equivalent routes. The fields `credentials`, `acls` and `quotas` each
 replace the user's previous values. If a field is omitted, its values stay unchanged. Each user is
-changed atomically and independently of the others. The response lists the failures, as in `topics`.
+changed atomically and independently of the others. The response lists the failures.
 
 Passwords are never sent, only the SCRAM credentials derived from them. GET shows only a
 credential's mechanism, salt and iteration count, which are not secret. Read next: `cluster.users`,

@@ -27,8 +27,9 @@ CHUNK_RECORDS = 250
 CHUNK_BYTES = 256 << 10
 MAX_CACHED_SCHEMAS = 64
 MAX_MISSES = 16
-"""The maximum number of failed look-ups for the keys or the values of one chunk. Other binary data
-can begin with a zero byte too, and may then seem to have a different schema id in every record."""
+"""The maximum number of failed look-ups for the keys or the values of one chunk. A record with a
+schema begins with a zero byte and the schema id. Binary records without a schema can also begin
+with a zero byte, and may then seem to have many different ids."""
 
 
 class Document(NamedTuple):

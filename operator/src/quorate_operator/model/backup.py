@@ -1,7 +1,8 @@
 """The `BrokerBackup` resource, which requests one backup of a cluster.
 
-A backup contains all records and users, so the resource must be in the cluster's namespace. It has
-no finalizer: deleting it deletes nothing in the store. Read next: `plan/backups/requests.py`.
+A backup contains all records and users, so only users with access to the cluster's namespace may
+request one. The resource must therefore be in that namespace. It has no finalizer: deleting it
+deletes nothing in the store. Read next: `plan/backups/requests.py`.
 """
 
 from __future__ import annotations
@@ -51,7 +52,9 @@ class BrokerBackupStatus(DeclaredStatus):
         description="Name of the backup in the store, for `spec.bootstrap.recovery.backup`.",
     )
     cluster_id: Text | None = Field(default=None, description="ID of the cluster.")
-    backup_time: Time | None = Field(default=None, description="Moment that the backup restores.")
+    backup_time: Time | None = Field(
+        default=None, description="Point in time of the backed-up data."
+    )
     completion_time: Time | None = Field(
         default=None, description="Time at which the upload was complete."
     )
@@ -59,5 +62,5 @@ class BrokerBackupStatus(DeclaredStatus):
     size_bytes: int | None = Field(default=None, description="Size of all records in the backup.")
     uploaded_bytes: int | None = Field(
         default=None,
-        description="Bytes uploaded so far. Records that an earlier backup has are not uploaded.",
+        description="Bytes uploaded so far. Records from earlier backups are not uploaded again.",
     )

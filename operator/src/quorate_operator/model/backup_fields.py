@@ -200,7 +200,7 @@ class BackupSummary(Model):
         default=None, description="Name of the newest completed backup in the store."
     )
     last_backup_time: Time | None = Field(
-        default=None, description="Moment that the newest completed backup restores."
+        default=None, description="Point in time of the newest completed backup."
     )
     stored: int | None = Field(default=None, description="Number of backups in the store.")
     last_schedule_time: Time | None = Field(
@@ -222,7 +222,9 @@ class RecoveryStatus(Model):
         )
     )
     backup: Name | None = Field(default=None, description="Name of the chosen backup.")
-    backup_time: Time | None = Field(default=None, description="Moment that the backup restores.")
+    backup_time: Time | None = Field(
+        default=None, description="Point in time of the backed-up data."
+    )
     percent: int = Field(default=0, description="Percentage of the records that is downloaded.")
     problem: Message | None = Field(
         default=None, description="Why a broker cannot continue. The broker keeps retrying."

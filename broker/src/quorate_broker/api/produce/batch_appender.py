@@ -1,6 +1,6 @@
 """Validates and appends the batches from the Kafka API, the HTTP Proxy and other brokers.
 
-    size, in-sync replicas -> copy -> `partition.admission` -> PartitionView.append
+    check size and in-sync replicas -> copy the buffer -> validate (`partition.admission`) -> append
 
 Most batches are appended immediately. An expensive validation (of compressed records) runs in a
 thread, and later batches for the same partition wait until that validation ends. This keeps batches
@@ -190,7 +190,7 @@ def _append(view: PartitionView | None, waiting: _Waiting) -> asyncio.Future[App
 
 
 def _note_refusal(view: PartitionView, error: KafkaError) -> None:
-    """Record the rejection if the producer will retry the batch.
+    """Tell the partition if the producer will retry, so that later batches do not overtake it.
 
     Producers resend a corrupt batch unchanged. The Java producer splits a batch that is too large
     and resends the parts.

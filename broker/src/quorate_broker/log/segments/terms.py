@@ -1,8 +1,9 @@
 """Maps each Raft term (Kafka's leader epoch) of a log to its range of Raft indexes.
 
 Raft uses the table to compare logs (`at`, `end_of`). Kafka clients use it to find where their view
-of the log diverged from the leader's (OffsetForLeaderEpoch). The table is truncated with the log
-and stored in every checkpoint, so it outlives retention and compaction. Next: `offset_translator`.
+of the log diverged from the leader's (OffsetForLeaderEpoch). Every checkpoint stores the table, so
+the table does not depend on batches that retention or compaction may remove. Next:
+`offset_translator`.
 """
 
 from __future__ import annotations

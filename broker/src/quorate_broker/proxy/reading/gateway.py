@@ -1,8 +1,9 @@
 """Sends the Kafka requests of one user of the HTTP Proxy to the right brokers.
 
 A broker cannot use a Kafka client library for these requests, because it cannot authenticate as a
-user who presented a client certificate. Brokers and flanking nodes therefore run the requests
-differently, and `Transport` hides the difference. Read next: `pages`, `offsets`.
+user who presented a client certificate. A broker therefore calls the Kafka handlers directly,
+whereas a flanking node connects as a Kafka client. `Transport` hides this difference. Read next:
+`pages`, `offsets`.
 """
 
 from __future__ import annotations
@@ -68,7 +69,8 @@ class Transport(Protocol):
     """Runs Kafka requests in the name of one user."""
 
     async def ask(self, node_id: int, request: object, version: int, wait_ms: int) -> Any:
-        """See `Gateway.ask`. The response to a Fetch request that waits may lack its records."""
+        """See `Gateway.ask`. A Fetch request with a wait may only signal that records have arrived,
+        so the caller has to fetch them again."""
         ...
 
     def close(self) -> None:
@@ -104,7 +106,8 @@ class Gateway:
     def __init__(self, transport: Transport, clock: Clock) -> None:
         self.clock = clock
         self.fetching: dict[int, asyncio.Lock] = collections.defaultdict(asyncio.Lock)
-        """Allows one fetch per broker, so that no fetch is sent to a throttled connection."""
+        """Allows one fetch at a time for each broker, because a response may ask the client to
+        pause before its next fetch."""
         self._transport = transport
         self._topics: BoundedMap[str, Topic] = BoundedMap(MAX_TOPICS)
         self._throttled_until_ms: dict[int, int] = {}

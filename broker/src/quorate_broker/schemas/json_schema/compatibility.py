@@ -1,8 +1,8 @@
 """Checks that the reader's JSON schema allows every value that the writer's schema allows.
 
 An exact answer is too expensive in general. Like Confluent's registry, this module compares the
-schemas part by part. Each *term* of the reader (see `Subschema.terms`) must follow from one term
-of the writer. Read next: `constraints`.
+schemas part by part. Each schema is split into conditions, called *terms*. For each term of the
+reader, the writer must have a term that is at least as strict. Read next: `constraints`.
 """
 
 from __future__ import annotations
@@ -164,8 +164,8 @@ class Comparison:
 
 
 def _starting_at(index: int, schemas: list[Subschema]) -> Iterator[Subschema]:
-    """Order the parts by their distance from a position. The matching part of the other schema is
-    usually at or near the same position."""
+    """Yield the schemas in order of their distance from `index`. A subschema usually has about the
+    same index in the old and in the new version."""
     for step in range(len(schemas)):
         distance = (step + 1) // 2
         yield schemas[(index + (distance if step % 2 else -distance)) % len(schemas)]
