@@ -28,6 +28,11 @@ from quorate_testkit.broker.processes import eventually
 pytestmark = pytest.mark.process
 
 HERE = pathlib.Path(__file__).parent
+REBALANCE_ERRORS = (
+    ErrorCode.ILLEGAL_GENERATION,
+    ErrorCode.UNKNOWN_MEMBER_ID,
+    ErrorCode.REBALANCE_IN_PROGRESS,
+)
 PATIENCE_S = 60.0
 WITHOUT_PLUGINS = ("none", "gzip", "snappy")
 """KafkaJS has no others in JavaScript."""
@@ -111,6 +116,22 @@ class Group:
             return len(set(self.read)) >= count  # a rebalance may repeat uncommitted records
 
         eventually(is_read, f"{count} records read", PATIENCE_S)
+
+    def commit_and_close_after_failover(self) -> None:
+        """KafkaJS rejoins in the background whenever the coordinator moves, which it does again
+        when the killed broker returns. A commit during that rebalance has to be repeated."""
+
+        def is_closed() -> bool:
+            try:
+                self.commit_and_close()
+            except Refused as refused:
+                if refused.code not in REBALANCE_ERRORS:
+                    raise
+                self.poll()
+                return False
+            return True
+
+        eventually(is_closed, "a commit after the failover", PATIENCE_S)
 
     def commit_and_close(self) -> None:
         for member in self.members:
@@ -240,7 +261,10 @@ def test_records_are_stored_once_and_read_when_leader_and_coordinator_are_killed
 ) -> None:
     outcomes[name].written.result()
     outcomes[name].readers.until_read(200)
-    outcomes[name].readers.commit_and_close()
+    if name == "kafkajs":
+        outcomes[name].readers.commit_and_close_after_failover()
+    else:
+        outcomes[name].readers.commit_and_close()
     assert set(outcomes[name].readers.read) == set(range(200))
     fresh = Group(clients[name], f"killed-{name}", 1)
     fresh.until_read(200)
