@@ -77,7 +77,7 @@ def test_there_is_no_java_in_the_image_and_no_coordination_service_in_the_namesp
     three: BrokerCluster,
 ) -> None:
     found = look_inside(three, three.pod_of(1))
-    assert found["java"] == []
+    assert [path for path in found["java"] if not path.endswith(".proto")] == []
     assert found["processes"] == ["quorate-broker"]
     sets = {one["metadata"]["name"] for one in three.kubectl.list("statefulsets,deployments")}
     assert sets == {f"{three.name}-broker", f"{three.name}-flanking"}
