@@ -66,6 +66,8 @@ class _ForwardingLoop(asyncio.SelectorEventLoop):
     async def create_connection(
         self, protocol_factory: Any, host: Any = None, port: Any = None, **more: Any
     ) -> Any:
+        if more.get("sock"):  # it is already connected, for example to the schema worker
+            return await super().create_connection(protocol_factory, **more)
         if more.get("ssl"):
             more.setdefault("server_hostname", host)
         local = await asyncio.to_thread(self._forward, Address(host, port))
