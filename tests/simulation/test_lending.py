@@ -12,7 +12,7 @@ from quorate_testkit.broker.simulation import lending_mutations, mutations
 from quorate_testkit.broker.simulation.batch import LENDING, Batch, run_lending, run_twice
 from quorate_testkit.broker.simulation.lending import LendingProcess
 
-SEEDS = 150
+SEEDS = 170
 PINNED = {
     lending_mutations.leader_lends_before_its_own_term_is_committed: (71,),
     lending_mutations.no_recall_before_a_vote: (81,),

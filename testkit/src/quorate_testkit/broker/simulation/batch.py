@@ -224,7 +224,7 @@ LENDING_TROUBLES = (
     "lagging follower reported",
     "commit index sent natively",
 )
-LENDING = Layer(run_lending, {100: LENDING_TROUBLES, **TROUBLES})
+LENDING = Layer(run_lending, {170: LENDING_TROUBLES, **TROUBLES})
 JOURNAL = Layer(run_journal, {100: JOURNAL_TROUBLES})
 CORE = Layer(run_core, TROUBLES)
 CACHING = Layer(run_caching, {20: ("ahead of the commit", "elected with cached entries")})
