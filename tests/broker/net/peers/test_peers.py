@@ -247,3 +247,32 @@ def test_garbage_closes_only_its_own_connection() -> None:
         assert await pair.peers[2].request(1, "echo", b"still") == b"broker-1 still "
 
     run(test)
+
+
+def test_requests_that_arrive_while_a_broker_stops_raise_no_error_in_it() -> None:
+    async def test(pair: Pair) -> None:
+        errors, started, stopping = [], asyncio.Event(), asyncio.Event()
+        asyncio.get_running_loop().set_exception_handler(lambda _, found: errors.append(found))
+
+        async def stop_slowly(*_: object) -> None:
+            started.set()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                stopping.set()
+                await asyncio.sleep(0.2)
+
+        async def ask() -> None:
+            with pytest.raises(PeerLost):
+                await pair.peers[1].request(2, "any", b"", timeout_ms=5_000)
+
+        pair.handlers[2].on_request = stop_slowly
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(ask())
+            await started.wait()
+            tasks.create_task(pair.stop(2))
+            await stopping.wait()
+            await ask()
+        assert errors == []
+
+    run(test)

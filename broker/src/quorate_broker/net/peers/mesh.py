@@ -22,7 +22,7 @@ import asyncio
 import contextlib
 import logging
 import random
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 
 import msgspec
 
@@ -109,8 +109,7 @@ class Mesh:
         )
         try:
             await server.start_serving()
-            async with asyncio.TaskGroup() as tasks:
-                self._tasks = self._server.tasks = tasks
+            async with asyncio.TaskGroup() as tasks, self._sharing(tasks):
                 for remote in self._registry.remotes.values():
                     self._dialer.start(remote, tasks)
                 ready.set()
@@ -121,7 +120,6 @@ class Mesh:
                         self.tls.reload_if_changed(*self._registry.tls_in_use())
                         self._dialer.replace_outdated(tasks)
         finally:
-            self._tasks = self._server.tasks = None
             server.close()
             if self.tls is not None:
                 self.tls.close()
@@ -130,6 +128,15 @@ class Mesh:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(1):
                     await server.wait_closed()
+
+    @contextlib.asynccontextmanager
+    async def _sharing(self, tasks: asyncio.TaskGroup) -> AsyncIterator[None]:
+        """Lets callbacks start tasks, but only until the group begins to shut down."""
+        self._tasks = self._server.tasks = tasks
+        try:
+            yield
+        finally:
+            self._tasks = self._server.tasks = None
 
     def set_cluster(self, cluster_id: str) -> None:
         self.cluster_id = cluster_id
