@@ -144,14 +144,13 @@ async def _node(dynamic_config: config.DynamicConfig) -> int:
 
         return await flanking.run(dynamic_config.file, clock, source, stop)
     _raise_open_files()
-    gc.disable()
+    # Collect rarely, because a broker creates few reference cycles. The imports create a megabyte
+    # of them, so the collector must not be disabled meanwhile.
+    gc.set_threshold(10_000, 100)
     from quorate_broker import node
 
-    # Exclude all existing objects from garbage collection, and collect rarely, because a broker
-    # creates few reference cycles.
-    gc.freeze()
-    gc.set_threshold(10_000)
-    gc.enable()
+    gc.freeze()  # later collections skip the objects of the imported modules
+    gc.set_threshold(10_000, 10)
     return await node.run(dynamic_config, clock, source, stop)
 
 
