@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 import pytest
 
+from quorate_broker.log.recovery import recovery
 from quorate_testkit.broker.simulation.batch import CORE, Batch, Outcome, run_twice
 
 ROWS = 8
@@ -36,6 +37,16 @@ def test_every_kind_of_fault_occurred_in_some_seed() -> None:
     found = batch(range(ROWS * SEEDS_PER_ROW))
     assert found.unseen(CORE) == []
     assert found.acked > 10_000
+
+
+@pytest.mark.parametrize("count", [25, pytest.param(400, marks=pytest.mark.full)])
+@pytest.mark.timeout(900)
+def test_tails_that_stay_in_place_lose_nothing(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Simulated tails are small, so they would otherwise be copied unless the disk is full."""
+    monkeypatch.setattr(recovery, "MAX_COPY_BYTES", 0)
+    outcomes = [CORE.run(seed, None) for seed in range(count)]
+    assert [one.error for one in outcomes if one.error] == []
+    assert sum(one.seen.get(recovery.RecoveryEvent.KEPT_IN_PLACE, 0) for one in outcomes) > 10
 
 
 def test_nothing_depends_on_the_hash_seed(

@@ -13,6 +13,7 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import mmap
 import os
 import shutil
 from collections.abc import Sequence
@@ -41,6 +42,9 @@ _JOURNALLED = _OVERWRITING | {0x9123683E}
 or NFS, the data may only reach the memory of a server or another process."""
 _STABLE_INODES = _JOURNALLED | {0x01021994}
 """The file systems with stable, unique inode numbers: ext4, xfs, btrfs and tmpfs."""
+_HUGE_PAGE_BYTES = 2 << 20
+"""The page cache holds a file in aligned units of up to this size, and evicts only whole units."""
+_LIBC = ctypes.CDLL(None, use_errno=True)
 _GET_GENERATION = 0x80087601
 """`FS_IOC_GETVERSION` reads the generation, which changes whenever an inode number is reused."""
 
@@ -140,8 +144,9 @@ class Disk(Protocol):
         with this handle. See `supports_append_journal`."""
         ...
 
-    def drop_pages(self, handle: int) -> None:
-        """Evict a synced file from the page cache, so that the next read comes from the disk."""
+    def drop_pages(self, handle: int, at: int = 0) -> bool:
+        """Evict a synced file from the page cache, at least from position `at` on. Returns whether
+        the next read of that part is certain to come from the disk."""
         ...
 
     def exists(self, path: str) -> bool:
@@ -278,9 +283,14 @@ class OsDisk:
     def sync_file_system(self, handle: int) -> None:
         _call("syncfs", handle)
 
-    def drop_pages(self, handle: int) -> None:
-        if hasattr(os, "posix_fadvise"):
-            os.posix_fadvise(handle, 0, 0, os.POSIX_FADV_DONTNEED)
+    def drop_pages(self, handle: int, at: int = 0) -> bool:
+        if not hasattr(os, "posix_fadvise"):
+            return False
+        at -= at % _HUGE_PAGE_BYTES
+        os.posix_fadvise(handle, at, 0, os.POSIX_FADV_DONTNEED)
+        # Read-ahead would fill the cache with the zeros of preallocated space.
+        os.posix_fadvise(handle, 0, 0, os.POSIX_FADV_RANDOM)
+        return _kind(handle) in _OVERWRITING and not _may_be_cached(handle, at)
 
     def exists(self, path: str) -> bool:
         return os.path.lexists(path)
@@ -408,6 +418,18 @@ def _kind(handle: int) -> int:
     return ctypes.c_long.from_buffer(answer).value
 
 
+def _may_be_cached(handle: int, at: int) -> bool:
+    """Whether any page from `at` on may be cached. The kernel does not evict pages in use."""
+    try:
+        with mmap.mmap(handle, 0, access=mmap.ACCESS_COPY, offset=at) as mapped:
+            address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapped)))
+            resident = ctypes.create_string_buffer(-(-len(mapped) // mmap.PAGESIZE))
+            _call("mincore", address, ctypes.c_size_t(len(mapped)), resident)
+    except (OSError, ValueError):
+        return True
+    return resident.raw != bytes(len(resident))
+
+
 def supports_append_journal(path: str) -> bool:
     """Whether syncfs is reliable for this folder, and overwriting a file needs no free space."""
     handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -419,7 +441,7 @@ def supports_append_journal(path: str) -> bool:
 
 def _call(name: str, *arguments: object) -> None:
     """Calls a function of the C library that Python does not provide."""
-    if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments):
+    if getattr(_LIBC, name)(*arguments):
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
 

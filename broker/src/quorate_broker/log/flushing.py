@@ -68,7 +68,7 @@ class Flusher:
         self.extra = known.extra if known else b""
         self._new_state: tuple[int, bytes] | None = None  # a snapshot that is not written yet
         self._wants_checkpoint = False
-        self.bytes_since_checkpoint = recovered.report.copied_bytes
+        self.bytes_since_checkpoint = recovered.report.tail_bytes
         self._ends_recovery = False
         """Whether the log leaves the `recovering` state when the next checkpoint is written."""
 

@@ -73,8 +73,8 @@ class DiskLayer:
     def sync_file_system(self, handle: int) -> None:
         self.inner.sync_file_system(handle)
 
-    def drop_pages(self, handle: int) -> None:
-        self.inner.drop_pages(handle)
+    def drop_pages(self, handle: int, at: int = 0) -> bool:
+        return self.inner.drop_pages(handle, at)
 
     def exists(self, path: str) -> bool:
         return self.inner.exists(path)

@@ -11,8 +11,9 @@
    case also counts as a torn write.
 4. The tail is copied to a new segment file and synced, and the old file is truncated at the
    checkpoint. Syncing the old file would not be enough: after a failed sync, the page cache can
-   hold data that the kernel will never write. If there is no space for a copy, the tail stays in
-   place, and is synced and then read back from the disk itself.
+   hold data that the kernel will never write. If the tail is large, or there is no space for a
+   copy, the tail stays in place instead. It is synced and evicted from the page cache before step
+   2, so that the scan reads the disk itself.
 
 Recovery does not move the checkpoint. The next regular checkpoint, a few seconds later, covers the
 tail. For a new log, recovery creates only the checkpoint file.
@@ -56,6 +57,8 @@ from quorate_broker.log.segments.reader import follow
 from quorate_broker.wire.batch import HEADER_SIZE
 
 _STEP = 1 << 20
+MAX_COPY_BYTES = 64 << 10
+"""A larger tail stays in place, if it is in one file and can be evicted from the page cache."""
 
 
 class RecoveryEvent(StrEnum):
@@ -76,6 +79,7 @@ class RecoveryReport:
     """
 
     torn_bytes: int = 0
+    tail_bytes: int = 0  # the size of the valid entries after the checkpoint
     copied_bytes: int = 0  # the size of the tail that was copied to a new file
     scanned_batches: int = 0
     events: frozenset[RecoveryEvent] = frozenset()
@@ -102,6 +106,7 @@ class _Source:
     begin: int
     handle: int
     end: int = 0
+    data_end: int | None = None  # the file has only zeros after this position
     segment: Segment | None = None  # the segment that received its valid entries
 
 
@@ -136,6 +141,7 @@ def open_log(
         corrupt = f"{path}: {error}"
     report = RecoveryReport(
         torn_bytes=recovery.torn_bytes,
+        tail_bytes=0 if corrupt else recovery.tail_bytes,
         copied_bytes=0 if corrupt else recovery.copied_bytes,
         scanned_batches=recovery.scanned_batches,
         events=frozenset(recovery.events),
@@ -157,6 +163,8 @@ class _Recovery:
         self.disk = disk
         self.is_full = is_full
         """Whether the disk has no space for copies."""
+        self.is_in_place = is_full
+        """Whether the tail is read back from the disk instead of being copied."""
         self.founding = founding
         self.path = path
         self.names: list[str] = []
@@ -165,6 +173,7 @@ class _Recovery:
         self.known: checkpoints.Checkpoint | None = None
         self.state: tuple[int, bytes] | None = None
         self.torn_bytes = 0
+        self.tail_bytes = 0
         self.copied_bytes = 0
         self.scanned_batches = 0
         self.events: set[RecoveryEvent] = set()
@@ -191,9 +200,11 @@ class _Recovery:
             sources = self._sources(bases, files)
             if self.is_full:
                 yield from self._drop_pages(sources)
+            elif len(sources) == 1 and self._is_large(sources[0]):
+                self.is_in_place = yield from self._drop_pages(sources)
             for number, source in enumerate(sources):
                 self._scan(source, sources[number + 1 :])
-            if self.is_full:
+            if self.is_in_place:
                 yield from self._settle_in_place(sources)
             else:
                 yield from self._settle(sources, files)
@@ -257,13 +268,21 @@ class _Recovery:
 
     # --------------------------------------------------------------------- scanning the tail
 
+    def _is_large(self, source: _Source) -> bool:
+        return self._find_data_end(source) - source.begin > MAX_COPY_BYTES
+
+    def _find_data_end(self, source: _Source) -> int:
+        if source.data_end is None:
+            source.data_end = data_end(self.disk, source.handle, source.begin)
+        return source.data_end
+
     def _scan(self, source: _Source, later: list[_Source]) -> None:
         layout, handle = self.layout, source.handle
         source.end = source.begin
         if later and self._was_copied(source, later[0]):
             self.events.add(RecoveryEvent.COPIED_BEFORE)
             return
-        end = data_end(self.disk, handle, source.begin)
+        end = self._find_data_end(source)
         in_line = source.begin > 0 or source.base_offset == layout.next_offset
         if layout.segments and source.base_offset == layout.active.base_offset:
             in_line = True
@@ -286,6 +305,7 @@ class _Recovery:
             )
         if rest.valid_at is not None:
             self.events.add(RecoveryEvent.HOLE_CUT)
+        self.tail_bytes += source.end - source.begin
         self.torn_bytes += rest.torn_bytes
 
     def _confirm_invalid(self, source: _Source) -> None:
@@ -313,10 +333,10 @@ class _Recovery:
         segments = self.layout.segments
         if segments and (
             self.layout.next_offset == segments[-1].base_offset
-            or (self.is_full and source.base_offset == segments[-1].base_offset)
+            or (self.is_in_place and source.base_offset == segments[-1].base_offset)
         ):
             self._load(segments[-1], source)
-            # Reuse the last segment: it has no records yet, or the disk has no room for a copy.
+            # Reuse the last segment: it has no records yet, or the tail stays in place.
             return segments[-1]
         return self.layout.roll()
 
@@ -366,32 +386,37 @@ class _Recovery:
                 self.disk.unlink(f"{self.path}/{name}")
         self.names = [name for name in self.names if not name.endswith(COPY)]
 
-    def _drop_pages(self, sources: list[_Source]) -> Steps[None]:
-        """Evicts the files from the page cache, so that the scan reads the disk itself.
+    def _drop_pages(self, sources: list[_Source]) -> Steps[bool]:
+        """Evicts the tails from the page cache. Returns whether the scan will read the disk itself.
 
         Pages that a failed sync left in memory look valid, but are not on disk. Rewriting them in
         place is unsafe, because a power cut could then damage synced data.
         """
-        if sources:
-            handles = [source.handle for source in sources]
-            yield Unsynced(handles, error_handle=handles[0])
-            for handle in handles:
-                self.disk.drop_pages(handle)
+        handles = [source.handle for source in sources]
+        # The name of an earlier copy must be durable before its original is truncated.
+        yield Unsynced(handles, [self.path], error_handle=next(iter(handles), None))
+        is_evicted = True
+        for source in sources:
+            is_evicted &= self.disk.drop_pages(source.handle, source.begin)
+            source.data_end = None
+        return is_evicted
 
     def _settle_in_place(self, sources: list[_Source]) -> Steps[None]:
         """Keeps each tail in the file where it was found, and truncates any torn write after it."""
         kept = self._live_base_offsets()
         staying = [source for source in sources if source.base_offset in kept]
+        # Preallocated space is kept if possible, because the next write would allocate it again.
+        must_truncate = self.is_full or self.torn_bytes > 0
         for source in staying:
-            self.disk.truncate(source.handle, source.end)
+            if must_truncate:
+                self.disk.truncate(source.handle, source.end)
             segment = self.layout.segment_of_offset(source.base_offset)
             segment.has_file = True
-            segment.handed = segment.written = segment.allocated = segment.size
+            segment.handed = segment.written = segment.size
+            segment.allocated = segment.size if must_truncate else self.disk.size(source.handle)
             self.events.add(RecoveryEvent.KEPT_IN_PLACE)
-        error_handle = staying[0].handle if staying else None
-        if staying:
-            yield Unsynced([source.handle for source in staying], error_handle=error_handle)
-        yield Unsynced(folders=[self.path], error_handle=error_handle)
+        if staying and must_truncate:
+            yield Unsynced([source.handle for source in staying], error_handle=staying[0].handle)
         for segment in self.layout.segments[:-1]:
             segment.sealed = True
 

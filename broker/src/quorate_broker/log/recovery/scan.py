@@ -40,8 +40,8 @@ class SegmentTail:
 def data_end(disk: Disk, handle: int, begin: int) -> int:
     """Returns a position after which the file has only zeros.
 
-    The position is an estimate: it may be up to about twice as far from `begin` as the end of the
-    data.
+    The position is an estimate: it may be up to a quarter farther from `begin` than the end of the
+    data, or 64 KiB if that is more.
 
     Call this function before reading the file. It looks for holes (never written ranges), and the
     kernel stops reporting a range as a hole once that range is in the page cache.
@@ -50,8 +50,12 @@ def data_end(disk: Disk, handle: int, begin: int) -> int:
     step = _MIN_STEP
     while begin + step < end:
         if disk.next_data(handle, begin + step) is None:
-            return begin + step
+            end = begin + step
+            break
         step *= 2
+    for finer in (step // 4, step // 8):
+        if finer >= _MIN_STEP and disk.next_data(handle, end - finer) is None:
+            end -= finer
     return end
 
 

@@ -293,11 +293,12 @@ class SimDisk:
         if self._last_failed_sync >= handle:
             raise _error(errno.EIO, self._handles[handle][0])
 
-    def drop_pages(self, handle: int) -> None:
+    def drop_pages(self, handle: int, at: int = 0) -> bool:
         path, file = self._file(handle)
         self._before("drop_pages", path)
         if not file.unsynced:
             file.content = bytearray(file.durable)
+        return not file.unsynced
 
     def exists(self, path: str) -> bool:
         path = posixpath.normpath(path)
