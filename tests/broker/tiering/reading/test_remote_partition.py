@@ -9,9 +9,10 @@ from collections.abc import AsyncIterator, Sequence
 
 import pytest
 
+from quorate_broker.errors import KafkaError
 from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.tiering import objects, tree
-from quorate_broker.tiering.reading import cache, chunks
+from quorate_broker.tiering.reading import cache, chunks, remote_partition
 from quorate_broker.tiering.reading.reader import RemoteReader
 from quorate_broker.tiering.reading.remote_partition import RemotePartition, RemoteRecords
 from quorate_broker.wire import batch
@@ -133,6 +134,35 @@ def test_read_ahead_hides_the_latency_and_readers_share_downloads() -> None:
             assert now_s() - began_s < stats.requests * LATENCY_S / 4
             await virtual_time.advance(2 * cache.IDLE_S)
             assert store.reader.cached_bytes == 0
+
+    virtual_time.run(scenario())
+
+
+def test_read_ahead_needs_fewer_requests_than_there_are_chunks(monkeypatch) -> None:
+    monkeypatch.setattr(remote_partition, "READ_AHEAD_BYTES", 9 * chunks.CHUNK_BYTES)
+
+    async def scenario() -> None:
+        async with running() as store:
+            await consume(await store.partition("p/", 1_000), 20_000)
+            stats = store.reader.stats
+            assert stats.requests < stats.read_bytes / chunks.CHUNK_BYTES
+
+    virtual_time.run(scenario())
+
+
+def test_damage_in_a_joined_chunk_does_not_hide_the_chunks_before_it() -> None:
+    async def scenario() -> None:
+        async with running() as store:
+            partition = await store.partition("p/", 64)
+            damaged = bytearray(store.objects["p/0"])
+            damaged[int(5.5 * chunks.CHUNK_BYTES)] ^= 1
+            store.objects["p/0"] = bytes(damaged)
+            for offset in range(40):
+                while (download := partition.prefetch(offset)) is not None:
+                    await asyncio.wait([download])
+                assert partition.read(offset, 1).next_offset == offset + 1
+            with pytest.raises(KafkaError, match="damaged"):
+                await read(partition, 40, 1)
 
     virtual_time.run(scenario())
 

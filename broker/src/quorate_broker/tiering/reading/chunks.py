@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import groupby
 from operator import attrgetter
 from typing import NamedTuple
@@ -18,6 +18,8 @@ from quorate_broker.tiering.objects import Block
 from quorate_broker.wire import batch
 
 CHUNK_BYTES = 2 << 20
+JOINED_CHUNKS = 3
+"""Read-ahead joins this many chunks into one, because every request costs time and money."""
 
 
 class BlockRange(NamedTuple):
@@ -42,6 +44,13 @@ def divide(span: Span, blocks: Sequence[Block], size: int) -> list[BlockRange]:
     groups = [tuple(some) for _, some in groupby(kept, lambda block: block.position // size)]
     ends = [*(group[0].base_offset for group in groups[1:]), span.next_offset]
     return [BlockRange(span, group, end) for group, end in zip(groups, ends, strict=True)]
+
+
+def join(ranges: Sequence[BlockRange]) -> Iterator[BlockRange]:
+    """Yield one range for every `JOINED_CHUNKS` consecutive ranges of an object."""
+    for first in range(0, len(ranges), JOINED_CHUNKS):
+        some = ranges[first : first + JOINED_CHUNKS]
+        yield some[-1]._replace(blocks=tuple(block for one in some for block in one.blocks))
 
 
 class Chunk:

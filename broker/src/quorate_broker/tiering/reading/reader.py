@@ -53,13 +53,21 @@ class ReadStats:
     """The recent failure of the store, unless a read has succeeded since then."""
 
 
+class Part(NamedTuple):
+    """A chunk of a data object, and its offsets."""
+
+    download: Download[Chunk]
+    base_offset: int
+    next_offset: int
+
+
 class DataObject(NamedTuple):
-    """The index of a data object, its chunks, and the offset at which each chunk ends."""
+    """The index of a data object. `chunks` and `joined` each cover the whole object."""
 
     span: Span
     contents: ObjectIndex
-    chunks: Sequence[Download[Chunk]]
-    ends: Sequence[int]
+    chunks: Sequence[Part]
+    joined: Sequence[Part]
 
 
 class RemoteReader:
@@ -103,11 +111,16 @@ class RemoteReader:
         return Download((folder, span), DECODED_GROWTH * span.index_size, load)
 
     def index_of(self, folder: str, span: Span) -> Download[DataObject]:
+        def part(wanted: BlockRange) -> Part:
+            download = self.chunk_of(folder, wanted, is_protected=True)
+            return Part(download, wanted.blocks[0].base_offset, wanted.next_offset)
+
         def decode(data: Buffer) -> DataObject:
             index = objects.decode_index(span, data)
             ranges = chunks.divide(span, index.blocks, chunks.CHUNK_BYTES)
-            downloads = [self.chunk_of(folder, one, is_protected=True) for one in ranges]
-            return DataObject(span, index, downloads, [one.next_offset for one in ranges])
+            parts = [*map(part, ranges)]
+            joined = [*map(part, chunks.join(ranges))] if len(parts) > 1 else parts
+            return DataObject(span, index, parts, joined)
 
         load = functools.partial(self._read, folder, span, (span.size, span.index_size), decode)
         is_large = span.index_size > LARGE_INDEX_BYTES

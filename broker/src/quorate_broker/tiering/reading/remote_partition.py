@@ -20,11 +20,11 @@ from quorate_broker.tiering.objects import Aborted
 from quorate_broker.tiering.reading import chunks
 from quorate_broker.tiering.reading.cache import Need
 from quorate_broker.tiering.reading.chunks import Chunk
-from quorate_broker.tiering.reading.reader import DataObject, RemoteReader
+from quorate_broker.tiering.reading.reader import DataObject, Part, RemoteReader
 from quorate_broker.tiering.reading.time_search import Found, TimeSearch
 from quorate_broker.wire import batch
 
-READ_AHEAD_BYTES = 12 << 20
+READ_AHEAD_BYTES = 18 << 20
 READ_AHEAD_CHUNKS = 12
 """Limits the read-ahead in a partition with small objects."""
 
@@ -131,10 +131,23 @@ class RemotePartition:
             if isinstance(reached, _Progress):
                 return reached
             found = self._last_used = reached
-        number = bisect_right(found.ends, offset)
-        chunk, aborted = found.chunks[number], found.contents.aborted
+        chunk, _, next_offset = self._choose_part(found, offset, need)
         future = self._reader.records.get(chunk, need)
-        return _Progress(future, chunk.size, found.ends[number], chunk.key, aborted)
+        return _Progress(future, chunk.size, next_offset, chunk.key, found.contents.aborted)
+
+    def _choose_part(self, found: DataObject, offset: int, need: Need) -> Part:
+        """Prefer a chunk that was already requested. Only read-ahead requests joined chunks.
+
+        If a joined chunk fails, its chunks are read separately, because some may be undamaged.
+        """
+        cache = self._reader.records
+        number = bisect_right(found.chunks, offset, key=attrgetter("next_offset"))
+        single, joined = found.chunks[number], found.joined[number // chunks.JOINED_CHUNKS]
+        if cache.get(single.download, Need.IF_CACHED) is not None:
+            return single
+        may_start = need is Need.SOON and offset == joined.base_offset
+        future = cache.get(joined.download, need if may_start else Need.IF_CACHED)
+        return single if future is None or (future.done() and future.exception()) else joined
 
     def _find_object(self, offset: int, need: Need) -> DataObject | _Progress:
         reader, folder = self._reader, self._folder
