@@ -38,7 +38,7 @@ from quorate_broker.wire.records import Record
 
 LEASE_MS = 50
 LEASE_EXPIRY_S = 0.06
-"""The lease with a margin for clocks that run at different speeds."""
+"""How long a permanent deletion waits. This exceeds the lease, because clocks may drift."""
 TIMEOUT_S = 30
 
 Decision = tuple[Position, object]

@@ -22,7 +22,7 @@ from quorate_testkit.broker.simulation.whole.watch import Seen, Watch
 
 
 class TieringWatch(Watch):
-    """Also remembers the newest committed remote log of each partition."""
+    """A `Watch` that also records the newest committed remote log of each partition."""
 
     def __init__(self, seen: Counter[str], stored: Mapping[str, bytes]) -> None:
         super().__init__(seen)
