@@ -51,7 +51,8 @@ def run_all_steps(disk: Disk, every: Sequence[Steps[T]]) -> list[T | OSError]:
                 outcomes[number] = failed
         going, error = still, None
         try:
-            disk.sync_all(asked)
+            if asked:
+                disk.sync_all(asked)
         except OSError as failed:
             error = failed
     return cast("list[T | OSError]", outcomes)

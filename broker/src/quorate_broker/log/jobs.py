@@ -29,14 +29,14 @@ from dataclasses import dataclass, field
 
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log import statefile
-from quorate_broker.log.batched_sync import replace_file
+from quorate_broker.log.batched_sync import Steps, replace_file, replace_file_steps, run_steps
 from quorate_broker.log.checkpoint import Swap
 from quorate_broker.log.disk import Buffer, Disk, close_quietly, reserve
 from quorate_broker.log.segments.files import (
     apply_swaps,
     remove_segment,
     sweep,
-    write_index_entries,
+    write_index_steps,
 )
 from quorate_broker.log.segments.index import ENTRY_SIZE
 from quorate_broker.log.segments.layout import Segment
@@ -151,6 +151,19 @@ class Job:
         write = self.writes[0]
         return None if write.seal or write.handle is None or write.end > write.allocated else write
 
+    @property
+    def is_only_checkpoint(self) -> bool:
+        """Whether the job writes nothing except a checkpoint and its index entries."""
+        files = (self.state, self.reset, self.truncation, self.swapping, self.removals, self.strays)
+        return self.checkpoint is not None and not self.writes and not any(files)
+
+    def checkpoint_steps(self) -> Steps[None]:
+        """Replaces `run` if `is_only_checkpoint`, to share syncs. The caller must call `end`."""
+        assert self.checkpoint is not None
+        for index in self.indexes:
+            yield from self._index_steps(index)
+        yield from replace_file_steps(self.disk, self.path, checkpoints.NAME, self.checkpoint)
+
     def only_appends_to(self, segment: Segment) -> bool:
         """Whether the job keeps this segment active and writes to no other segment."""
         is_elsewhere = any(write.segment is not segment or write.seal for write in self.writes)
@@ -164,7 +177,7 @@ class Job:
         )
 
     def end(self, error: OSError | None) -> None:
-        """Record the outcome of `run`, or of a `plain_write` that the caller has performed."""
+        """Record the outcome of `run`, or of work that the caller has performed."""
         self.error, self.done = error, error is None
 
     def handles_left(self) -> list[int]:
@@ -227,9 +240,12 @@ class Job:
         return self.disk.open(f"{self.path}/{segment.name}", create)
 
     def _write_index(self, index: IndexWrite) -> None:
+        run_steps(self.disk, self._index_steps(index))
+
+    def _index_steps(self, index: IndexWrite) -> Steps[None]:
         if index.data:
             base = index.segment.base_offset
-            write_index_entries(self.disk, self.path, base, index.first, index.data)
+            yield from write_index_steps(self.disk, self.path, base, index.first, index.data)
 
     def _write(self, write: SegmentWrite) -> None:
         disk = self.disk

@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Callable, Set
 from typing import Protocol, TypeVar, cast
 
+from quorate_broker.log.checkpoint_queue import CheckpointQueue
 from quorate_broker.log.jobs import Job
 from quorate_broker.log.journal import JournalJob, StateJournal, Vote
 from quorate_broker.node.workers import Workers, WorkQueue
@@ -53,6 +54,7 @@ class Disks:
         self._workers = workers
         self._failed = failed
         self.appends: Appends | None = None
+        self._checkpoints: CheckpointQueue[Done] = CheckpointQueue()
         self.journal_lost = False
         self._journal: StateJournal | None = None
         self._waiting: list[Callable[[], None]] = []
@@ -126,7 +128,15 @@ class Disks:
 
     def run_in_thread(self, job: BlockingJob, done: Done) -> None:
         """Runs a job in one of the `workers`, never in a thread of the native extension."""
-        self._enqueue(WorkQueue.LOGS, job, done)
+        if isinstance(job, Job) and job.is_only_checkpoint:
+            self._checkpoints.add(job, done)
+            self._workers.submit(WorkQueue.LOGS, lambda: self._write_checkpoints(job))
+        else:
+            self._enqueue(WorkQueue.LOGS, job, done)
+
+    def _write_checkpoints(self, job: Job) -> None:
+        for ended, done in self._checkpoints.run(job):
+            self._schedule_callback(done, ended.error)
 
     def _enqueue(self, way: WorkQueue, job: BlockingJob, done: Done) -> None:
         def work() -> None:

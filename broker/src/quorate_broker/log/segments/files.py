@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 
-from quorate_broker.log.disk import Disk, close_quietly, read_if_there
+from quorate_broker.log.batched_sync import Steps
+from quorate_broker.log.disk import Disk, Unsynced, close_quietly, read_if_there
 from quorate_broker.log.segments.cleaner_files import CLEANED
 from quorate_broker.log.segments.index import ENTRY_SIZE, SparseIndex
 from quorate_broker.log.segments.layout import Layout, Segment, Swap, index_name, segment_name
@@ -55,7 +56,9 @@ def build_index(disk: Disk, segment: Segment, layout: Layout) -> SparseIndex:
     return segment.index
 
 
-def write_index_entries(disk: Disk, path: str, base_offset: int, first: int, data: bytes) -> None:
+def write_index_steps(
+    disk: Disk, path: str, base_offset: int, first: int, data: bytes
+) -> Steps[None]:
     """Write and sync encoded index entries, starting at entry number `first`.
 
     The folder is not synced.
@@ -63,7 +66,7 @@ def write_index_entries(disk: Disk, path: str, base_offset: int, first: int, dat
     with opened(disk, f"{path}/{index_name(base_offset)}", create=True) as handle:
         disk.pwrite(handle, [data], first * ENTRY_SIZE)
         disk.truncate(handle, first * ENTRY_SIZE + len(data))
-        disk.sync(handle)
+        yield Unsynced([handle], error_handle=handle)
 
 
 def apply_swaps(disk: Disk, path: str, swaps: Sequence[Swap]) -> None:
