@@ -251,7 +251,8 @@ def test_garbage_closes_only_its_own_connection() -> None:
 
 def test_requests_that_arrive_while_a_broker_stops_raise_no_error_in_it() -> None:
     async def test(pair: Pair) -> None:
-        errors, started, stopping = [], asyncio.Event(), asyncio.Event()
+        errors, server = [], pair.peers[2]._server
+        started, stopping, arrived = (asyncio.Event() for _ in range(3))
         asyncio.get_running_loop().set_exception_handler(lambda _, found: errors.append(found))
 
         async def stop_slowly(*_: object) -> None:
@@ -260,7 +261,11 @@ def test_requests_that_arrive_while_a_broker_stops_raise_no_error_in_it() -> Non
                 await asyncio.Event().wait()
             finally:
                 stopping.set()
-                await asyncio.sleep(0.2)
+                await arrived.wait()
+
+        def notice(*arguments: object) -> None:
+            arrived.set()
+            type(server).handle_request(server, *arguments)
 
         async def ask() -> None:
             with pytest.raises(PeerLost):
@@ -272,6 +277,7 @@ def test_requests_that_arrive_while_a_broker_stops_raise_no_error_in_it() -> Non
             await started.wait()
             tasks.create_task(pair.stop(2))
             await stopping.wait()
+            server.handle_request = notice
             await ask()
         assert errors == []
 
