@@ -50,7 +50,9 @@ if TYPE_CHECKING:
 RECENT_APPEND_MS = 10_000
 """How long after its last append a log still qualifies for a loan. After a recall, most logs are
 therefore lent again without waiting for another append."""
-SHORT_LOAN_MS = 1_000
+SHORT_LOAN_MS, SHORT_LOAN_BYTES = 1_000, 1 << 20
+"""A loan is short if it stays below both limits. Time alone would penalize a busy log, because each
+new segment and each upload ends its loan."""
 LEAST_PAUSE_MS, MOST_PAUSE_MS = 20, 5_000
 """The minimum and maximum pause between two loans. The pause doubles after each short loan, because
 lending and recalling cost more work than a short loan saves."""
@@ -109,6 +111,8 @@ class Loan:
     links: dict[Peer, int]
     settings: LogSettings
     since_ms: int
+    initial_bytes: int
+    """The size of the log when the loan began."""
     boundaries: dict[int, Boundary] = field(default_factory=dict)
     """The transaction boundaries that the extension has not reported yet, by producer id."""
     advice: Advice = field(default_factory=Advice)
@@ -183,7 +187,8 @@ class Lender:
             return None
         self._log.is_lent = True
         raft.begin(offer.contacts)
-        self.loan = Loan(loan_id, offer, raft, links, self._log.settings, self._raft.now_ms)
+        start = self._raft.now_ms, self._log.size_bytes
+        self.loan = Loan(loan_id, offer, raft, links, self._log.settings, *start)
         self.end_turn()
         return self.loan
 
@@ -331,12 +336,12 @@ class Lender:
             else:
                 returned = ReturnedWaiter(index, needs_commit, waiter.deadline_ms, answer)
                 self._find_outputs().waiters.append(returned)
-        self._back_off(loan)
         if self._log.corrupt is None:  # a corrupt log stays marked as lent, so it is not written
             self._append_entries(loan, report)
             self._log.end_loan(recalled.writing_to)
             loan.raft.record_sent(recalled.sent_index, recalled.inflight_bytes)
             loan.raft.record_progress(report.progress, report.commit_index)
+        self._back_off(loan)
         loan.raft.end()
 
     def end_write(self, error: OSError | None) -> None:
@@ -354,7 +359,10 @@ class Lender:
         return self._outputs
 
     def _back_off(self, loan: Loan) -> None:
-        is_short = self._raft.now_ms - loan.since_ms < SHORT_LOAN_MS
+        is_short = (
+            self._raft.now_ms - loan.since_ms < SHORT_LOAN_MS
+            and self._log.size_bytes - loan.initial_bytes < SHORT_LOAN_BYTES
+        )
         doubled_ms = min(max(2 * self._pause_ms, LEAST_PAUSE_MS), MOST_PAUSE_MS)
         self._pause_ms = doubled_ms if is_short else 0
         self.pause(self._pause_ms)

@@ -15,6 +15,7 @@ from quorate_broker.errors import ErrorCode
 from quorate_broker.net.lent_sockets import Stream
 from quorate_broker.net.peers import raft_frames, rpc
 from quorate_broker.node.data_path import data_path
+from quorate_broker.partition import lending
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import list_offsets, metadata
 from quorate_testkit.broker.clients.busy_clients import VALUE, VERSION, BusyProducer
@@ -291,3 +292,17 @@ def test_a_new_segment_has_nothing_of_a_deleted_one_but_zeros_behind_its_end(tmp
                 assert behind == bytes(len(behind)) != b""
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(("size", "pauses"), [(1, True), (600_000, False)])
+def test_only_a_loan_with_few_bytes_delays_the_next_one(tmp_path, monkeypatch, size, pauses):
+    monkeypatch.setattr(lending, "SHORT_LOAN_MS", 600_000)
+
+    async def test(producer, _):
+        partition = partition_of(producer)
+        for _ in range(2):
+            await producer.client.ask(produce_request("t", some_batch(bytes(size))), VERSION)
+        partition.replica.end_loan()
+        assert partition.replica._lender.wants_loan != pauses
+
+    run(tmp_path, test)
