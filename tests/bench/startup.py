@@ -75,7 +75,8 @@ def main() -> None:
             logs = list(threads.map(lambda path: open_one(disk, path), paths))
             took, cpu = time.monotonic() - began, time.process_time() - cpu
             copied = sum(log.recovery.copied_bytes for log in logs) / (1 << 20)
-            print(f"{state}: {took:.2f} s, {cpu:.2f} s CPU, {copied:.1f} MB copied")
+            read = sum(log.recovery.tail_bytes for log in logs) / (1 << 20)
+            print(f"{state}: {took:.2f} s, {cpu:.2f} s CPU, {copied:.1f} of {read:.1f} MB copied")
             began = time.monotonic()
             list(threads.map(lambda log: log.close(), logs))
             print(f"  closed in {time.monotonic() - began:.2f} s")
