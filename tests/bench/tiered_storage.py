@@ -60,7 +60,7 @@ class Setup(NamedTuple):
     client: load_programs.LoadProgram
 
     def create(self, topic: str, config: dict[str, str]) -> None:
-        own = config | {"segment.bytes": str(SEGMENT_BYTES)}
+        own = {"segment.bytes": str(SEGMENT_BYTES)} | config
         body = {"create": [{"name": topic, "partitions": 1, "config": own}]}
         eventually(lambda: self.brokers.change(1, "/v1/topics", body)[1] == {"errors": []}, topic)
         self.brokers.partition_leader(topic)
@@ -141,16 +141,18 @@ def uploads(options: Options) -> None:
         for thread in usage.thread_cpu_seconds(setup.s3.pid):  # a real store has its own cores
             os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
         for topic in ("plain", "tiered"):
-            setup.create(topic, {"remote.storage.enable": str(topic == "tiered").lower()})
-            setup.write(topic, 40)
-        eventually(lambda: setup.uploaded_bytes() > 30 * MIB, "the first uploads")
+            config = {"remote.storage.enable": str(topic == "tiered").lower()}
+            setup.create(topic, config | {"segment.bytes": str(options.segment_mebibytes * MIB)})
+            setup.write(topic, options.segment_mebibytes * 3 // 2)
+        least = (options.segment_mebibytes - 1) * MIB
+        eventually(lambda: setup.uploaded_bytes() > least, "the first uploads")
         os.sync()
         found = collections.defaultdict(list)
         load = {"per_s": options.per_s, "record_bytes": options.record_bytes}
         for topic in ("plain", "tiered") * options.rounds:
             before_s = setup.cpu_s()
             result = setup.run("steady", topic, records=options.per_s * options.seconds, **load)
-            time.sleep(1.2)  # the last upload belongs to this round
+            time.sleep(2.2)  # the last upload and its commit belong to this round
             found["cpu", topic].append(setup.cpu_s() - before_s)
             connected = result["latencies_ms"][options.per_s // 4 :]
             found["p99", topic].append(statistics.quantiles(connected, n=100)[98])
@@ -349,6 +351,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=6)
     parser.add_argument("--per-s", type=int, default=1_000)
     parser.add_argument("--record-bytes", type=int, default=10_000)
+    parser.add_argument("--segment-mebibytes", type=int, default=SEGMENT_BYTES // MIB)
     parser.add_argument("--mebibytes", type=int, default=640)
     parser.add_argument("--partitions", type=int, default=1_000)
     parser.add_argument("--hours", type=float, default=24)

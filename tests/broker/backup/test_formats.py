@@ -32,7 +32,7 @@ MANIFEST = Manifest(
 def packed(*offsets: int) -> tuple[bytes, Extent]:
     record = batch.Record(None, b"value")
     run = [bytes(batch.build([record], base_offset=at, timestamp_ms=at)) for at in offsets]
-    data, ((_, extent),) = extents.pack("data/c/r/1.batches", {PARTITION: run})
+    (data,), ((_, extent),) = extents.pack("data/c/r/1.batches", {PARTITION: run})
     return data, extent
 
 

@@ -45,7 +45,7 @@ def test_an_object_is_written_replaced_read_and_deleted(store):
         data = random.Random(0).randbytes(6 << 20)
         await store.put("a/b", b"")
         assert await store.get("a/b") == b""
-        await store.put("a/b", data)
+        await store.put("a/b", data[:7], b"", memoryview(data)[7:])
         assert await store.get("a/b") == data
         assert [(one.key, one.size) for one in await store.list("")] == [("a/b", len(data))]
         for start, length in ((0, 1), (1000, 5000), (5, 0), (len(data) - 3, 9), (len(data) + 1, 9)):
@@ -199,3 +199,10 @@ def test_a_write_uses_no_checksum_that_other_vendors_reject(tmp_path):
     asyncio.run(put())
     assert not any(word in heads[0] for word in ("checksum", "trailer", "chunked"))
     assert hashlib.sha256(b"body").hexdigest() in heads[0]
+
+
+def test_small_pieces_are_joined_and_large_ones_are_not_copied():
+    large = memoryview(bytes(stores.SMALL_PIECE_BYTES))
+    first, second, third = stores.join_small([b"a", memoryview(b"b"), large, b"c"])
+    assert (first, third) == (b"ab", b"c")
+    assert second is large

@@ -21,7 +21,7 @@ def make(offset: int, size: int = 5, timestamp_ms: int = 0, epoch: int = 1) -> b
 
 def test_blocks_hold_whole_batches_and_know_their_timestamps() -> None:
     batches = [make(at, 100_000, time) for at, time in enumerate((5, 9, 7, 3, 4))]
-    data, span = objects.pack("a", [b"".join(batches)])
+    (data,), span = objects.pack("a", [b"".join(batches)])
     blocks = objects.decode_index(span, data[span.size :]).blocks
     assert [(one.base_offset, one.max_timestamp) for one in blocks] == [(0, 9), (3, 4)]
     assert data[blocks[1].position :][: blocks[1].size] == b"".join(batches[3:])
@@ -34,7 +34,7 @@ def test_records_without_timestamps_expire_by_the_time_of_their_write() -> None:
 
 
 def test_every_changed_byte_of_an_object_is_detected() -> None:
-    data, span = objects.pack("a", [make(0) + make(1)], [objects.Aborted(7, 0, 4)])
+    (data,), span = objects.pack("a", [make(0) + make(1)], [objects.Aborted(7, 0, 4)])
 
     def verify(found: bytes) -> None:
         (block,) = objects.decode_index(span, found[span.size :]).blocks

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from quorate_broker.backup import formats
 from quorate_broker.backup.cut import Mark, PartitionId
 from quorate_broker.backup.formats import Extent
+from quorate_broker.object_store.store import join_small
 from quorate_broker.wire import batch
 
 OBJECT_BYTES = 16 << 20
@@ -24,29 +25,27 @@ partition with many tiny extents."""
 
 def pack(
     key: str, runs: Mapping[PartitionId, Sequence[batch.Buffer]]
-) -> tuple[bytes, list[tuple[PartitionId, Extent]]]:
-    """Return a data object and its extents. A run is one or more consecutive batches."""
-    data = b"".join(itertools.chain.from_iterable(runs.values()))
+) -> tuple[list[batch.Buffer], list[tuple[PartitionId, Extent]]]:
+    """Return the pieces of a data object, and its extents. Each buffer holds whole batches."""
     found, position = [], 0
     for partition, chunks in runs.items():
-        run = memoryview(data)[position : position + sum(map(len, chunks))]
-        first = last = batch.parse_header(run)
+        first = last = batch.parse_header(chunks[0])
         newest_ms = -1
-        for _, last in batch.headers(run):
+        for _, last in itertools.chain.from_iterable(map(batch.headers, chunks)):
             newest_ms = max(newest_ms, last.newest_ms)
         extent = Extent(
             key=key,
             position=position,
-            size=len(run),
-            sha256=formats.checksum(run),
+            size=sum(map(len, chunks)),
+            sha256=formats.checksum(*chunks),
             base_offset=first.base_offset,
             next_offset=last.next_offset,
             max_timestamp=newest_ms,
             last_batch=(last.leader_epoch, last.crc),
         )
         found.append((partition, extent))
-        position += len(run)
-    return data, found
+        position += extent.size
+    return join_small(itertools.chain.from_iterable(runs.values())), found
 
 
 def ends_with(extent: Extent, header: batch.BatchHeader) -> bool:

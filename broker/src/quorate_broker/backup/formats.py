@@ -143,8 +143,11 @@ def cluster_folder(cluster_id: str) -> str:
     return f"{DATA}{cluster_id}/"
 
 
-def checksum(data: batch.Buffer | msgspec.Raw) -> bytes:
-    return hashlib.sha256(data).digest()
+def checksum(*pieces: batch.Buffer | msgspec.Raw) -> bytes:
+    digest = hashlib.sha256()
+    for piece in pieces:
+        digest.update(piece)
+    return digest.digest()
 
 
 def encode_manifest(manifest: Manifest) -> bytes:

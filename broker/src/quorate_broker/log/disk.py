@@ -1,4 +1,4 @@
-"""The disk interface. This is the only module of the broker that accesses the file system.
+"""The disk interface. Only this module and `bulk_read` access the data directory.
 
 Everything durable goes through this protocol, so that the simulator can substitute
 `quorate_testkit.broker.fakes.simdisk.SimDisk`, which injects power cuts, torn writes and errors
@@ -19,6 +19,8 @@ import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol
+
+from quorate_broker.log import bulk_read
 
 Buffer = bytes | bytearray | memoryview
 
@@ -73,6 +75,10 @@ class Disk(Protocol):
 
     def pread(self, handle: int, size: int, at: int) -> bytes:
         """Read `size` bytes at position `at`. The result is shorter only at the end of the file."""
+        ...
+
+    def read_bulk(self, handle: int, size: int, at: int) -> Buffer:
+        """Like `pread`, for data that need not be cached. No other thread may use the handle."""
         ...
 
     def pwrite(self, handle: int, buffers: Sequence[Buffer], at: int) -> None:
@@ -192,6 +198,10 @@ class OsDisk:
             parts.append(data)
             got += len(data)
         return b"".join(parts)
+
+    def read_bulk(self, handle: int, size: int, at: int) -> Buffer:
+        is_worthwhile = size >= bulk_read.STEP_BYTES and hasattr(os, "RWF_NOWAIT")
+        return (bulk_read.read if is_worthwhile else self.pread)(handle, size, at)
 
     def pwrite(self, handle: int, buffers: Sequence[Buffer], at: int) -> None:
         for first in range(0, len(buffers), _IOV_MAX):

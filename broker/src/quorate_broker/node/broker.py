@@ -169,7 +169,8 @@ class Broker:
         from quorate_broker.node.tiering.service import TieredStorage
 
         retention = self._log_maintenance.retention
-        return TieredStorage(self.parts, retention, self._resources.environment.open_store)
+        open_store = self._resources.environment.open_store
+        return TieredStorage(self.parts, retention, self.disk_space, open_store)
 
     def start_data_path(self, environment: NativeEnvironment) -> DataPath:
         """Start the native data path (the Rust extension)."""

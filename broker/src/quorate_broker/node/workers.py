@@ -7,7 +7,7 @@ Work goes to one of six queues, which never wait for each other:
     RECORDS     one thread that validates large batches
     PASSWORDS   one thread that checks passwords
     SLOW        one thread for long work that is not urgent (scrubbing, compaction)
-    UPLOADS     one thread that builds objects, so that their large buffers are reused
+    UPLOADS     one thread that reads and verifies the batches for an object store
 
 The simulator has its own `Workers`, which run the work as events. Read next: `disks`.
 """

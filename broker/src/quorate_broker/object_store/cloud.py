@@ -21,7 +21,7 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from quorate_broker.config.store_location import StoreLocation
 from quorate_broker.object_store import client_config, store
-from quorate_broker.object_store.store import StoredObject, StoreError
+from quorate_broker.object_store.store import Piece, StoredObject, StoreError
 
 MAX_FILE_BYTES = 1 << 20
 """The limit for a file with a credential or with CA certificates."""
@@ -42,10 +42,10 @@ class CloudStore:
         """The client, with the configuration that it was created from."""
         self._reload_at_s = 0.0
 
-    async def put(self, key: str, data: bytes) -> None:
-        store.check_size(key, len(data))
+    async def put(self, key: str, *pieces: Piece) -> None:
+        store.check_size(key, sum(map(len, pieces)))
         async with self._client() as client:
-            await client.put_async(store.check_key(key), data, use_multipart=False)
+            await client.put_async(store.check_key(key), pieces, use_multipart=False)
 
     async def get(self, key: str) -> bytes:
         async with self._client(key) as client:

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import ParamSpec, TypeVar
 
 from quorate_broker.object_store import store
-from quorate_broker.object_store.store import StoredObject
+from quorate_broker.object_store.store import Piece, StoredObject
 
 _UPLOADS = ".uploads"
 """The folder of the temporary files. No key starts with a dot, so listings leave it out."""
@@ -35,9 +35,9 @@ class DirectoryStore:
     def __init__(self, root: Path) -> None:
         self._root = root
 
-    async def put(self, key: str, data: bytes) -> None:
-        store.check_size(key, len(data))
-        await _in_thread(self._write, self._path(key), data)
+    async def put(self, key: str, *pieces: Piece) -> None:
+        store.check_size(key, sum(map(len, pieces)))
+        await _in_thread(self._write, self._path(key), pieces)
 
     async def get(self, key: str) -> bytes:
         return await _in_thread(self._read, key, 0, None)
@@ -63,13 +63,13 @@ class DirectoryStore:
         """The folders between `path` and the root, starting with the innermost."""
         return tuple(itertools.takewhile(lambda folder: folder != self._root, path.parents))
 
-    def _write(self, path: Path, data: bytes) -> None:
+    def _write(self, path: Path, pieces: tuple[Piece, ...]) -> None:
         uploads = self._root / _UPLOADS
         uploads.mkdir(parents=True, exist_ok=True)
         descriptor, temporary = tempfile.mkstemp(dir=uploads)  # only the owner can read it
         try:
             with open(descriptor, "wb") as file:
-                file.write(data)
+                file.writelines(pieces)
                 file.flush()
                 os.fsync(descriptor)
                 _remove_older(uploads, os.fstat(descriptor).st_mtime - _ABANDONED_AFTER_S)

@@ -12,7 +12,12 @@ import random
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from quorate_broker.object_store.store import ObjectStore, StoredObject, StoreUnavailableError
+from quorate_broker.object_store.store import (
+    ObjectStore,
+    Piece,
+    StoredObject,
+    StoreUnavailableError,
+)
 
 ATTEMPTS = 6
 TIMEOUTS_PER_OPERATION = 3
@@ -30,8 +35,8 @@ class RetryingStore:
         self._random = source
         self._timeout_s = timeout_ms / 1000
 
-    async def put(self, key: str, data: bytes) -> None:
-        await self._retry(f"write {key}", lambda: self._store.put(key, data))
+    async def put(self, key: str, *pieces: Piece) -> None:
+        await self._retry(f"write {key}", lambda: self._store.put(key, *pieces))
 
     async def get(self, key: str) -> bytes:
         return await self._retry(f"read {key}", lambda: self._store.get(key))

@@ -8,8 +8,9 @@ the object. Read next: `opening`.
 from __future__ import annotations
 
 import dataclasses
+import itertools
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from typing import Protocol
 
 MAX_OBJECT_BYTES = 256 << 20
@@ -17,6 +18,9 @@ MAX_OBJECT_BYTES = 256 << 20
 memory as a whole."""
 MAX_KEY_LENGTH = 512
 PAGE_SIZE = 1000
+SMALL_PIECE_BYTES = 512 << 10
+
+Piece = bytes | bytearray | memoryview
 
 _KEY_PART = re.compile(r"[A-Za-z0-9_=-][A-Za-z0-9_.=-]{0,199}")
 
@@ -49,8 +53,11 @@ class StoredObject:
 class ObjectStore(Protocol):
     """A set of objects. Keys are relative to the store's URL. All methods raise `StoreError`."""
 
-    async def put(self, key: str, data: bytes) -> None:
-        """Write an object atomically and durably, replacing any object with this key."""
+    async def put(self, key: str, *pieces: Piece) -> None:
+        """Write an object atomically and durably, replacing any object with this key.
+
+        The content is the concatenation of the pieces, which must never change. See `join_small`.
+        """
         ...
 
     async def get(self, key: str) -> bytes:
@@ -85,6 +92,17 @@ async def walk(store: ObjectStore, prefix: str) -> AsyncIterator[StoredObject]:
         if len(page) < PAGE_SIZE:
             return
         after = page[-1].key
+
+
+def join_small(pieces: Iterable[Piece]) -> list[Piece]:
+    """Join consecutive small pieces for `put`. A cloud client sends a piece without copying it,
+    but has to wait for the interpreter's lock for each piece."""
+    joined: list[Piece] = []
+    for is_small, group in itertools.groupby(pieces, lambda one: len(one) < SMALL_PIECE_BYTES):
+        some = list(group)
+        # `join` releases the interpreter's lock only if all its arguments are `bytes`.
+        joined += [b"".join([bytes(one) for one in some])] if is_small else some
+    return joined
 
 
 def is_key(key: str) -> bool:

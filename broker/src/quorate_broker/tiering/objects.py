@@ -17,7 +17,7 @@ import msgspec
 from crc32c import crc32c
 
 from quorate_broker.log.remote_log import Span, spans_before
-from quorate_broker.object_store.store import StoreError
+from quorate_broker.object_store.store import StoreError, join_small
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import Buffer
 
@@ -67,8 +67,8 @@ _lists = msgspec.msgpack.Decoder(tuple[Span, ...])
 
 def pack(
     name: str, chunks: Sequence[Buffer], aborted: Iterable[Aborted] = (), written_ms: int = -1
-) -> tuple[bytes, Span]:
-    """Returns a data object and its span. Each chunk holds whole batches.
+) -> tuple[list[Buffer], Span]:
+    """Returns the pieces of a data object, and its span. Each chunk holds whole batches.
 
     Retention counts from `written_ms` if no record has a timestamp.
     """
@@ -89,7 +89,7 @@ def pack(
         index_size=len(index),
         index_crc=crc32c(index),
     )
-    return b"".join([*chunks, index]), span
+    return join_small([*chunks, index]), span
 
 
 def _divide(chunks: Sequence[Buffer]) -> Iterator[tuple[Block, int]]:

@@ -16,6 +16,7 @@ from quorate_broker.tiering.objects import Aborted
 from quorate_broker.wire import batch
 from quorate_broker.wire.transaction_marker import TransactionMarker
 from quorate_testkit.broker.fakes import virtual_time
+from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.tiered_cluster import (
     VALUE_BYTES,
     TieredCluster,
@@ -287,3 +288,42 @@ print([name for name in sys.modules if {"tiering", "obstore"} & set(name.split("
 
 def test_a_broker_without_a_store_does_not_import_tiered_storage() -> None:
     assert subprocess.check_output([sys.executable, "-c", WITHOUT_STORE], text=True) == "[]\n"
+
+
+async def count_commits(cluster: TieredCluster) -> int:
+    """Closes a segment twice a second, for ten seconds. Returns how often the replica's ranges of
+    remote and local records have changed."""
+    led = await cluster.create(local_retention_bytes=str(5 * VALUE_BYTES), segment_bytes="55000")
+    ranges = set()
+    for _ in range(100):
+        await cluster.write(1)
+        await virtual_time.advance(0.1)
+        ranges.add((led.state.remote.next_offset, led.state.local_start_offset))
+    await virtual_time.advance(0.5)
+    assert led.state.remote.next_offset == led.replica.log.active_offset
+    await cluster.check(0, 100)
+    return len(ranges) - 1
+
+
+@on_tiered_cluster(1)
+async def test_a_busy_partition_commits_several_segments_at_once(cluster: TieredCluster) -> None:
+    assert 4 <= await count_commits(cluster) <= 10
+
+
+@on_tiered_cluster(1)
+async def test_a_half_full_disk_commits_each_segment(cluster: TieredCluster) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(SimDisk, "total_bytes", lambda *_: 100 << 30)
+        patch.setattr(SimDisk, "free_bytes", lambda *_: 49 << 30)
+        await until(lambda: cluster.broker().disk_space.free_bytes == 49 << 30)
+        assert await count_commits(cluster) >= 19
+
+
+@on_tiered_cluster(1)
+async def test_a_sweep_does_not_wait_for_a_deferred_commit(cluster: TieredCluster) -> None:
+    writing = asyncio.create_task(count_commits(cluster))
+    await until(lambda: len(cluster.store.objects) == 2)
+    assert cluster.led.state.remote.objects == 1
+    async with asyncio.timeout(0.3):
+        assert (await cluster.tiering.settled_log(cluster.led)).objects == 2
+    await writing

@@ -40,10 +40,10 @@ class Store(MemoryStore):
     async def upload(self, folder: str, batches: Sequence[bytes], per_object: int) -> RemoteLog:
         remote, save = RemoteLog(), tree.saver(self, folder, random.Random(1))
         for at in range(0, len(batches), per_object):
-            data, span = objects.pack(
+            pieces, span = objects.pack(
                 str(at), [b"".join(batches[at : at + per_object])], self.aborted
             )
-            self.objects[folder + span.name] = data
+            self.objects[folder + span.name] = b"".join(pieces)
             remote = await tree.fold(remote.extended(span, ()), save)
         return remote
 

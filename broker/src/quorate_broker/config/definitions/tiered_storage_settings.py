@@ -29,7 +29,8 @@ class TieredStorageSettings(ObjectStoreSettings):
         Kind.INTEGER,
         1000,
         "How often a leader looks for segments to upload, and applies local retention. An idle"
-        " partition is checked once in ten intervals",
+        " partition is checked once in ten intervals. A busy partition may commit its uploads"
+        " up to ten intervals later, but after at most about 10 s",
         unit="ms",
         minimum=1,
         maximum=MAX_INT64,

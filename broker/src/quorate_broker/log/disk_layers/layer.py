@@ -25,6 +25,9 @@ class DiskLayer:
     def pread(self, handle: int, size: int, at: int) -> bytes:
         return self.inner.pread(handle, size, at)
 
+    def read_bulk(self, handle: int, size: int, at: int) -> Buffer:
+        return self.inner.read_bulk(handle, size, at)
+
     def pwrite(self, handle: int, buffers: Sequence[Buffer], at: int) -> None:
         self.inner.pwrite(handle, buffers, at)
 

@@ -25,14 +25,17 @@ class Extract:
     epochs: list[tuple[int, int]]
     """The log's leader epochs, each with its first offset."""
 
-    def run(self) -> list[bytes]:
+    def run(self) -> list[batch.Buffer]:
         """Returns runs of consecutive batches, without Raft's internal entries."""
         where = self.location
         with suppress(OSError), opened(where.disk, f"{where.path}/{where.segment.name}") as handle:
             begin = where.find_begin()
-            data = memoryview(where.disk.pread(handle, min(where.size, where.end - begin), begin))
-            # Only `bytes` can later be joined without holding the interpreter's lock.
-            return [bytes(data[first:end]) for first, end in self._find_runs(data)]
+            size = min(where.size, where.end - begin)
+            data = memoryview(where.disk.read_bulk(handle, size, begin))
+            runs = [data[first:end] for first, end in self._find_runs(data)]
+            # A view keeps all of `data` in memory, so copy the runs if much of it is unused.
+            is_dense = 4 * sum(map(len, runs)) >= 3 * len(data)
+            return [run if is_dense else bytes(run) for run in runs]
         return []
 
     def _find_runs(self, data: memoryview) -> list[list[int]]:

@@ -93,12 +93,12 @@ class TieredRestore:
         survey = self._surveys.pop(extent, None) or await self._survey(batches)
         aborted = survey.aborted + await self._find_late_aborts(number, survey)
         name = _name(extent.base_offset, 0, "batches")
-        data, span = await self._ports.disks.call(
+        pieces, span = await self._ports.disks.call(
             lambda: objects.pack(
                 name, [restored_objects.before(batches, end_offset)], aborted, self._wall_ms
             )
         )
-        await self._ports.store.put(self._folder + name, data)
+        await self._ports.store.put(self._folder + name, *pieces)
         return remote.extended(span, survey.epochs.items())
 
     async def _find_late_aborts(self, number: int, survey: Survey) -> list[Aborted]:

@@ -24,8 +24,8 @@ from quorate_broker.wire.batch import Buffer
 
 READ_BYTES = 256 << 10
 """How much is read in one iteration of the event loop."""
-EXTRACT_BYTES = 1 << 20
-"""How much a thread reads at once. A larger read would delay the syncs of producers."""
+EXTRACT_BYTES = 4 << 20
+"""How much a thread reads for one upload, before it turns to the next."""
 
 
 class Source:
@@ -57,7 +57,7 @@ class Source:
 
     async def extract(
         self, disks: Disks, offset: int, end_offset: int, max_bytes: int
-    ) -> tuple[list[bytes], int]:
+    ) -> tuple[list[Buffer], int]:
         """Return a part of a sealed segment for a disk thread to read, and the next offset."""
         log = self._replica.log
         extract = log.extract(offset, max_bytes, end_offset) if self._is_open else None
@@ -127,10 +127,10 @@ class Uploader:
                 left -= sum(map(len, runs[partition]))
             except BackupError as error:
                 unreadable.append((partition, str(error)))
-        data, packed = await self._disks.call(lambda: extents.pack(key, runs), WorkQueue.UPLOADS)
+        pieces, packed = await self._disks.call(lambda: extents.pack(key, runs), WorkQueue.UPLOADS)
         runs.clear()
         if packed:
-            await self._store.put(key, data)
+            await self._store.put(key, *pieces)
         return Uploaded(packed, unreadable)
 
     async def matches(self, source: Source, extent: Extent, is_whole: bool) -> bool:
@@ -144,4 +144,4 @@ class Uploader:
             chunks = await source.read(extent.base_offset, end, extent.size)
         except BackupError:
             return False
-        return extent.sha256 == await self._disks.call(lambda: formats.checksum(b"".join(chunks)))
+        return extent.sha256 == await self._disks.call(lambda: formats.checksum(*chunks))

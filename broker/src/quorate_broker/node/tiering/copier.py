@@ -18,14 +18,18 @@ from quorate_broker.log.remote_log import RemoteLog, Span
 from quorate_broker.log.segments.layout import Segment
 from quorate_broker.node.backups.uploader import Source, Uploader
 from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
 from quorate_broker.node.tiering.leadership import Leadership
 from quorate_broker.node.workers import WorkQueue
-from quorate_broker.object_store.store import ObjectStore, StoreError
+from quorate_broker.object_store.store import ObjectStore, Piece, StoreError
 from quorate_broker.tiering import keys, objects, tree
 
 ROUND_OBJECTS = 16
 ROUND_MS = 2_000
-"""After this time, a round starts no further upload."""
+"""After this time, a round starts no further upload, unless its commit may be deferred."""
+COMMIT_INTERVALS = 10
+"""A busy partition commits its uploads once in this many polling intervals."""
+MAX_POLL_MS = 1_000
 FAILURE_PAUSE_S = 1.0
 """How long a failed upload keeps its slot, which limits the requests to a failing store."""
 THROTTLE_STEP_S = 1.0
@@ -47,8 +51,14 @@ class Round:
 class Copier:
     """Runs the rounds of all partitions of a broker."""
 
-    def __init__(self, parts: BrokerComponents, store: Callable[[], ObjectStore]) -> None:
+    def __init__(
+        self,
+        parts: BrokerComponents,
+        disk_space: DiskSpaceMonitor,
+        store: Callable[[], ObjectStore],
+    ) -> None:
         self._parts = parts
+        self._disk_space = disk_space
         self._store = store
         self._slots = 0, asyncio.Semaphore(0)
         self._throttle = asyncio.Lock()
@@ -73,6 +83,17 @@ class Copier:
             if self._parts.clock.wall_ms() - since_ms >= OVERDUE_MS
         ]
 
+    def may_defer_commit(self, leader: Leadership) -> bool:
+        """Whether a round may wait for further segments. Each commit delays the partition's
+        producers, because it interrupts the native data path on all replicas."""
+        space, age_ms = self._disk_space, self._parts.clock.monotonic_ms() - leader.committed_ms
+        has_room = 2 * space.free_bytes > space.total_bytes and not space.wanted_bytes
+        return has_room and age_ms < COMMIT_INTERVALS * self._poll_ms
+
+    @property
+    def _poll_ms(self) -> int:
+        return min(self._parts.settings.remote_log_manager_task_interval_ms, MAX_POLL_MS)
+
     async def run_round(self, leader: Leadership, folder: str) -> Round:
         """Uploads the next objects. The caller holds `leader.lock`, and commits the result."""
         round_, epochs = Round(folder, leader.log.planned_remote), leader.log.epochs
@@ -93,8 +114,13 @@ class Copier:
     ) -> None:
         offset, now_ms = round_.remote.next_offset, self._parts.clock.monotonic_ms
         deadline_ms = now_ms() + ROUND_MS
-        while len(round_.started) < ROUND_OBJECTS and now_ms() < deadline_ms:
-            if not leader.is_current or (due := next(leader.uploadable(offset), None)) is None:
+        while len(round_.started) < ROUND_OBJECTS and leader.is_current and not round_.error:
+            may_wait = bool(round_.started) and self.may_defer_commit(leader)
+            if now_ms() >= deadline_ms and not may_wait:
+                return
+            if (due := next(leader.uploadable(offset), None)) is None:
+                if may_wait and await self._wait_for_records(leader):
+                    continue
                 return
             # The task reports where its object ends as soon as it has read the batches.
             packed: asyncio.Future[Span | None] = asyncio.get_running_loop().create_future()
@@ -103,6 +129,15 @@ class Copier:
                 return
             round_.started.append(span)
             offset = span.next_offset
+
+    async def _wait_for_records(self, leader: Leadership) -> bool:
+        """Waits for one interval. Returns whether the log has grown, under the same settings."""
+        last_index, version = leader.log.last_index, self._parts.controller.image.version
+        await asyncio.sleep(self._poll_ms / 1000)
+        if not leader.is_current or self._parts.controller.image.version != version:
+            return False
+        leader.partition.refresh()
+        return leader.log.last_index > last_index
 
     async def _upload(
         self,
@@ -116,15 +151,15 @@ class Copier:
             packed.set_result(found[1] if found else None)
             if found is None:
                 return
-            data, span = found
-            await self._pace(len(data))
+            pieces, span = found
+            await self._pace(span.size + span.index_size)
             if not leader.is_current:
                 return
             self._sending[span] = self._parts.clock.wall_ms(), leader.partition.name
             try:
-                await self._store().put(round_.folder + span.name, data)
+                await self._store().put(round_.folder + span.name, *pieces)
             except StoreError as error:
-                round_.error = StoreError(str(error))  # the traceback would keep `data` in memory
+                round_.error = StoreError(str(error))  # the traceback would keep the pieces alive
                 await asyncio.sleep(FAILURE_PAUSE_S)
             else:
                 round_.stored.add(span)
@@ -135,7 +170,7 @@ class Copier:
 
     async def _pack(
         self, leader: Leadership, offset: int, segment: Segment, end_offset: int
-    ) -> tuple[bytes, Span] | None:
+    ) -> tuple[list[Piece], Span] | None:
         """Returns None if the records have been deleted, or the replica no longer leads."""
         if not leader.is_current:
             return None

@@ -30,6 +30,8 @@ class Leadership:
         self.failure: tuple[int, str] | None = None
         """The wall-clock time since which the task has been failing, and its last error."""
         self.rolled_ms = NEVER_MS
+        self.committed_ms = NEVER_MS
+        """When this leader last committed uploads, or NEVER_MS if the next commit is urgent."""
         self._term = partition.state.term
         self._polled_index = -1
 
@@ -98,6 +100,7 @@ class Leadership:
 
     async def settled_log(self) -> RemoteLog:
         """See `TieredStorage.settled_log`."""
+        self.committed_ms = NEVER_MS
         async with self.lock:
             self.check_current()
             remote = self.log.planned_remote

@@ -23,6 +23,7 @@ from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log_rate_limit import LogRateLimit
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.environment import OpenStore
+from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
 from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.node.tiering.copier import FAILURE_PAUSE_S, Copier
 from quorate_broker.node.tiering.leadership import Leadership
@@ -56,12 +57,16 @@ class TieredStorage:
     """The tiered storage of a broker with an object store. `run` is the background task."""
 
     def __init__(
-        self, parts: BrokerComponents, retention: LogRetention, open_store: OpenStore
+        self,
+        parts: BrokerComponents,
+        retention: LogRetention,
+        disk_space: DiskSpaceMonitor,
+        open_store: OpenStore,
     ) -> None:
         self._parts = parts
         self._retention = retention
         self._open_store = open_store
-        self._copier = Copier(parts, lambda: self.store)
+        self._copier = Copier(parts, disk_space, lambda: self.store)
         self._leaders: dict[Partition, Leadership] = {}
         self._failed_uploads = 0
         self._budget = LogRateLimit(1, 60_000)
@@ -104,7 +109,8 @@ class TieredStorage:
         async with asyncio.TaskGroup() as tasks:
             for due in self._plan_checks():
                 for topic_id, index, config, leader in due:
-                    self._apply_local_retention(leader, config)
+                    if leader.task is None or not self._copier.may_defer_commit(leader):
+                        self._apply_local_retention(leader, config)
                     if leader.task is not None:
                         continue
                     if _has_work(leader, config):
@@ -202,6 +208,7 @@ class TieredStorage:
             self._parts.stalled_uploads.discard(partition.group)
             config = self._config(topic_id)
             committed = leader.commit(round_.remote)
+            leader.committed_ms = self._parts.clock.monotonic_ms()
             # Each entry interrupts the native data path, so append all that are due together.
             self._retention.check(config, partition, by_age=False)
             self._apply_local_retention(leader, config)

@@ -18,7 +18,7 @@ from quorate_broker.tiering.objects import Block
 from quorate_broker.wire import batch
 
 CHUNK_BYTES = 2 << 20
-JOINED_CHUNKS = 3
+JOINED_CHUNKS = 4
 """Read-ahead joins this many chunks into one, because every request costs time and money."""
 
 

@@ -11,6 +11,7 @@ from typing import TypeVar
 from quorate_broker.object_store.store import (
     PAGE_SIZE,
     ObjectNotFoundError,
+    Piece,
     StoredObject,
     StoreUnavailableError,
     check_key,
@@ -44,7 +45,9 @@ class MemoryStore:
         other.objects, other.modified_ms = self.objects, self.modified_ms
         return other
 
-    async def put(self, key: str, data: bytes) -> None:
+    async def put(self, key: str, *pieces: Piece) -> None:
+        data = b"".join(pieces)
+
         def write() -> None:
             self.objects[check_key(key)], self.modified_ms[key] = data, self._wall_ms()
             self.after_put(key)

@@ -147,6 +147,9 @@ class SimDisk:
         self.seen["misread"] += 1
         return data[:wrong] + bytes([data[wrong] ^ 0x10]) + data[wrong + 1 :]
 
+    def read_bulk(self, handle: int, size: int, at: int) -> Buffer:
+        return self.pread(handle, size, at)
+
     def pwrite(self, handle: int, buffers: Sequence[Buffer], at: int) -> None:
         path, file = self._file(handle)
         self._before("pwrite", path)

@@ -9,7 +9,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.tiering.service import TieredStorage
 from quorate_broker.object_store.retrying import RetryingStore
-from quorate_broker.object_store.store import StoreUnavailableError
+from quorate_broker.object_store.store import Piece, StoreUnavailableError
 from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, objects, tree
 from quorate_broker.wire import batch
@@ -48,9 +48,9 @@ class GatedStore(MemoryStore):
         self.holds = False
         self.held: list[asyncio.Event] = []
 
-    async def put(self, key: str, data: bytes) -> None:
+    async def put(self, key: str, *pieces: Piece) -> None:
         self._check()
-        await super().put(key, data)
+        await super().put(key, *pieces)
         if self.holds:
             self.held.append(asyncio.Event())
             await self.held[-1].wait()

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import TypeVar
 
-from quorate_broker.object_store.store import StoreUnavailableError
+from quorate_broker.object_store.store import Piece, StoreUnavailableError
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.simulation.clock import Scheduler
 
@@ -31,12 +31,12 @@ class UnreliableStore(MemoryStore):
     def place(self, key: str, data: bytes) -> None:
         self.objects[key], self.modified_ms[key] = data, self._wall_ms()
 
-    async def put(self, key: str, data: bytes) -> None:
+    async def put(self, key: str, *pieces: Piece) -> None:
         if self._strikes(LATE_WRITE, 0.5):
             delay_us = self._dice.randint(0, LATEST_WRITE_US)
-            self._scheduler.after(delay_us, lambda: self.place(key, data))
+            self._scheduler.after(delay_us, lambda: self.place(key, b"".join(pieces)))
             raise StoreUnavailableError("connection reset")
-        await super().put(key, data)
+        await super().put(key, *pieces)
 
     async def get(self, key: str) -> bytes:
         data = bytearray(await super().get(key))
