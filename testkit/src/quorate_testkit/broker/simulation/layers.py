@@ -108,6 +108,7 @@ def _run_without_collector(seed: int, make: Callable[[], WholeSimulation]) -> Ou
     finally:
         gc.enable()
         gc.collect()
+        gc.collect()  # finalizers revive objects, which the next seed would freeze for ever
         gc.unfreeze()
 
 

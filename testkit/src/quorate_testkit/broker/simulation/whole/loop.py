@@ -15,6 +15,7 @@ import contextlib
 import contextvars
 import functools
 import heapq
+import inspect
 import itertools
 import traceback
 from collections import deque
@@ -256,6 +257,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
             for task in live:
                 task._log_destroy_pending = False  # type: ignore[attr-defined]
                 coroutine: Any = task.get_coro()
+                _close_arguments(coroutine)
                 for _ in range(_MOST_CLOSINGS):  # clean-up code that awaits must be closed again
                     with contextlib.suppress(BaseException):
                         coroutine.close()
@@ -279,6 +281,17 @@ class VirtualLoop(asyncio.BaseEventLoop):
         error = context.get("exception")
         trace = "".join(traceback.format_exception(error)) if error is not None else ""
         self.troubles.append(f"{context.get('message')}\n{trace}")
+
+
+def _close_arguments(coroutine: Any) -> None:
+    """Closes the coroutines that a task would have awaited, had it started. A live process closes
+    them in a callback, but a dead one runs no callbacks."""
+    if (
+        inspect.iscoroutine(coroutine)
+        and inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED
+    ):
+        for argument in filter(inspect.iscoroutine, inspect.getcoroutinelocals(coroutine).values()):
+            argument.close()
 
 
 def _nothing() -> None:

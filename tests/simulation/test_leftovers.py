@@ -1,0 +1,32 @@
+"""A simulation leaves nothing behind that would burden or fail a long series of seeds."""
+
+import gc
+import inspect
+import types
+
+from quorate_testkit.broker.simulation.clock import HostClock, Scheduler
+from quorate_testkit.broker.simulation.layers import TIERING
+from quorate_testkit.broker.simulation.whole.loop import VirtualLoop
+
+
+def count_loops():
+    return sum(type(one) is VirtualLoop for one in gc.get_objects())
+
+
+def test_a_seed_frees_its_brokers():
+    before = count_loops()
+    assert TIERING.run(36, None).error == ""
+    assert count_loops() <= before
+
+
+def test_a_killed_process_closes_a_handler_that_has_not_started():
+    async def wait_for(awaitable):
+        await awaitable
+
+    scheduler = Scheduler()
+    fabric = types.SimpleNamespace(scheduler=scheduler)
+    loop = VirtualLoop(fabric, "a", HostClock(scheduler, 0, 1, 0), lambda: 0)
+    handler = wait_for(None)
+    loop.start(wait_for(handler))
+    loop.abandon()
+    assert inspect.getcoroutinestate(handler) == inspect.CORO_CLOSED
