@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import collections
+import concurrent.futures
 import contextlib
 import dataclasses
 import gc
@@ -19,6 +20,7 @@ import re
 import shutil
 import statistics
 import tempfile
+import threading
 import time
 import tracemalloc
 from collections.abc import Callable, Iterator, Sequence
@@ -34,7 +36,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.dev.admin_api import eventually
 from quorate_broker.log.remote_log import RemoteLog, Span
 from quorate_broker.object_store import opening
-from quorate_broker.object_store.store import walk
+from quorate_broker.object_store.store import ObjectStore, walk
 from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, objects, tree
 from quorate_broker.wire import batch
@@ -133,14 +135,41 @@ def compare(title: str, base: Sequence[float], tiered: Sequence[float]) -> None:
     print(f"| {title} | {page.text(spread(base))} | {page.text(spread(tiered))} | {ratio:.2f} |")
 
 
+@contextlib.contextmanager
+def loading_the_store(s3: s3_server.S3Server, bytes_per_s: int) -> Iterator[None]:
+    """Uploads objects from this process during the block, without any broker."""
+    store, data, stop = open_store(s3), os.urandom(SEGMENT_BYTES), threading.Event()
+
+    async def upload() -> None:
+        due_s = time.monotonic()
+        while not stop.wait((due_s := due_s + len(data) / bytes_per_s) - time.monotonic()):
+            await store.put(f"control/{due_s}", data)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        uploading = pool.submit(asyncio.run, upload())
+        try:
+            yield
+        finally:
+            stop.set()
+            uploading.result()
+
+
+def open_store(s3: s3_server.S3Server) -> ObjectStore:
+    location = dataclasses.replace(s3.location("b"), ca_file=str(s3.ca_file))
+    return opening.open_store(location, random.Random())
+
+
 def uploads(options: Options) -> None:
     """A steady producer writes to a plain and a tiered topic in turn, on three brokers.
 
-    Neither topic deletes segments, because a deletion delays the writes of any topic."""
+    Neither topic deletes segments, because a deletion delays the writes of any topic. The control
+    is a plain topic beside an equally busy store, which shows the cost of sharing the machine."""
     with started(3, options) as setup:
-        for thread in usage.thread_cpu_seconds(setup.s3.pid):  # a real store has its own cores
+        # A real store has its own cores. The control's threads inherit this thread's policy.
+        for thread in (0, *usage.thread_cpu_seconds(setup.s3.pid)):
             os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
-        for topic in ("plain", "tiered"):
+        topics = ("plain", "tiered", "control")
+        for topic in topics:
             config = {"remote.storage.enable": str(topic == "tiered").lower()}
             setup.create(topic, config | {"segment.bytes": str(options.segment_mebibytes * MIB)})
             setup.write(topic, options.segment_mebibytes * 3 // 2)
@@ -149,21 +178,23 @@ def uploads(options: Options) -> None:
         os.sync()
         found = collections.defaultdict(list)
         load = {"per_s": options.per_s, "record_bytes": options.record_bytes}
-        for topic in ("plain", "tiered") * options.rounds:
+        for topic in topics * options.rounds:
             before_s = setup.cpu_s()
-            result = setup.run("steady", topic, records=options.per_s * options.seconds, **load)
+            control = loading_the_store(setup.s3, options.per_s * options.record_bytes)
+            with control if topic == "control" else contextlib.nullcontext():
+                result = setup.run("steady", topic, records=options.per_s * options.seconds, **load)
             time.sleep(2.2)  # the last upload and its commit belong to this round
             found["cpu", topic].append(setup.cpu_s() - before_s)
             connected = result["latencies_ms"][options.per_s // 4 :]
             found["p99", topic].append(statistics.quantiles(connected, n=100)[98])
         compare("p99 latency in ms", found["p99", "plain"], found["p99", "tiered"])
+        compare("the same, against the control", found["p99", "control"], found["p99", "tiered"])
         compare("CPU seconds of all brokers", found["cpu", "plain"], found["cpu", "tiered"])
 
 
 async def download(s3: s3_server.S3Server, parallel: int) -> float:
     """Downloads all data objects without a broker, and returns MB/s."""
-    location = dataclasses.replace(s3.location("b"), ca_file=str(s3.ca_file))
-    store = opening.open_store(location, random.Random())
+    store = open_store(s3)
     stored = [one async for one in walk(store, keys.ROOT) if one.key.endswith(".batches")]
     left, began_s = iter(stored), time.perf_counter()
 
