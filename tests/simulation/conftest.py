@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import pytest
 
@@ -27,3 +28,19 @@ def printed_by_hash_seed() -> Callable[[str], set[str]]:
         }
 
     return printed
+
+
+@pytest.fixture(autouse=True)
+def format_log_records_at_once() -> Iterator[None]:
+    """pytest keeps a test's log records, and an exception among their arguments would keep a whole
+    simulated cluster in memory."""
+
+    def make_record(*arguments: object, **named: object) -> logging.LogRecord:
+        record = original(*arguments, **named)
+        record.msg, record.args = record.getMessage(), None
+        return record
+
+    original = logging.getLogRecordFactory()
+    logging.setLogRecordFactory(make_record)
+    yield
+    logging.setLogRecordFactory(original)
