@@ -69,7 +69,8 @@ class DirectoryStore:
         descriptor, temporary = tempfile.mkstemp(dir=uploads)  # only the owner can read it
         try:
             with open(descriptor, "wb") as file:
-                file.writelines(pieces)
+                for piece in pieces:
+                    file.write(piece)
                 file.flush()
                 os.fsync(descriptor)
                 _remove_older(uploads, os.fstat(descriptor).st_mtime - _ABANDONED_AFTER_S)

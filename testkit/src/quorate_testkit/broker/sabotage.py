@@ -130,6 +130,7 @@ LOOKS = (
         "next_data",
         "open",
         "pread",
+        "read_bulk",
         "size",
         "size_of",
         "total_bytes",
