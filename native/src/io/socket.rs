@@ -205,6 +205,11 @@ impl Socket {
             });
             records.clear();
             session.encrypt(parts, records);
+            if records.is_empty() {
+                // The session has failed or is closed, so these pieces can never be sent.
+                self.drop_sent(sending, usize::MAX);
+                return Ok(());
+            }
             self.drop_sent(sending, SEALED_BYTES - left);
             let sent = send(self.handle(), records, SendFlags::NOSIGNAL);
             sending.ciphertext = Bytes::copy_from_slice(&records[sent.unwrap_or(0)..]);
