@@ -174,11 +174,17 @@ def test_a_lent_connection_sends_all_of_its_response_before_close_notify(tmp_pat
 def test_a_lent_connection_sends_its_encrypted_records_before_bad_record_mac(tmp_path, caplog):
     async def test(broker, producer):
         client = await stall_consumer(broker, producer)
-        os.write(client.writer.get_extra_info("socket").fileno(), DAMAGED_RECORD)
-        await until(lambda: "a TLS record is damaged" in caplog.text)
-        client.writer.transport.resume_reading()
+        # Read the socket directly: asyncio loses the alert if the stream ends while it is paused.
+        tls = client.writer.transport._ssl_protocol
+        tls._transport.pause_reading()
+        with client.writer.get_extra_info("socket").dup() as raw:
+            raw.send(DAMAGED_RECORD)
+            await until(lambda: "a TLS record is damaged" in caplog.text)
+            while data := await asyncio.get_running_loop().sock_recv(raw, 1 << 16):
+                tls._incoming.write(data)
         with pytest.raises(ssl.SSLError, match="ALERT_BAD_RECORD_MAC"):
-            await client.reader.read()
+            list(iter(tls._sslobj.read, b""))
+        client.writer.transport.abort()
 
     caplog.set_level(logging.INFO)
     run(tmp_path, test)
