@@ -1,4 +1,4 @@
-"""A simulation leaves nothing behind that would burden or fail a long series of seeds."""
+"""A simulation leaks no memory, and leaves no coroutine that was never awaited."""
 
 import gc
 import inspect

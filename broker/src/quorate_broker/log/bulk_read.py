@@ -1,7 +1,7 @@
 """Reads a large part of a file that is needed only once, as for an upload.
 
 Such data would evict the records of consumers from the page cache, and the copy through that cache
-costs more CPU time than the rest of an upload. Data that is not cached is therefore read with
+is a large part of an upload's CPU time. Data that is not cached is therefore read with
 direct I/O, where the file system supports it. Next: `segments.extract`.
 """
 

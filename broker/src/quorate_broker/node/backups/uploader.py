@@ -25,7 +25,7 @@ from quorate_broker.wire.batch import Buffer
 READ_BYTES = 256 << 10
 """How much is read in one iteration of the event loop."""
 EXTRACT_BYTES = 4 << 20
-"""How much a thread reads for one upload, before it turns to the next."""
+"""How much the upload thread reads in one job, so that concurrent uploads take turns."""
 
 
 class Source:
