@@ -327,3 +327,20 @@ async def test_a_sweep_does_not_wait_for_a_deferred_commit(cluster: TieredCluste
     async with asyncio.timeout(0.3):
         assert (await cluster.tiering.settled_log(cluster.led)).objects == 2
     await writing
+
+
+@on_tiered_cluster(3)
+async def test_a_leader_that_is_lost_before_a_deferred_commit_loses_no_record(
+    cluster: TieredCluster,
+) -> None:
+    old = await cluster.create()
+    while len(cluster.store.objects) < old.state.remote.objects + 3:
+        await cluster.write(1)
+        await virtual_time.advance(0.1)
+    written, committed = old.state.high_watermark, old.state.remote.next_offset
+    assert old.state.local_start_offset <= committed
+    cluster.isolate(old.state.leader_id)
+    await until(lambda: cluster.led is not old and cluster.led.is_leader)
+    await cluster.drained()
+    assert cluster.led.state.remote.next_offset > committed
+    await cluster.check(0, written)

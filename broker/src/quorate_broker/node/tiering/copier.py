@@ -88,7 +88,7 @@ class Copier:
         producers, because it interrupts the native data path on all replicas."""
         space, age_ms = self._disk_space, self._parts.clock.monotonic_ms() - leader.committed_ms
         has_room = 2 * space.free_bytes > space.total_bytes and not space.wanted_bytes
-        return has_room and age_ms < COMMIT_INTERVALS * self._poll_ms
+        return has_room and not leader.waiting and age_ms < COMMIT_INTERVALS * self._poll_ms
 
     @property
     def _poll_ms(self) -> int:

@@ -31,7 +31,9 @@ class Leadership:
         """The wall-clock time since which the task has been failing, and its last error."""
         self.rolled_ms = NEVER_MS
         self.committed_ms = NEVER_MS
-        """When this leader last committed uploads, or NEVER_MS if the next commit is urgent."""
+        """When this leader last committed uploads."""
+        self.waiting = 0
+        """The number of running `settled_log` calls. No commit is deferred while there is one."""
         self._term = partition.state.term
         self._polled_index = -1
 
@@ -100,11 +102,14 @@ class Leadership:
 
     async def settled_log(self) -> RemoteLog:
         """See `TieredStorage.settled_log`."""
-        self.committed_ms = NEVER_MS
-        async with self.lock:
-            self.check_current()
-            remote = self.log.planned_remote
-            await self.partition.move_start(0)  # appends nothing, but waits for pending changes
-            await self.partition.confirm_leadership()
-            self.check_current()
-            return remote
+        self.waiting += 1
+        try:
+            async with self.lock:
+                self.check_current()
+                remote = self.log.planned_remote
+                await self.partition.move_start(0)  # appends nothing, but waits for pending changes
+                await self.partition.confirm_leadership()
+                self.check_current()
+                return remote
+        finally:
+            self.waiting -= 1
