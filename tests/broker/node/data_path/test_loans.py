@@ -294,13 +294,15 @@ def test_a_new_segment_has_nothing_of_a_deleted_one_but_zeros_behind_its_end(tmp
     asyncio.run(main())
 
 
-@pytest.mark.parametrize(("size", "pauses"), [(1, True), (600_000, False)])
+@pytest.mark.parametrize(("size", "pauses"), [(1, True), (20_000, False)])
 def test_only_a_loan_with_few_bytes_delays_the_next_one(tmp_path, monkeypatch, size, pauses):
     monkeypatch.setattr(lending, "SHORT_LOAN_MS", 600_000)
+    monkeypatch.setattr(lending, "SHORT_LOAN_BYTES", 20_000)
 
     async def test(producer, _):
-        partition = partition_of(producer)
-        for _ in range(2):
+        partition, loan = partition_of(producer), None
+        while loan is None or loan is not partition.replica._lender.loan:  # a stall can end a loan
+            loan = partition.replica._lender.loan
             await producer.client.ask(produce_request("t", some_batch(bytes(size))), VERSION)
         partition.replica.end_loan()
         assert partition.replica._lender.wants_loan != pauses
