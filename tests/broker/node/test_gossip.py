@@ -204,7 +204,7 @@ def test_delayed_gossip_does_not_restore_a_deleted_group() -> None:
     leaders.update_from_leader(LeaderClaim("g", 4, 2, (1, 2)))
     leaders.remove(["g"])
     assert not leaders.update_from_leader(LeaderClaim("g", 5, 2, (1, 2)))
-    assert not leaders.update_from_replica("g", 6, 1)
+    assert not leaders.update_from_replica("g", 6, 1, now_ms=7)
     assert leaders.get("g").leader_id == -1
     assert len(leaders) == 0
 

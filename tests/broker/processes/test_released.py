@@ -143,7 +143,7 @@ def write(bootstrap: str, topic: str, values: list[bytes], **config: Any) -> Non
 
 def watermarks(consumer: Consumer, place: TopicPartition) -> tuple[int, int]:
     """A single request, which this client does not repeat when the leader has just changed. During
-    an election it reports the partition as unknown."""
+    a long election it reports the partition as unknown, until its metadata is refreshed."""
     leader_changes = (KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError._UNKNOWN_PARTITION)
     found: list[tuple[int, int]] = []
 
@@ -153,6 +153,7 @@ def watermarks(consumer: Consumer, place: TopicPartition) -> tuple[int, int]:
         except KafkaException as error:
             if error.args[0].code() not in leader_changes:
                 raise
+            consumer.list_topics(place.topic, TIMEOUT_S)
         return bool(found)
 
     eventually(is_answered, f"the offsets of {place.topic}", TIMEOUT_S)

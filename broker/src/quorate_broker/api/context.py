@@ -106,6 +106,8 @@ class Leadership:
     epoch: int = -1
     isr: tuple[int, ...] = ()
     """The node ids of the in-sync replicas, including the leader."""
+    election_ms: int | None = None
+    """When the local replica entered this epoch, if the epoch has not had a leader yet."""
 
 
 class PartitionState(Protocol):

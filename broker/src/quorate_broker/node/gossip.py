@@ -80,10 +80,11 @@ class GossipService:
         group, state = partition.group, partition.state
         if state.serving:
             self.in_sync_changed(partition)
-        elif state.leader_id == self._peers.me.node_id:  # elected, but not serving yet
-            self._leaders.update_from_replica(group, state.term, NO_LEADER)
         else:
-            self._leaders.update_from_replica(group, state.term, state.leader_id)
+            is_elected = state.leader_id == self._peers.me.node_id  # but it is not serving yet
+            leader_id = NO_LEADER if is_elected else state.leader_id
+            now_ms = self._replica_manager.clock.monotonic_ms()
+            self._leaders.update_from_replica(group, state.term, leader_id, now_ms)
 
     def in_sync_changed(self, partition: Partition) -> None:
         """Record and gossip the in-sync set of a partition that this broker leads."""

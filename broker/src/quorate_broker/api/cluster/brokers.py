@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate_broker.api.cluster.context import BrokersContext
-from quorate_broker.api.cluster.recent_brokers import needs_recent_brokers
+from quorate_broker.api.cluster.recent_brokers import is_librdkafka
 from quorate_broker.api.context import Call
 from quorate_broker.cluster.image import BrokerRegistration, Image
 from quorate_broker.cluster.records import Endpoint
@@ -53,7 +53,7 @@ def listed(
     or coordinators.
     """
     yield from reachable(context, image, call.listener)
-    if needs_recent_brokers(call.software):
+    if is_librdkafka(call.software):
         now_ms = context.clock.monotonic_ms()
         for broker, endpoint in unreachable(context, image, call.listener):
             if context.recent_brokers.includes(broker.node_id, now_ms):

@@ -21,8 +21,9 @@ import uuid
 from collections.abc import Collection, Coroutine, Sequence
 
 from quorate_broker.api import metadata_commands
-from quorate_broker.api.cluster import brokers
+from quorate_broker.api.cluster import brokers, elections
 from quorate_broker.api.cluster.context import BrokersContext, MetadataContext
+from quorate_broker.api.cluster.recent_brokers import is_librdkafka
 from quorate_broker.api.context import Call, CloseAfterResponse
 from quorate_broker.api.security.authorized_operations import authorized_operations
 from quorate_broker.api.topics import lookup, topic_names
@@ -51,7 +52,10 @@ def handle(
         del refusals[name]
     if creatable:
         return _create_first(context, call, request, creatable, refusals)
-    return _response(context, call, request, refusals)
+    response = _response(context, call, request, refusals)
+    if running := _elections_to_await(context, call, response):
+        return _respond_after(running, context, call, request, refusals)
+    return response
 
 
 def failed(
@@ -63,6 +67,38 @@ def failed(
             for one in request.topics or ()
         ]
     )
+
+
+# ------------------------------------------------------------------------------------ elections
+
+
+def _elections_to_await(
+    context: MetadataContext, call: Call, response: Response
+) -> list[elections.PartitionId]:
+    if isinstance(response, CloseAfterResponse) or not is_librdkafka(call.software):
+        return []
+    return elections.list_running(context, response)
+
+
+async def _respond_after(
+    running: list[elections.PartitionId],
+    context: MetadataContext,
+    call: Call,
+    request: metadata.MetadataRequest,
+    refusals: Refusals,
+) -> Response:
+    """Wait for these elections, and for those that begin meanwhile."""
+    deadline_ms = context.clock.monotonic_ms() + elections.MAX_DELAY_MS
+    for _ in range(_MAX_WAITS):
+        has_time = await elections.wait(context, running, deadline_ms)
+        response = _response(context, call, request, refusals)
+        if not has_time or not (running := _elections_to_await(context, call, response)):
+            break
+    return response
+
+
+_MAX_WAITS = 3
+"""Limits the cost of a large response, which is built again after each wait."""
 
 
 # -------------------------------------------------------------------------------- auto-creation

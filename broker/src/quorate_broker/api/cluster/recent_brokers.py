@@ -17,7 +17,7 @@ PERIOD_MS = 16 * 60_000
 `metadata.max.age.ms`, which is 15 minutes by default."""
 
 
-def needs_recent_brokers(software: str) -> bool:
+def is_librdkafka(software: str) -> bool:
     """Whether the client software (name and version) is librdkafka or a librdkafka binding."""
     return "rdkafka" in software or software.startswith("confluent-kafka")
 

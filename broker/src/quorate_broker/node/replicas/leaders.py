@@ -133,7 +133,7 @@ class Leaders:
         self.version += 1
         return True
 
-    def update_from_replica(self, group: str, term: int, leader: int) -> bool:
+    def update_from_replica(self, group: str, term: int, leader: int, now_ms: int) -> bool:
         """Record the leader that a local replica reports. `leader` is -1 if there is none.
 
         A follower learns of its leader before that leader is ready to serve clients. The table
@@ -149,7 +149,7 @@ class Leaders:
             return False
         # List only the leader as in sync, until its next claim provides the full set.
         isr = (leader,) if leader != -1 else ()
-        self._table[group] = Leadership(leader, term, isr)
+        self._table[group] = Leadership(leader, term, isr, now_ms if term > known.epoch else None)
         self.version += 1
         return True
 

@@ -241,6 +241,7 @@ class Workload:
         deadline = time.perf_counter() + READ_S
         while True:
             try:
+                consumer.list_topics(place.topic, ASK_S)  # the client caches a missing leader
                 low, high = consumer.get_watermark_offsets(place, timeout=ASK_S)
             except confluent_kafka.KafkaException:
                 if time.perf_counter() >= deadline:

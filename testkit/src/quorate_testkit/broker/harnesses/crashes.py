@@ -468,6 +468,7 @@ def read_all(cluster: Cluster, topic: str = KEPT) -> list[tuple[int, int]]:
 
 def _watermarks(consumer: Any, place: Any) -> tuple[int, int] | None:
     try:
+        consumer.list_topics(place.topic, 3)  # the client caches a missing leader
         low, high = consumer.get_watermark_offsets(place, timeout=3)
     except confluent_kafka.KafkaException:
         return None

@@ -1,0 +1,50 @@
+"""Metadata responses during elections, on virtual time."""
+
+import asyncio
+
+from quorate_broker.api.cluster import elections
+from quorate_broker.api.context import Leadership
+from quorate_broker.wire.messages import metadata
+from quorate_testkit.broker.fakes import virtual_time
+from quorate_testkit.broker.fakes.stub_node import StubNode, ask
+from quorate_testkit.broker.harnesses.tiered_cluster import on_tiered_cluster
+
+LIBRDKAFKA, JAVA = "confluent-kafka-python 2.16.0", "apache-kafka-java 4.3.0"
+
+
+async def find_leader(context, software):
+    listener = context.image.brokers[1].listeners[0].name
+    request = metadata.MetadataRequest(topics=[metadata.MetadataRequestTopic(name="t")])
+    response = await ask(context, request, 12, software=software, listener=listener)
+    return response.topics[0].partitions[0].leader_id
+
+
+@on_tiered_cluster(3)
+async def test_librdkafka_sees_a_leader_throughout_a_transfer(cluster):
+    old = (await cluster.create()).state.leader_id
+    new, context = old % 3 + 1, cluster.broker(old).context
+    await virtual_time.advance(1)
+    asked = {LIBRDKAFKA: [], JAVA: []}
+    moving = asyncio.create_task(context.transfer_leadership(context.image.topics["t"].id, 0, new))
+    while not moving.done() or await find_leader(context, JAVA) != new:
+        for software, tasks in asked.items():
+            for node_id in cluster.nodes:
+                asking = find_leader(cluster.broker(node_id).context, software)
+                tasks.append(asyncio.create_task(asking))
+        await asyncio.sleep(0 if len(asked[JAVA]) % 30 else 0.001)
+    assert -1 in await asyncio.gather(*asked[JAVA])
+    assert set(await asyncio.gather(*asked[LIBRDKAFKA])) == {old, new}
+
+
+def test_an_election_without_a_winner_delays_only_the_first_responses():
+    async def main():
+        node = StubNode(brokers=3)
+        node.topic("t", replicas=3)
+        node.clock = virtual_time.LoopClock()
+        began_ms = node.clock.monotonic_ms()
+        node.leaders[node.image.topics["t"].id, 0] = Leadership(-1, 7, (), began_ms)
+        for _ in range(3):
+            assert await find_leader(node, LIBRDKAFKA) == -1
+            assert 0 <= node.clock.monotonic_ms() - began_ms - elections.MAX_DELAY_MS < 10
+
+    virtual_time.run(main())
