@@ -59,6 +59,13 @@
       <artifactId>kafka_2.13</artifactId>
       <version>${kafka.version}</version>
     </dependency>
+    <!-- a plugin for tiered storage that uses a directory -->
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-storage</artifactId>
+      <version>${kafka.version}</version>
+      <classifier>test</classifier>
+    </dependency>
     <!-- MirrorMaker 2 -->
     <dependency>
       <groupId>org.apache.kafka</groupId>
