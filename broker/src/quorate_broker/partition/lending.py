@@ -112,7 +112,7 @@ class Loan:
     settings: LogSettings
     since_ms: int
     initial_bytes: int
-    """The size of the log when the loan began."""
+    """The size of the active segment when the loan began."""
     boundaries: dict[int, Boundary] = field(default_factory=dict)
     """The transaction boundaries that the extension has not reported yet, by producer id."""
     advice: Advice = field(default_factory=Advice)
@@ -187,7 +187,7 @@ class Lender:
             return None
         self._log.is_lent = True
         raft.begin(offer.contacts)
-        start = self._raft.now_ms, self._log.size_bytes
+        start = self._raft.now_ms, self._log.active_bytes
         self.loan = Loan(loan_id, offer, raft, links, self._log.settings, *start)
         self.end_turn()
         return self.loan
@@ -361,7 +361,7 @@ class Lender:
     def _back_off(self, loan: Loan) -> None:
         is_short = (
             self._raft.now_ms - loan.since_ms < SHORT_LOAN_MS
-            and self._log.size_bytes - loan.initial_bytes < SHORT_LOAN_BYTES
+            and self._log.active_bytes - loan.initial_bytes < SHORT_LOAN_BYTES
         )
         doubled_ms = min(max(2 * self._pause_ms, LEAST_PAUSE_MS), MOST_PAUSE_MS)
         self._pause_ms = doubled_ms if is_short else 0
