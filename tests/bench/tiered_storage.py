@@ -168,7 +168,7 @@ def uploads(options: Options) -> None:
         # A real store has its own cores. The control's threads inherit this thread's policy.
         for thread in (0, *usage.thread_cpu_seconds(setup.s3.pid)):
             os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
-        topics = ("plain", "tiered", "control")
+        topics = ("plain", "tiered") + (() if options.network == "none" else ("control",))
         for topic in topics:
             config = {"remote.storage.enable": str(topic == "tiered").lower()}
             setup.create(topic, config | {"segment.bytes": str(options.segment_mebibytes * MIB)})
@@ -188,7 +188,8 @@ def uploads(options: Options) -> None:
             connected = result["latencies_ms"][options.per_s // 4 :]
             found["p99", topic].append(statistics.quantiles(connected, n=100)[98])
         compare("p99 latency in ms", found["p99", "plain"], found["p99", "tiered"])
-        compare("the same, against the control", found["p99", "control"], found["p99", "tiered"])
+        if controls := found["p99", "control"]:
+            compare("the same, against the control", controls, found["p99", "tiered"])
         compare("CPU seconds of all brokers", found["cpu", "plain"], found["cpu", "tiered"])
 
 

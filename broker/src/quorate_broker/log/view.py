@@ -84,6 +84,11 @@ class LogView:
         return max(self._layout.control.remote.next_offset, self._layout.start_offset)
 
     @property
+    def active_bytes(self) -> int:
+        """The size of the active segment."""
+        return self._layout.active.size if self._layout.segments else 0
+
+    @property
     def active_offset(self) -> int:
         """The first offset of the active segment."""
         return self._layout.active.base_offset if self._layout.segments else self.next_offset

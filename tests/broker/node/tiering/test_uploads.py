@@ -290,6 +290,12 @@ def test_a_broker_without_a_store_does_not_import_tiered_storage() -> None:
     assert subprocess.check_output([sys.executable, "-c", WITHOUT_STORE], text=True) == "[]\n"
 
 
+async def fill_half_of_the_disk(cluster: TieredCluster, patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(SimDisk, "total_bytes", lambda *_: 100 << 30)
+    patch.setattr(SimDisk, "free_bytes", lambda *_: 49 << 30)
+    await until(lambda: cluster.broker().disk_space.free_bytes == 49 << 30)
+
+
 async def count_commits(cluster: TieredCluster) -> int:
     """Closes a segment twice a second, for ten seconds. Returns how often the replica's ranges of
     remote and local records have changed."""
@@ -313,9 +319,7 @@ async def test_a_busy_partition_commits_several_segments_at_once(cluster: Tiered
 @on_tiered_cluster(1)
 async def test_a_half_full_disk_commits_each_segment(cluster: TieredCluster) -> None:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(SimDisk, "total_bytes", lambda *_: 100 << 30)
-        patch.setattr(SimDisk, "free_bytes", lambda *_: 49 << 30)
-        await until(lambda: cluster.broker().disk_space.free_bytes == 49 << 30)
+        await fill_half_of_the_disk(cluster, patch)
         assert await count_commits(cluster) >= 19
 
 
@@ -344,3 +348,41 @@ async def test_a_leader_that_is_lost_before_a_deferred_commit_loses_no_record(
     await cluster.drained()
     assert cluster.led.state.remote.next_offset > committed
     await cluster.check(0, written)
+
+
+async def count_prompt_uploads(cluster: TieredCluster, later_records: int) -> int:
+    """Closes a segment of 20 objects. Returns how many are stored 0.3 s after the first one."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(extents, "OBJECT_BYTES", 1)
+        await cluster.create(segment_bytes="205000", remote_storage_enable="false")
+        await cluster.write(20 + later_records)
+        await cluster.configure(remote_storage_enable="true")
+        await until(lambda: cluster.store.objects)
+        await virtual_time.advance(0.3)
+        count = len(cluster.store.objects)
+        async with asyncio.timeout(5):
+            await cluster.drained()
+    await cluster.check(0, 20 + later_records)
+    return count
+
+
+@on_tiered_cluster(1)
+async def test_a_large_segment_is_uploaded_gradually(cluster: TieredCluster) -> None:
+    assert await count_prompt_uploads(cluster, later_records=1) <= 5
+
+
+@on_tiered_cluster(1)
+async def test_an_upload_stays_ahead_of_the_next_segment(cluster: TieredCluster) -> None:
+    assert 12 <= await count_prompt_uploads(cluster, later_records=6) <= 15
+
+
+@on_tiered_cluster(1)
+async def test_a_backlog_is_uploaded_at_full_speed(cluster: TieredCluster) -> None:
+    assert await count_prompt_uploads(cluster, later_records=21) >= 20
+
+
+@on_tiered_cluster(1)
+async def test_a_half_full_disk_is_uploaded_at_full_speed(cluster: TieredCluster) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        await fill_half_of_the_disk(cluster, patch)
+        assert await count_prompt_uploads(cluster, later_records=1) >= 20

@@ -30,6 +30,10 @@ ROUND_MS = 2_000
 COMMIT_INTERVALS = 10
 """A busy partition commits its uploads once in this many polling intervals."""
 MAX_POLL_MS = 1_000
+CATCH_UP_FACTOR = 2
+"""A large segment is uploaded this many times faster than the next segment grows."""
+SPREAD_STEPS = 10
+"""How often a spread upload checks that growth in one polling interval."""
 FAILURE_PAUSE_S = 1.0
 """How long a failed upload keeps its slot, which limits the requests to a failing store."""
 THROTTLE_STEP_S = 1.0
@@ -86,9 +90,13 @@ class Copier:
     def may_defer_commit(self, leader: Leadership) -> bool:
         """Whether a round may wait for further segments. Each commit delays the partition's
         producers, because it interrupts the native data path on all replicas."""
-        space, age_ms = self._disk_space, self._parts.clock.monotonic_ms() - leader.committed_ms
-        has_room = 2 * space.free_bytes > space.total_bytes and not space.wanted_bytes
-        return has_room and not leader.waiting and age_ms < COMMIT_INTERVALS * self._poll_ms
+        age_ms = self._parts.clock.monotonic_ms() - leader.committed_ms
+        return not self._is_urgent(leader) and age_ms < COMMIT_INTERVALS * self._poll_ms
+
+    def _is_urgent(self, leader: Leadership) -> bool:
+        space = self._disk_space
+        is_half_full = 2 * space.free_bytes <= space.total_bytes
+        return bool(is_half_full or space.wanted_bytes or leader.waiting)
 
     @property
     def _poll_ms(self) -> int:
@@ -129,6 +137,22 @@ class Copier:
                 return
             round_.started.append(span)
             offset = span.next_offset
+            await self._spread(leader, offset, *due)
+
+    async def _spread(
+        self, leader: Leadership, offset: int, segment: Segment, end_offset: int
+    ) -> None:
+        """Pauses between two objects of the newest closed segment, for at most one interval. At
+        full speed, a large segment would take the disk and the CPU from producers for seconds."""
+        share = (offset - segment.base_offset) / (end_offset - segment.base_offset)
+        for _ in range(SPREAD_STEPS):
+            if offset >= end_offset or not leader.is_current or self._is_urgent(leader):
+                return
+            leader.partition.refresh()
+            is_ahead = share * segment.size > CATCH_UP_FACTOR * leader.log.active_bytes
+            if not is_ahead or end_offset < leader.log.active_offset:
+                return
+            await asyncio.sleep(self._poll_ms / SPREAD_STEPS / 1000)
 
     async def _wait_for_records(self, leader: Leadership) -> bool:
         """Waits for one interval. Returns whether the log has grown, under the same settings."""
