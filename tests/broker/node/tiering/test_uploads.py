@@ -290,10 +290,12 @@ def test_a_broker_without_a_store_does_not_import_tiered_storage() -> None:
     assert subprocess.check_output([sys.executable, "-c", WITHOUT_STORE], text=True) == "[]\n"
 
 
-async def fill_half_of_the_disk(cluster: TieredCluster, patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(SimDisk, "total_bytes", lambda *_: 100 << 30)
-    patch.setattr(SimDisk, "free_bytes", lambda *_: 49 << 30)
-    await until(lambda: cluster.broker().disk_space.free_bytes == 49 << 30)
+async def set_disk_space(
+    cluster: TieredCluster, patch: pytest.MonkeyPatch, free: int, total: int
+) -> None:
+    patch.setattr(SimDisk, "total_bytes", lambda *_: total)
+    patch.setattr(SimDisk, "free_bytes", lambda *_: free)
+    await until(lambda: cluster.broker().disk_space.free_bytes == free)
 
 
 async def count_commits(cluster: TieredCluster) -> int:
@@ -317,9 +319,9 @@ async def test_a_busy_partition_commits_several_segments_at_once(cluster: Tiered
 
 
 @on_tiered_cluster(1)
-async def test_a_half_full_disk_commits_each_segment(cluster: TieredCluster) -> None:
+async def test_a_small_half_full_disk_commits_each_segment(cluster: TieredCluster) -> None:
     with pytest.MonkeyPatch.context() as patch:
-        await fill_half_of_the_disk(cluster, patch)
+        await set_disk_space(cluster, patch, free=9 << 30, total=20 << 30)
         assert await count_commits(cluster) >= 19
 
 
@@ -368,7 +370,9 @@ async def count_prompt_uploads(cluster: TieredCluster, later_records: int) -> in
 
 @on_tiered_cluster(1)
 async def test_a_large_segment_is_uploaded_gradually(cluster: TieredCluster) -> None:
-    assert await count_prompt_uploads(cluster, later_records=1) <= 5
+    with pytest.MonkeyPatch.context() as patch:
+        await set_disk_space(cluster, patch, free=60 << 30, total=250 << 30)
+        assert await count_prompt_uploads(cluster, later_records=1) <= 5
 
 
 @on_tiered_cluster(1)
@@ -382,7 +386,7 @@ async def test_a_backlog_is_uploaded_at_full_speed(cluster: TieredCluster) -> No
 
 
 @on_tiered_cluster(1)
-async def test_a_half_full_disk_is_uploaded_at_full_speed(cluster: TieredCluster) -> None:
+async def test_a_small_half_full_disk_is_uploaded_at_full_speed(cluster: TieredCluster) -> None:
     with pytest.MonkeyPatch.context() as patch:
-        await fill_half_of_the_disk(cluster, patch)
+        await set_disk_space(cluster, patch, free=9 << 30, total=20 << 30)
         assert await count_prompt_uploads(cluster, later_records=1) >= 20

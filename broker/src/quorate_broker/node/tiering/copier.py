@@ -34,6 +34,8 @@ CATCH_UP_FACTOR = 2
 """A large segment is uploaded this many times faster than the next segment grows."""
 SPREAD_STEPS = 10
 """How often a spread upload checks that growth in one polling interval."""
+AMPLE_FREE_BYTES = 16 << 30
+"""With this much free space, uploads are not urgent even if the disk is more than half full."""
 FAILURE_PAUSE_S = 1.0
 """How long a failed upload keeps its slot, which limits the requests to a failing store."""
 THROTTLE_STEP_S = 1.0
@@ -95,8 +97,8 @@ class Copier:
 
     def _is_urgent(self, leader: Leadership) -> bool:
         space = self._disk_space
-        is_half_full = 2 * space.free_bytes <= space.total_bytes
-        return bool(is_half_full or space.wanted_bytes or leader.waiting)
+        has_room = space.free_bytes > min(space.total_bytes // 2, AMPLE_FREE_BYTES)
+        return bool(not has_room or space.wanted_bytes or leader.waiting)
 
     @property
     def _poll_ms(self) -> int:
