@@ -168,7 +168,7 @@ def uploads(options: Options) -> None:
         # A real store has its own cores. The control's threads inherit this thread's policy.
         for thread in (0, *usage.thread_cpu_seconds(setup.s3.pid)):
             os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
-        topics = ("plain", "tiered") + (() if options.network == "none" else ("control",))
+        topics = ("plain", "tiered", "control") if options.control else ("plain", "tiered")
         for topic in topics:
             config = {"remote.storage.enable": str(topic == "tiered").lower()}
             setup.create(topic, config | {"segment.bytes": str(options.segment_mebibytes * MIB)})
@@ -379,6 +379,7 @@ def main() -> None:
         default="plain",
         help="the way to SeaweedFS; with none, `uploads` uses a directory instead",
     )
+    parser.add_argument("--control", action="store_true", help="adds the control to `uploads`")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=6)
     parser.add_argument("--per-s", type=int, default=1_000)
