@@ -37,6 +37,10 @@ def test_a_seed_with_tiered_topics_passes_and_replays_exactly() -> None:
     assert outcome.seen["read from the store"] > 0
 
 
+def test_a_moved_replica_is_deleted_although_its_membership_has_a_later_index() -> None:
+    assert TIERING.run(11, None).error == ""
+
+
 @pytest.mark.full
 @pytest.mark.timeout(7_200)
 @pytest.mark.parametrize("first", range(0, MANY, AT_A_TIME))

@@ -33,6 +33,7 @@ TOPIC = uuid.UUID(int=7)
 @dataclasses.dataclass
 class Log:
     membership: tuple[int, bytes] = (5, b"")
+    last_index: int = 9
 
 
 class Replica:
@@ -224,6 +225,12 @@ def test_a_replica_is_deleted_when_its_leader_has_removed_it_from_the_group() ->
     assert may_leave(gone, partition)
 
 
+def test_a_replica_is_deleted_if_its_membership_has_the_index_of_a_snapshot() -> None:
+    _, gone, partition = leaving_pair()
+    partition.replica.log.membership = (9, b"")
+    assert may_leave(gone, partition)
+
+
 def test_a_replica_stays_while_it_is_a_member_of_its_group() -> None:
     leader, gone, partition = leaving_pair()
     replica = leader.partitions[TOPIC, 0].replica
@@ -237,7 +244,7 @@ def test_the_leaders_answer_is_ignored_after_a_newer_term_or_membership(newer: s
     if newer == "term":
         partition.replica.term = 4
     else:
-        partition.replica.log.membership = (6, b"")
+        partition.replica.log.membership = (10, b"")
     assert not may_leave(gone, partition)
 
 

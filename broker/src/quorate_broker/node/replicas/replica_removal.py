@@ -31,7 +31,10 @@ class RemovalRequest(msgspec.Struct, frozen=True):
 
 class RemovalGranted(msgspec.Struct, frozen=True):
     """Confirms that the requesting broker is no longer a member. `term` is the leader's term, and
-    `index` is the log index of its latest membership entry."""
+    `index` is its last log index. Any later membership entry of that term has a higher index.
+
+    The index of the leader's membership would not do, because replicas can know the same membership
+    under different indexes."""
 
     term: int
     index: int
@@ -47,7 +50,7 @@ def serve(parts: BrokerComponents, body: bytes) -> bytes:
     replica = partition.replica
     if asked.member in replica.state.members.all:
         raise KafkaError(ErrorCode.REASSIGNMENT_IN_PROGRESS, "the replica is still a member")
-    return msgspec.msgpack.encode(RemovalGranted(replica.state.term, replica.log.membership[0]))
+    return msgspec.msgpack.encode(RemovalGranted(replica.state.term, replica.log.last_index))
 
 
 async def may_leave(parts: BrokerComponents, partition: Partition) -> bool:
