@@ -15,7 +15,8 @@ from quorate_broker.api.context import PartitionContext
 from quorate_broker.wire.messages.metadata import MetadataResponse
 
 MAX_DELAY_MS = 500
-"""Counts from the start of an election, so a partition that stays offline delays no response."""
+"""The longest delay of a Metadata response. It counts from the start of the election, so a
+partition that stays offline delays no later responses."""
 _POLL_INTERVAL_S = 0.005
 
 PartitionId = tuple[uuid.UUID, int]

@@ -98,7 +98,7 @@ async def _respond_after(
 
 
 _MAX_WAITS = 3
-"""Limits the cost of a large response, which is built again after each wait."""
+"""How often a Metadata request may wait for elections. Each wait rebuilds the whole response."""
 
 
 # -------------------------------------------------------------------------------- auto-creation

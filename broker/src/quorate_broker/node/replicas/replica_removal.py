@@ -33,8 +33,8 @@ class RemovalGranted(msgspec.Struct, frozen=True):
     """Confirms that the requesting broker is no longer a member. `term` is the leader's term, and
     `index` is its last log index. Any later membership entry of that term has a higher index.
 
-    The index of the leader's membership would not do, because replicas can know the same membership
-    under different indexes."""
+    Replicas can store the same membership under different indexes, so the leader does not send
+    the index of its membership entry."""
 
     term: int
     index: int

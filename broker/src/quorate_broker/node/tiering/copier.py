@@ -33,7 +33,7 @@ MAX_POLL_MS = 1_000
 CATCH_UP_FACTOR = 2
 """A large segment is uploaded this many times faster than the next segment grows."""
 SPREAD_STEPS = 4
-"""How often a spread upload checks that growth in one polling interval."""
+"""How often a paused upload checks the active segment's size in one polling interval."""
 AMPLE_FREE_BYTES = 16 << 30
 """With this much free space, uploads are not urgent even if the disk is more than half full."""
 FAILURE_PAUSE_S = 1.0
