@@ -17,7 +17,7 @@ from quorate_testkit.broker import repository
 from quorate_testkit.broker.chaos import report, transactions
 from quorate_testkit.broker.chaos.__main__ import main
 from quorate_testkit.broker.chaos.availability import Gaps
-from quorate_testkit.broker.chaos.disks import tear_segment
+from quorate_testkit.broker.chaos.disks import rot_old_file, tear_segment
 from quorate_testkit.broker.chaos.faults import FAULTS
 from quorate_testkit.broker.chaos.history import History, Send
 from quorate_testkit.broker.chaos.judge import Violation, longest_wait
@@ -172,3 +172,18 @@ def test_an_unknown_fault_is_refused(capsys: pytest.CaptureFixture[str]) -> None
     with pytest.raises(SystemExit):
         main(["--faults", "kill-one,earthquake"])
     assert "no such fault: earthquake" in capsys.readouterr().err
+
+
+def test_bit_rot_chooses_another_file_if_the_broker_has_just_deleted_one(tmp_path):
+    group = tmp_path / "groups" / "orders-0"
+    group.mkdir(parents=True)
+    for name in ("0.qindex", "checkpoint"):
+        (group / name).write_bytes(b"a")
+
+    class DeletesTheIndex(random.Random):
+        def choice(self, files):
+            (group / "0.qindex").unlink(missing_ok=True)
+            return files[0]
+
+    assert rot_old_file(tmp_path, DeletesTheIndex()) == "byte 0 of orders-0/checkpoint"
+    assert (group / "checkpoint").read_bytes() != b"a"

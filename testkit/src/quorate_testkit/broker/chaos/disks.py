@@ -9,6 +9,7 @@ mount, the rest is lost. No process may be in a sync at that moment (`Machines.l
 
 from __future__ import annotations
 
+import contextlib
 import fcntl
 import os
 import pathlib
@@ -104,17 +105,7 @@ class Disks:
 
     def rot(self, node_id: int, source: random.Random) -> str:
         """Changes one byte of a file that was synced long ago; returns a description."""
-        groups = self.data(node_id) / "groups"
-        sealed = [file for last in _last_segments(self.data(node_id)) for file in _older(last)] * 3
-        for other in ("*/*.qindex", "*/checkpoint", "*/state"):
-            sealed += sorted(groups.glob(other))
-        files = [file for file in sealed if file.stat().st_size > 0]
-        if not files:
-            return "nothing to rot"
-        file = source.choice(files)
-        at = source.randrange(file.stat().st_size)
-        flip_byte(file, at)
-        return f"byte {at} of {file.parent.name[-12:]}/{file.name}"
+        return rot_old_file(self.data(node_id), source)
 
     def rot_votes(self, node_id: int, source: random.Random) -> str:
         """Changes one byte of the vote journal; returns a description."""
@@ -147,6 +138,22 @@ def tear_segment(segment: pathlib.Path, source: random.Random) -> bool:
         file.seek(end)
         file.write(next_one[: source.randrange(1, len(next_one.rstrip(b"\0")))])
     return True
+
+
+def rot_old_file(data: pathlib.Path, source: random.Random) -> str:
+    """Changes one byte below `data`. The running broker may delete any file at the same time."""
+    files = [file for last in _last_segments(data) for file in _older(last)] * 3
+    for other in ("*/*.qindex", "*/checkpoint", "*/state"):
+        files += sorted((data / "groups").glob(other))
+    while files:
+        file = source.choice(files)
+        with contextlib.suppress(FileNotFoundError):
+            if size := file.stat().st_size:
+                at = source.randrange(size)
+                flip_byte(file, at)
+                return f"byte {at} of {file.parent.name[-12:]}/{file.name}"
+        files.remove(file)
+    return "nothing to rot"
 
 
 def flip_byte(file: pathlib.Path, at: int) -> None:
