@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import pathlib
+import time
 
 import pytest
 from aiohttp import web
 
+from quorate_operator.runtime.watches.handlers import LOGIN_INTERVAL_S
 from quorate_testkit.operator import program
 from quorate_testkit.operator.scene import SPEC
 from quorate_testkit.operator.watched_kubernetes import WatchedKubernetes
@@ -46,13 +48,16 @@ def test_the_operator_survives_an_api_server_that_rejects_every_request(
             environ = program.environment(tmp_path, KUBECONFIG=str(file))
             async with program.started(environ) as operator:
                 await program.until(lambda: first in api.objects and api.watched, api.changed)
-                api.trouble = refuse
+                api.trouble, began = refuse, time.monotonic()
                 api.end_watches()
                 leases = "/leases/quorate-operator"
                 await program.until(
                     lambda: sum(path.endswith(leases) for path in refused) >= RENEWALS, api.changed
                 )
-                assert any(path.endswith("/brokerclusters") for path in refused), "a watch"
+                watches = sum(path.endswith("/brokerclusters") for path in refused)
+                assert watches
+                if status == 401:
+                    assert watches <= 3 + (time.monotonic() - began) / LOGIN_INTERVAL_S
                 api.trouble = lambda _: None
                 second = put_cluster(api, "two")
                 await program.until(lambda: second in api.objects, api.changed)

@@ -10,6 +10,7 @@ Read next: `watch_events.py`, `workers.py`.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterator
 from typing import Any, Final, Protocol
 
@@ -24,6 +25,9 @@ from quorate_operator.runtime.watches.watch_events import DECLARED, WATCHED
 
 FIRST_PAUSE_S: Final = 1.0
 MAX_PAUSE_S: Final = 60.0
+LOGIN_INTERVAL_S: Final = 5.0
+"""The minimum time between two logins. After the status 401, kopf logs in again and repeats its
+requests without a backoff, which would flood an API server that rejects the operator's token."""
 
 
 class Receiver(Protocol):
@@ -35,8 +39,13 @@ class Receiver(Protocol):
 def registry(news: Receiver, login: Callable[[], kopf.ConnectionInfo]) -> kopf.OperatorRegistry:
     """Registers all handlers of kopf."""
     found = kopf.OperatorRegistry()
+    next_login_s = 0.0
 
     async def sign_in(**_: Any) -> kopf.ConnectionInfo:
+        nonlocal next_login_s
+        loop = asyncio.get_running_loop()
+        await asyncio.sleep(max(0.0, next_login_s - loop.time()))
+        next_login_s = loop.time() + LOGIN_INTERVAL_S
         return login()
 
     async def deliver(*, event: kopf.RawEvent, param: Any = "", **_: Any) -> None:
