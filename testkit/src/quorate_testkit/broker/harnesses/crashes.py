@@ -266,7 +266,7 @@ def _wait_housekept(victim: Victim, times: int) -> None:
     log_file = victim.cluster.nodes[victim.node_id].log_file
 
     def kept() -> bool:
-        compacted = log_file.read_text(errors="replace").count("compacted to offset")
+        compacted = log_file.read_text(errors="replace").count("compacted up to offset")
         return compacted >= times and read_all(victim.cluster, SHRUNK)[0][1] > 0
 
     eventually(kept, "old segments gone and keys compacted", PATIENCE_S)
