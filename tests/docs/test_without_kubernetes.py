@@ -86,6 +86,7 @@ def dev(reader: Reader, line: str) -> Iterator[str]:
             assert process.wait(60) == 0
 
 
+@pytest.mark.full
 def test_every_command_of_the_guide_works_in_reading_order(tmp_path: pathlib.Path) -> None:
     with ExitStack() as stack:
         solo = Reader(stack.enter_context(machine("solo")))

@@ -25,7 +25,7 @@ PINNED = {
     lending_mutations.borrower_goes_on_after_the_recall: (1,),
     lending_mutations.recall_drops_the_producers: (1,),
     lending_mutations.returned_waiters_are_acknowledged_at_once: (1,),
-    lending_mutations.appends_carry_no_term: (159,),
+    lending_mutations.appends_carry_no_term: (164,),
     lending_mutations.appends_carry_no_previous_entry: (35,),
     lending_mutations.appends_carry_no_commit_index: (1,),
     lending_mutations.loan_never_expires: (26,),

@@ -13,7 +13,7 @@ import pytest
 from quorate_testkit.operator.simulation import loop, world
 from quorate_testkit.operator.simulation.batch import ENOUGH, Batch, run_seed
 
-SHORT, ROWS = 3, 10
+SHORT, ROWS = 2, 10
 """The rows after the first `SHORT` run with the long tests."""
 MANY = 2_000
 FOUND = {

@@ -184,7 +184,7 @@ PARTS = (
     *_area("simulation", Tier.TEST, Track.BACKGROUND, 4, 4),
     *_area("kubernetes", Tier.ALL, Track.PROCESSES, 31, 16),
     *_area("conformance", Tier.ALL, Track.PROCESSES, 20),
-    *_area("processes", Tier.ALL, Track.PROCESSES, 20, 15),
+    *_area("processes", Tier.ALL, Track.PROCESSES, 20, 16, 14),
     *_area("chaos", Tier.ALL, Track.PROCESSES, 9),
     *_area("packages", Tier.ALL, Track.PROCESSES, 5),
     Part(
