@@ -499,6 +499,20 @@ def test_a_group_may_begin_with_the_oldest_record(node: Node) -> None:
     run(scenario)
 
 
+def test_an_unknown_group_has_no_offsets(node: Node) -> None:
+    async def scenario() -> None:
+        await begin(node, b"0")
+        named = [share_group_offsets.DescribedTopic(topic_name="t", partitions=[0])]
+        groups = [share_group_offsets.DescribedGroup(group_id="x", topics=t) for t in (named, None)]
+        request = share_group_offsets.DescribeShareGroupOffsetsRequest(groups=groups)
+        one, every = (await node.ask(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, request)).groups
+        (partition,) = one.topics[0].partitions
+        assert (one.error_code, partition.start_offset, partition.lag) == (0, -1, -1)
+        assert (every.error_code, list(every.topics)) == (0, [])
+
+    run(scenario)
+
+
 def test_offsets_are_shown_moved_and_deleted_while_nobody_is_there(node: Node) -> None:
     async def scenario() -> None:
         one, _ = await begin(node, b"0", b"1", b"2")

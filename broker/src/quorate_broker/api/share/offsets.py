@@ -56,12 +56,7 @@ async def _describe(
     try:
         if not coordination.allowed(context, call, Operation.DESCRIBE, group.group_id):
             raise KafkaError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
-        partitions = None
-        if group.topics is not None:
-            partitions = tuple((one.topic_name, i) for one in group.topics for i in one.partitions)
-        found = await coordination.coordinate(
-            context, group.group_id, FetchShareOffsets(group.group_id, partitions)
-        )
+        found = await _fetch(context, group)
     except KafkaError as error:
         return messages.GroupOffsets(
             group_id=group.group_id, error_code=error.code, error_message=error.message
@@ -81,6 +76,23 @@ async def _describe(
             if group.topics is not None or lookup.allowed(context, call, Operation.DESCRIBE, name)
         ],
     )
+
+
+async def _fetch(
+    context: ShareContext, group: messages.DescribedGroup
+) -> tuple[CommittedOffset, ...]:
+    """Return the start offsets. As in Kafka, an unknown group has no offsets, which is no error."""
+    partitions = None
+    if group.topics is not None:
+        partitions = tuple((one.topic_name, i) for one in group.topics for i in one.partitions)
+    try:
+        return await coordination.coordinate(
+            context, group.group_id, FetchShareOffsets(group.group_id, partitions)
+        )
+    except KafkaError as error:
+        if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
+            raise
+        return tuple(CommittedOffset(topic, index, -1) for topic, index in partitions or ())
 
 
 def _offset(context: ShareContext, call: Call, one: CommittedOffset) -> messages.PartitionOffset:

@@ -80,6 +80,7 @@ class ShareScript(Script):
         }
         self.note(str(self._settings))
         await self._configure()
+        await self._describe_unknown_group()
         await self._produce()
         await self._join()
 
@@ -220,7 +221,8 @@ class ShareScript(Script):
         response = await member.client.ask(request, 2)
         member.epoch += not response.error_code
         shown = [(one.first_offset, one.last_offset, *one.acknowledge_types) for one in given]
-        self._note(member, f"acknowledges {shown} {changes}: {outcome(response)}")
+        # An epoch is not noted, because it depends on how many fetches came back empty.
+        self._note(member, f"acknowledges {shown} with {list(changes)}: {outcome(response)}")
         return outcome(response)
 
     def _draw_acknowledgements(self, member: Member) -> Batches:
@@ -290,6 +292,12 @@ class ShareScript(Script):
         return await self.ask(
             share_group_offsets.DescribeShareGroupOffsetsRequest(groups=[group]), 1
         )
+
+    async def _describe_unknown_group(self) -> None:
+        group = share_group_offsets.DescribedGroup(group_id=self.name, topics=None)
+        request = share_group_offsets.DescribeShareGroupOffsetsRequest(groups=[group])
+        both = (await self.ask(request, 1), await self._describe())
+        self.note(f"the offsets of an unknown group: {[outcome(one) for one in both]}")
 
     async def _observe(self) -> None:
         """Notes only the lag, and only with `read_uncommitted`. Kafka shows an outdated start
