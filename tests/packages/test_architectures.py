@@ -29,7 +29,7 @@ TARGET, LINKER = f"{OTHER}-unknown-linux-gnu", f"{OTHER}-linux-gnu-gcc"
 CPUS = {"x86_64": "max", "aarch64": "neoverse-n1"}
 """QEMU's default for arm64 authenticates pointers, which takes ten times as long."""
 STARTER = """#!/bin/sh
-export PYTHONPATH={context}/package:{context}/dependencies
+export PYTHONPATH={context}/package:{context}/dependencies${{PYTHONPATH:+:$PYTHONPATH}}
 unset PYTHONDONTWRITEBYTECODE
 exec qemu-{machine} -cpu {cpu} -L {root} {root}/usr/bin/python{version} "$@"
 """
