@@ -261,7 +261,13 @@ def test_a_node_is_unreachable_during_a_power_cut_and_restarts_its_pods_afterwar
         assert "timed out" in said, "no answer, not even a refusal"
         if node_of(kubectl, "web-0") != dead:
             assert client.python(FETCH, f"http://{addresses['web-0']}:8000/") == 200
-    eventually(lambda: ready(kubectl, "web-1"), deadline_s=60, what="web-1 ready again")
+
+    def has_restarted() -> bool:
+        """The status from before the power cut says Ready until the kubelet replaces it."""
+        (status,) = (kubectl.get("pod", "web-1") or {})["status"]["containerStatuses"]
+        return status["restartCount"] > 0 and status["ready"]
+
+    eventually(has_restarted, deadline_s=60, what="web-1 ready again")
     assert (kubectl.get("pod", "web-1") or {})["metadata"]["uid"] == uid
     assert len(kubectl("exec", "web-1", "--", "cat", "/data/starts").splitlines()) == 2
     assert cluster.exists(), "a node that was cut off on purpose is no dead part"
