@@ -59,7 +59,7 @@ def test_no_client_notices_an_api_server_outage_of_two_minutes_during_a_roll(
     three: BrokerCluster, figure: Callable[[str, float], None]
 ) -> None:
     before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in three.pods("broker")}
-    event_count = len(restart_events(three))
+    earlier = three.restart_events()
     with three.load("no-api") as load:
         three.kubectl("annotate", "bc", three.name, "quorate.dev/restart=away", "--overwrite")
 
@@ -91,12 +91,8 @@ def test_no_client_notices_an_api_server_outage_of_two_minutes_during_a_roll(
         written = load.finish()
     figure("slowest_ack_s", written.slowest_ms / 1000)
     assert written.slowest_ms < SLOWEST_MS
-    events = restart_events(three)[event_count:]
+    events = three.restart_events(without=earlier)
     restarted = [one["note"] for one in events]
     assert len(set(restarted)) == len(restarted), "none of them twice"
     assert [restarts(pod) for pod in three.pods("broker")] == [0] * len(before)
     assert condition(three.status(), "Ready")["status"] == "True"
-
-
-def restart_events(three: BrokerCluster) -> list[Json]:
-    return [one for one in three.events() if one.get("action") == "Restart"]

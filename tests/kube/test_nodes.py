@@ -13,6 +13,9 @@ from quorate_testbed.shell import CommandError
 
 SEEN_S = 60
 """A quiet broker is asked every half a minute, and one without power closes no connection."""
+TAKEOVER_S = 90
+"""A drain can evict a killed operator that holds the Lease. If its successor is killed more often
+than the Lease lasts, it takes over only when the Lease has been abandoned for a minute."""
 BACK_S = 360
 GONE_S = 400
 NOT_READY_S = 120
@@ -71,7 +74,9 @@ def test_each_node_is_drained_in_turn_and_its_broker_waits_with_its_volume_for_t
                     assert status["leader"]["nodeId"] != node_id
                     return status
 
-                eventually(waits, deadline_s=SEEN_S, what="it waits, and the others serve")
+                eventually(
+                    waits, deadline_s=SEEN_S + TAKEOVER_S, what="it waits, and the others serve"
+                )
                 for other in others:
                     assert "disruption budget" in evict(three, other)
                 load.goes_on()

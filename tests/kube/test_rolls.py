@@ -34,16 +34,11 @@ def uids(three: BrokerCluster) -> dict[str, str]:
     return {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in three.pods("broker")}
 
 
-def restarts(three: BrokerCluster) -> list[Json]:
-    """Events of restarts, oldest first."""
-    return [one for one in three.events() if one.get("action") == "Restart"]
-
-
 @pytest.mark.quick
 def test_a_roll_takes_one_broker_at_a_time_the_leader_last_and_no_client_sees_an_error(
     three: BrokerCluster, figure: Callable[[str, float], None]
 ) -> None:
-    before, event_count = uids(three), len(restarts(three))
+    before, earlier = uids(three), three.restart_events()
     leader = three.status()["leader"]["pod"]
     with three.load("rolled") as load:
         load.goes_on()
@@ -62,7 +57,7 @@ def test_a_roll_takes_one_broker_at_a_time_the_leader_last_and_no_client_sees_an
         figure("roll_s", time.monotonic() - began)
         load.finish()
     assert status["updatedText"] == "3/3"
-    events = restarts(three)[event_count:]
+    events = three.restart_events(without=earlier)
     assert [one["reason"] for one in events] == ["RestartRequested"] * 3, "one of each"
     assert events[-1]["note"] == f"Restarting {leader}."
 
@@ -198,7 +193,7 @@ def look_for_the_order(four: BrokerCluster) -> None:
 def test_an_outdated_broker_that_does_not_run_goes_first_and_no_other_before_it_is_back(
     three: BrokerCluster,
 ) -> None:
-    before, event_count = uids(three), len(restarts(three))
+    before, earlier = uids(three), three.restart_events()
     leader = three.status()["leader"]["nodeId"]
     first = min(set(three.broker_ids()) - {leader})
     broken = max(set(three.broker_ids()) - {leader, first})
@@ -224,6 +219,6 @@ def test_an_outdated_broker_that_does_not_run_goes_first_and_no_other_before_it_
 
         eventually(rolled, deadline_s=2 * ROLLED_S, what="all of them, once it is back")
         load.finish()
-    notes = [one["note"] for one in restarts(three)[event_count:]]
+    notes = [one["note"] for one in three.restart_events(without=earlier)]
     order = [name, three.pod_of(first), three.pod_of(leader)]
     assert notes == [f"Restarting {pod}." for pod in order]

@@ -57,7 +57,7 @@ def test_an_operator_for_two_namespaces_touches_nothing_in_a_third(
             one.apply()
         for one in every[:2]:
             eventually(one.settled, deadline_s=READY_S, what=f"{one.kubectl.namespace} settled")
-        assert every[2].resource().get("status") is None
+        assert every[2].resource()["status"] == {"observedGeneration": -1}, "the CRD's default"
         found = every[2].kubectl("get", MADE, "--output=name", "--ignore-not-found").split()
         assert found == ["configmap/kube-root-ca.crt"], "which every namespace has"
         for name, may in zip(names, ("yes", "yes", "no"), strict=True):

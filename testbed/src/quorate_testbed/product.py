@@ -16,7 +16,7 @@ import tempfile
 import types
 import urllib.error
 import urllib.request
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -270,6 +270,13 @@ class BrokerCluster:
         found = self.api.get(f"{path}/{self.name}-broker")
         assert found is not None
         return int(found["spec"]["maxUnavailable"])
+
+    def restart_events(self, without: Sequence[Json] = ()) -> list[Json]:
+        """The events of restarts, oldest first. Kubernetes deletes an event after an hour, so new
+        events cannot be found by counting the earlier ones."""
+        return [
+            one for one in self.events() if one.get("action") == "Restart" and one not in without
+        ]
 
     def events(self) -> list[Json]:
         """Returns all events in the cluster's namespace, oldest first."""
