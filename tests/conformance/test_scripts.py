@@ -59,7 +59,8 @@ async def transcripts(kind: type[Script], seeds: range, address: str) -> list[li
 
 
 def first_difference(ours: list[str], kafkas: list[str]) -> tuple[str, str] | None:
-    """Kafka has no lag until a member acknowledges or releases a record. This broker has one."""
+    """Returns the first two lines that differ. A lag that only this broker reports is ignored,
+    because Kafka reports no lag until a member acknowledges or releases a record."""
     for our, kafka in itertools.zip_longest(ours, kafkas, fillvalue=""):
         if our != kafka and not (kafka == NO_LAG and re.fullmatch(r"the lag is \[\d+]: ok", our)):
             return our, kafka

@@ -14,8 +14,8 @@ from quorate_testbed.shell import CommandError
 SEEN_S = 60
 """A quiet broker is asked every half a minute, and one without power closes no connection."""
 TAKEOVER_S = 90
-"""A drain can evict a killed operator that holds the Lease. If its successor is killed more often
-than the Lease lasts, it takes over only when the Lease has been abandoned for a minute."""
+"""A drain can evict a killed operator that holds the Lease. If the next operator never runs
+for a whole lease duration, it acquires the Lease only a minute after the last renewal."""
 BACK_S = 360
 GONE_S = 400
 NOT_READY_S = 120
