@@ -171,8 +171,7 @@ admin = AdminClient({"bootstrap.servers": bootstrap})
 if topic not in admin.list_topics(timeout=30).topics:
     for made in admin.create_topics([NewTopic(topic, count, 3)]).values():
         made.result(60)
-found = admin.list_topics(timeout=30).topics
-partitions = [each for one in found.values() for each in one.partitions.values()]
+partitions = admin.list_topics(timeout=30).topics[topic].partitions.values()
 print(json.dumps(collections.Counter(each.leader for each in partitions)))
 """
 PARTITIONS = 102

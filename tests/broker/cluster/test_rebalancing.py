@@ -70,6 +70,13 @@ class Leader(MetadataLeader):
                 return moved
         raise AssertionError("it never ends")
 
+    def decommission(self, node_id: int) -> None:
+        self.do(commands.DrainBroker(node_id, True))
+        while moves := reassignment.plan_drain(self.image, 8)[0]:
+            self.do(commands.ReassignPartitions(tuple(moves)))
+            self.settle()
+        self.do(commands.RemoveBroker(node_id, f"disk-{node_id}"))
+
     def held(self) -> Counter[int]:
         return rebalancing.compute_load(self.image).held
 
@@ -88,6 +95,36 @@ def test_new_brokers_get_their_share_of_replicas_of_each_topic_and_of_leaders() 
     assert load.first == {1: 10, 2: 10, 3: 10, 4: 10, 5: 10}
     assert {load.of_topic["a", i] for i in (4, 5)} == {18}
     assert {load.of_topic["b", i] for i in (4, 5)} == {12}
+
+
+@pytest.mark.parametrize("racks", ["", "xyz"])
+@pytest.mark.parametrize("most", [4, 5, 6])
+def test_preferred_leaders_stay_even_while_a_cluster_grows_and_shrinks(racks, most) -> None:
+    leader = Leader(racks=racks)
+
+    def check() -> None:
+        led = rebalancing.compute_load(leader.image).first
+        assert max(led.values()) <= led.total() / len(leader.image.members) + 1, led
+
+    leader.topic("a", 60)
+    for node_id in range(4, most + 1):
+        leader.join(node_id)
+        leader.fill()
+        check()
+    leader.topic("b", 60)
+    for node_id in range(most, 3, -1):
+        leader.decommission(node_id)
+        check()
+
+
+def test_a_decommission_changes_only_the_preferred_leaders_on_that_broker() -> None:
+    leader = Leader()
+    leader.join(4)
+    leader.topic("a", 6)
+    leader.do(commands.ReassignPartitions(tuple(Reassignment("a", i, (1, 4, 2)) for i in range(6))))
+    leader.settle()
+    leader.decommission(4)
+    assert {info.replicas for info in leader.image.topics["a"].partitions} == {(1, 3, 2)}
 
 
 def test_what_is_on_its_way_counts_against_the_limit() -> None:

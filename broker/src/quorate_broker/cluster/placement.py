@@ -67,6 +67,11 @@ def choose_broker(
     return min(able, key=lambda one: (used[racks.get(one, "")], load[one], one))
 
 
+def with_leader(replicas: Iterable[int], leader: int) -> tuple[int, ...]:
+    """Returns the replicas in an order that makes `leader` the preferred leader."""
+    return leader, *(one for one in replicas if one != leader)
+
+
 def _order_by_rack(members: Sequence[Member], racks: Racks) -> list[Member]:
     """Sorts the members by id, and then alternates between the racks."""
     by_rack: dict[str, list[Member]] = {}

@@ -111,27 +111,26 @@ def plan_drain(
     """Plan the next reassignments that move replicas off draining brokers.
 
     Returns those reassignments, and the partitions for which no other broker is eligible. At most
-    `limit` partitions move concurrently.
+    `limit` partitions move concurrently. A draining preferred leader is succeeded by the replica
+    that leads the fewest partitions, because racks may send all moved replicas to one broker.
 
     `able` returns whether a broker can currently take replicas. Brokers that cannot are chosen only
     if there is no alternative.
     """
     room = limit - count_active_moves(image, able)
-    load = Counter(
-        one.node_id
-        for topic in image.topics.values()
-        for info in topic.partitions
-        for one in info.wanted
-    )
+    load = rebalancing.compute_load(image)
     planned: list[Reassignment] = []
     stuck: list[UnmovablePartition] = []
     racks = placement.map_racks(image.brokers.values())
     for topic, info in partitions_to_drain(image):
-        target = _choose_replacement(image, info, load, racks, able)
+        target = _choose_replacement(image, info, load.held, racks, able)
         if target is None:
             stuck.append(UnmovablePartition(topic.name, info.index))
         elif len(planned) < room:
-            load.update(set(target) - {one.node_id for one in info.wanted})
+            if info.wanted[0].node_id in image.draining:
+                target = placement.with_leader(target, load.leading_fewest(target))
+            load.add(topic.name, [one.node_id for one in info.wanted], -1)
+            load.add(topic.name, target)
             planned.append(Reassignment(topic.name, info.index, target))
     return planned, stuck
 

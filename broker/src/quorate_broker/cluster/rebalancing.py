@@ -42,6 +42,10 @@ class Load:
             self.held[node_id] += times
             self.of_topic[topic, node_id] += times
 
+    def leading_fewest(self, node_ids: Iterable[int]) -> int:
+        """Returns the broker that is the preferred leader of the fewest partitions."""
+        return min(node_ids, key=self.first.__getitem__)
+
 
 class MoveCandidate(NamedTuple):
     """A replica that could move to another broker. `at` is its index in the partition's
@@ -52,9 +56,15 @@ class MoveCandidate(NamedTuple):
     at: int
 
 
-Offers = dict[tuple[bool, int], dict[str, deque[MoveCandidate]]]
-"""The replicas that could move to a broker. The outer key is (whether the replica is the preferred
-leader, its current broker), and the inner key is the topic name."""
+class Givers(NamedTuple):
+    """The broker that gives up a replica, and the one that gives up the leadership, if any."""
+
+    replica: int
+    leader: int | None
+
+
+Offers = dict[Givers, dict[str, deque[MoveCandidate]]]
+"""The replicas that could move to a broker. The inner key is the topic name."""
 
 
 def compute_load(image: Image) -> Load:
@@ -108,15 +118,28 @@ def plan_moves(
             candidate = _choose_candidate(offers, taker, load, len(members), planned)
             if candidate is None:
                 break
-            target = [one.node_id for one in candidate.info.wanted]
-            load.add(candidate.topic.name, target, -1)
-            target[candidate.at] = taker
-            load.add(candidate.topic.name, target)
-            move = Reassignment(candidate.topic.name, candidate.info.index, tuple(target))
+            move = _plan_move(candidate, taker, load, len(members))
             planned[move.topic, move.index] = move
         if not moving and not planned:
             full.append(taker)
     return list(planned.values()), full
+
+
+def _plan_move(candidate: MoveCandidate, taker: int, load: Load, brokers: int) -> Reassignment:
+    """Returns the move of a replica to the broker `taker`, and counts it in `load`."""
+    leads = _leads_too_few(taker, load, brokers)
+    name, replicas = candidate.topic.name, [one.node_id for one in candidate.info.wanted]
+    load.add(name, replicas, -1)
+    replicas[candidate.at] = taker
+    target = tuple(replicas)
+    if leads or candidate.at == 0:
+        target = placement.with_leader(target, taker if leads else load.leading_fewest(target))
+    load.add(name, target)
+    return Reassignment(name, candidate.info.index, target)
+
+
+def _leads_too_few(taker: int, load: Load, brokers: int) -> bool:
+    return load.first[taker] < load.first.total() // brokers
 
 
 def _is_below_average(taker: int, load: Load, brokers: int) -> bool:
@@ -136,7 +159,9 @@ def _find_candidates(image: Image, taker: int, racks: placement.Racks) -> Offers
                 continue
             for at, giver in enumerate(ids):
                 if giver not in image.filling and _keeps_racks(ids, at, taker, racks):
-                    found[at == 0, giver][topic.name].append(MoveCandidate(topic, info, at))
+                    candidate = MoveCandidate(topic, info, at)
+                    for leader in (ids[0], None) if at else (giver,):
+                        found[Givers(giver, leader)][topic.name].append(candidate)
     return found
 
 
@@ -156,7 +181,7 @@ def _choose_candidate(
     The replica is taken from the most loaded broker. Among that broker's replicas, the function
     prefers the topic of which `taker` holds the smallest share.
     """
-    leads = load.first[taker] < load.first.total() // brokers
+    leads = _leads_too_few(taker, load, brokers)
     for by_topic in _order_candidates(offers, taker, load, leads):
         for name in sorted(by_topic, key=lambda name: _share_of_topic(by_topic[name], taker, load)):
             candidates = by_topic[name]
@@ -172,12 +197,19 @@ def _order_candidates(
 ) -> Iterator[dict[str, deque[MoveCandidate]]]:
     """Orders the candidates for a move to the broker `taker`.
 
-    If `taker` leads fewer partitions than the average, preferred leaders come before the other
-    replicas. Otherwise they come after. In both groups, the most loaded brokers come first.
+    If `taker` leads fewer partitions than the average, the partitions of the broker that leads the
+    most come first. If racks keep that broker's replica from moving, a follower's replica moves
+    instead. If `taker` leads enough, the followers on the most loaded broker come first.
     """
-    most = load.first if leads else load.held
-    keys = sorted(offers, key=lambda key: (key[0] != leads, -most[key[1]], key[1]))
-    return (offers[key] for key in keys if load.held[key[1]] > load.held[taker] + 1)
+
+    def rank(givers: Givers) -> tuple[int, ...]:
+        replica, leader = givers
+        if leader is None or not leads:
+            return (leader is None) == leads, -load.held[replica], replica
+        return False, -load.first[leader], leader, replica != leader, -load.held[replica]
+
+    able = (givers for givers in offers if load.held[givers.replica] > load.held[taker] + 1)
+    return (offers[givers] for givers in sorted(able, key=rank))
 
 
 def _share_of_topic(candidates: deque[MoveCandidate], taker: int, load: Load) -> float:
