@@ -69,6 +69,8 @@ class Fault:
     rows: tuple[int, ...] = (1,)
     concerns: str = "a broker"
     """The affected component, for the report."""
+    excludes: tuple[str, ...] = ()
+    """The network faults that are never combined with this one."""
 
 
 def kill_one(scene: Scene) -> str:
@@ -368,7 +370,8 @@ FAULTS: Mapping[str, Fault] = {
     "torn-tail": Fault(torn_tail, (0.1, 5.0), rows=(12,), concerns=DISKS),
     "restart": Fault(restart_one, (1.0, 8.0), rows=(19,)),
     "rolling-restart": Fault(rolling_restart, (0.1, 2.0), rows=(19,)),
-    "mixed-versions": Fault(mixed_versions, (3.0, 10.0), rows=(19,)),
+    # A flood of requests can block the previous version until it is killed.
+    "mixed-versions": Fault(mixed_versions, (3.0, 10.0), rows=(19,), excludes=("slow-reader",)),
     "transfers": Fault(transfers, (1.0, 3.0), rows=(17,)),
 }
 SABOTAGE = frozenset({"disk-slow", "sync-fails", "write-fails", "clock-jump"})

@@ -226,10 +226,8 @@ class Run:
         if not self._deck:
             self._deck = self._source.sample(self._faults, len(self._faults))
         first = self._deck.pop()
-        overlays = [k for k in self._plan.faults if FAULTS[k].overlays and k != first]
-        if first == "mixed-versions" and "slow-reader" in overlays:
-            # A flood of requests can block the previous version until it is killed.
-            overlays.remove("slow-reader")
+        excluded = (first, *FAULTS[first].excludes)
+        overlays = [k for k in self._plan.faults if FAULTS[k].overlays and k not in excluded]
         if overlays and self._source.random() < SECOND_FAULT:
             return first, self._source.choice(overlays)
         return (first,)
