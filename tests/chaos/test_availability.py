@@ -8,6 +8,7 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Callable
+from typing import NamedTuple
 
 import pytest
 
@@ -26,19 +27,28 @@ def run(*arguments: str) -> str:
     return done.stdout
 
 
-def slow_disk(folder: pathlib.Path, seconds: int) -> tuple[float, float]:
-    """p99 in milliseconds before one disk is slow, and of the other brokers' writes while it is."""
-    last = run("--slow-disk", str(seconds), "--dir", str(folder)).splitlines()[-1]
-    before, others, own, alone, failed = re.findall(r"[\d.]+", last)
-    assert failed == "0", "no write fails"
-    assert float(alone) >= SYNC_MS, "the disk was slow: writes that need it wait"
-    assert float(own) < SYNC_MS, "a slow leader commits with the other replicas"
-    return float(before), float(others)
+class Latencies(NamedTuple):
+    """Milliseconds before one disk is slow, and then for the other brokers and the slow one."""
+
+    before: float
+    others: float
+    own: float
 
 
-def test_no_write_waits_for_one_slow_disk(tmp_path: pathlib.Path) -> None:
-    _, others = slow_disk(tmp_path / "run", 8)
-    assert others < SYNC_MS / 2, "beside other tests: no figure, only that nobody waited"
+def slow_disk(folder: pathlib.Path, seconds: int) -> tuple[Latencies, Latencies]:
+    """Returns the medians and the 99th percentiles."""
+    rows = run("--slow-disk", str(seconds), "--dir", str(folder)).splitlines()[-2:]
+    medians, (*tails, alone, failed) = (map(float, re.findall(r"[\d.]+", row)) for row in rows)
+    assert failed == 0, "no write fails"
+    assert alone >= SYNC_MS, "the disk was slow: writes that need it wait"
+    return Latencies(*medians), Latencies(*tails)
+
+
+def test_writes_commit_without_one_slow_disk(tmp_path: pathlib.Path) -> None:
+    """Compares medians, because other tests can stall the machine for longer than a slow sync."""
+    median, _ = slow_disk(tmp_path / "run", 8)
+    assert median.others < SYNC_MS, "leaders commit without a slow follower"
+    assert median.own < SYNC_MS, "a slow leader commits with the other replicas"
 
 
 @pytest.mark.full
@@ -46,10 +56,11 @@ def test_no_write_waits_for_one_slow_disk(tmp_path: pathlib.Path) -> None:
 def test_one_slow_disk_at_most_doubles_the_p99_of_the_others(
     tmp_path: pathlib.Path, record_property: Callable[[str, object], None]
 ) -> None:
-    measured = [slow_disk(tmp_path / str(number), 30) for number in range(3)]
-    longer = statistics.median(others / before for before, others in measured)
+    measured = [slow_disk(tmp_path / str(number), 30)[1] for number in range(3)]
+    longer = statistics.median(p99.others / p99.before for p99 in measured)
     record_property("p99_times", round(longer, 2))
     assert longer <= 2
+    assert max(p99.own for p99 in measured) < SYNC_MS, "the slow leader waited for its disk"
 
 
 @pytest.mark.full

@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import dataclasses
 import pathlib
+import statistics
 import threading
 import time
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Sequence
 from typing import Any
 
 import confluent_kafka
@@ -33,21 +34,23 @@ WARM_S = 3.0
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Slowness:
-    """p99 latency of acknowledgements, in milliseconds."""
+    """The latencies of acknowledgements, in milliseconds."""
 
-    before_ms: float
-    others_ms: float
-    own_ms: float
+    before_ms: Sequence[float]
+    others_ms: Sequence[float]
+    own_ms: Sequence[float]
     alone_ms: float
     """The latency of a write that waits only for the slow disk, which proves that it was slow."""
     failed: int
 
     def table(self) -> str:
+        columns = self.before_ms, self.others_ms, self.own_ms
+        medians = " ".join(f"{statistics.median(one):7.1f} ms" for one in columns)
+        tails = " ".join(f"{_p99(one):7.1f} ms" for one in columns)
         return (
-            f"p99 of an acknowledgement, one disk at {SYNC_S:g} s a sync\n"
+            f"median and p99 of an acknowledgement, one disk at {SYNC_S:g} s a sync\n"
             f"{'before':>10} {'others':>10} {'its own':>10} {'acks=1':>10} {'failed':>7}\n"
-            f"{self.before_ms:7.1f} ms {self.others_ms:7.1f} ms {self.own_ms:7.1f} ms "
-            f"{self.alone_ms:7.0f} ms {self.failed:7}"
+            f"{medians}\n{tails} {self.alone_ms:7.0f} ms {self.failed:7}"
         )
 
 
@@ -159,18 +162,16 @@ def _judge(
     pace: Pace, own: Container[int], alone_s: float, times: tuple[float, float, float]
 ) -> Slowness:
     began, turned, ended = times
-    before = [took for _, begun, took in pace.acked if began <= begun < turned]
-    during = [(p, took) for p, begun, took in pace.acked if turned <= begun < ended]
+    during = [(p, took * 1000) for p, begun, took in pace.acked if turned <= begun < ended]
     return Slowness(
-        before_ms=p99_ms(before),
-        others_ms=p99_ms(took for partition, took in during if partition not in own),
-        own_ms=p99_ms(took for partition, took in during if partition in own),
+        before_ms=[took * 1000 for _, begun, took in pace.acked if began <= begun < turned],
+        others_ms=[took for partition, took in during if partition not in own],
+        own_ms=[took for partition, took in during if partition in own],
         alone_ms=alone_s * 1000,
         failed=pace.failed,
     )
 
 
-def p99_ms(seconds: Iterable[float]) -> float:
-    ordered = sorted(seconds)
-    assert ordered, "nothing was acknowledged"
-    return ordered[min(len(ordered) - 1, len(ordered) * 99 // 100)] * 1000
+def _p99(latencies: Iterable[float]) -> float:
+    ordered = sorted(latencies)
+    return ordered[min(len(ordered) - 1, len(ordered) * 99 // 100)]
