@@ -24,6 +24,13 @@ READY_S = 180
 CLIENT_IMAGE = "quorate-client:dev"
 OF_TESTS = "t-"
 """The prefix of the names of test namespaces."""
+_EXIT_WITHOUT_CLEANUP = """
+import atexit, os, sys
+atexit.register(os._exit, 0)
+atexit.register(sys.stdout.flush)
+"""
+"""The last lines of every script in a client pod. A normal exit frees OpenSSL's state while
+librdkafka's threads may still be connecting, which can crash a script that has succeeded."""
 _CORE, _OURS = "/api/v1/namespaces/{}", "/apis/quorate.dev/v1alpha1/namespaces/{}"
 COLLECTIONS = {
     "namespace": "/api/v1/namespaces",
@@ -178,6 +185,7 @@ class ClientPod:
 
     def python(self, script: str, *args: str, timeout_s: float = 120) -> Any:
         """Runs a Python script in the pod, and returns its last output line, parsed as JSON."""
+        script += _EXIT_WITHOUT_CLEANUP
         return last_line(self.run("python3", "-", *args, stdin=script, timeout_s=timeout_s))
 
     def _ready(self) -> bool:
