@@ -18,6 +18,7 @@ import dataclasses
 import functools
 import os
 import pathlib
+import re
 import shutil
 import signal
 import sys
@@ -130,9 +131,14 @@ def header_of(chosen: argparse.Namespace) -> Header:
     else:
         both = {QUORATE: repository.commit(), KAFKA: kafka_jars.version()}
         versions = {name: both[name] for name in both if chosen.system in (None, name)}
+    return Header(versions, scope_of(chosen), describe_machine())
+
+
+def describe_machine() -> str:
+    """Returns the CPU model, if Linux reports one, the number of cores and the memory size."""
+    models = re.findall(r"model name\s*: (.+)", pathlib.Path("/proc/cpuinfo").read_text())
     gigabytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1e9
-    machine = f"{os.cpu_count()} cores, {gigabytes:.0f} GB of memory"
-    return Header(versions, scope_of(chosen), machine)
+    return ", ".join([*models[:1], f"{os.cpu_count()} cores", f"{gigabytes:.0f} GB of memory"])
 
 
 def default_file(header: Header) -> pathlib.Path:
