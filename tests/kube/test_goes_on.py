@@ -1,6 +1,7 @@
 """What once stopped the operator for good, or for one cluster, on a real API server."""
 
 import asyncio
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
@@ -71,6 +72,9 @@ def test_a_mistyped_storage_class_and_size_can_be_corrected(
     typo = BrokerCluster(kubectl, api, "typo", brokers=1)
     typo.apply(storage={"size": "64Mi", "class": "lokal"})
     eventually(lambda: claim(typo), deadline_s=MADE_S, what="a claim of the mistyped class")
+    # The operator compares creation timestamps, which have a resolution of one second.
+    seen_s = time.monotonic()
+    eventually(lambda: time.monotonic() - seen_s > 1, what="the claim is one second old")
     kubectl("delete", "bc", typo.name, "--wait")
     eventually(lambda: not typo.pods(), deadline_s=MADE_S, what="its pods are gone")
     kubectl.apply(

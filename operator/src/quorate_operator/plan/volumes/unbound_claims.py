@@ -40,6 +40,8 @@ def plan_removals(context: ReconcileContext) -> Iterator[DropClaim]:
 
 
 def _is_older(claim: Json, workload: Json) -> bool:
+    """Timestamps have whole seconds. A claim from the same second is not older, because it is
+    usually the StatefulSet's own claim, to which Kubernetes may have added the default class."""
     one, other = (found["metadata"].get("creationTimestamp") for found in (claim, workload))
     if not one or not other:
         return False
