@@ -9,7 +9,7 @@ import pytest
 
 from quorate_operator.clients import access
 from quorate_operator.clients.kube import Kube, KubeError
-from quorate_testbed import charts, kube, product
+from quorate_testbed import charts, kube, product, versions
 from quorate_testbed import cluster as clusters
 from quorate_testbed.polling import eventually
 from quorate_testbed.product import BrokerCluster, Json
@@ -86,7 +86,8 @@ def test_a_mistyped_storage_class_and_size_can_be_corrected(
         kubectl.patch("bc", typo.name, {"spec": {"storage": {"size": "20Ti"}}})
         eventually(lambda: requested(typo) == "20Ti", deadline_s=MADE_S, what="20Ti asked for")
         kubectl.patch("bc", typo.name, {"spec": {"storage": {"size": "64Mi"}}})
-        eventually(lambda: requested(typo) != "20Ti", deadline_s=MADE_S, what="20Ti taken back")
+        if versions.minor(kubectl.cluster.version()) >= 32:  # older versions reject a lower request
+            eventually(lambda: requested(typo) != "20Ti", deadline_s=MADE_S, what="20Ti taken back")
         typo.settle()
 
 
