@@ -186,8 +186,11 @@ def test_a_failed_sync_stops_the_broker_and_keeps_the_journal(tmp_path, monkeypa
     async def test(broker, producer):
         await write_to_journal(broker, producer, 1)
         monkeypatch.setattr(OsDisk, "sync_file_system", fail)
-        while not broker.node._appends.has_full_file:
-            await write_to_all(producer)
+        # The failure can reach a write that is in progress, so any response is acceptable.
+        request = produce_request("t", *[some_batch(b"v")] * PARTITIONS)
+        with contextlib.suppress(asyncio.IncompleteReadError, ConnectionError):
+            while not (broker.node._appends.has_full_file or broker.stop.is_set()):
+                await producer.client.ask(request, VERSION)
         await broker.stop.wait()
         assert broker.node.failure.errno == errno.EIO
 
