@@ -51,6 +51,8 @@ def reader(kubectl: kube.Kubectl, tmp_path: Path) -> Iterator[Reader]:
         target.tag_image(reference, f"{reference.rpartition(':')[0]}:{VERSION}")
     for release in ("quorate-operator", "quorate-crds"):
         target.helm("uninstall", release, "--namespace", install.NAMESPACE, "--wait")
+    # A first installation does not have to wait until an earlier operator's Lease expires.
+    target.kubectl("delete", "leases", "--all", "--namespace", install.NAMESPACE)
     try:
         yield Reader(kubectl, tmp_path)
     finally:
