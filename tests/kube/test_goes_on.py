@@ -88,6 +88,12 @@ def test_a_mistyped_storage_class_and_size_can_be_corrected(
         kubectl.patch("bc", typo.name, {"spec": {"storage": {"size": "64Mi"}}})
         if versions.minor(kubectl.cluster.version()) >= 32:  # older versions reject a lower request
             eventually(lambda: requested(typo) != "20Ti", deadline_s=MADE_S, what="20Ti taken back")
+        else:
+            eventually(
+                lambda: any(one["reason"] == "ExpansionNotCancelled" for one in typo.events()),
+                deadline_s=MADE_S,
+                what="a warning that the volume can still grow",
+            )
         typo.settle()
 
 

@@ -79,5 +79,14 @@ def test_lowering_a_size_is_tried_once_if_an_older_kubernetes_rejects_it(scene):
             await harness.run()
             assert harness.fake.writes == []
             assert asked(harness) == "20Ti"
+            objects = harness.fake.objects.values()
+            (event,) = (one for one in objects if one.get("reason") == "ExpansionNotCancelled")
+            assert event["type"] == "Warning"
+            assert NAME in event["note"]
+            assert "less than previous value" in event["note"]
+
+            harness.edit(storage={"size": "1Gi", "replace": "Guided"})
+            await harness.run()
+            assert harness.status["storage"]["replacing"] == [NAME]
 
     asyncio.run(story())

@@ -291,6 +291,12 @@ class PlanExecutor:
             if not error.final:
                 raise
             LOGGER.warning("%s: cannot %s: %s", observed.key, action, error.message)
+            note = (
+                f"The expansion of {action.name} cannot be cancelled, so the volume can still grow."
+                " To replace the volume, set storage.replace to Guided."
+                f" Kubernetes rejected the lower size: {error.message}"
+            )
+            await self.emit(observed, Event("Warning", "ExpansionNotCancelled", "Resize", note))
             metadata = {"uid": action.uid, "annotations": {GROWN_ANNOTATION: None}}
             await self._merge(observed, CLAIM, action.name, metadata)
 
