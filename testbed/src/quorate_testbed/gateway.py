@@ -7,13 +7,15 @@ reach it through one Service on port 443, and it chooses the broker by the TLS s
 import functools
 from typing import Final
 
-from quorate_testbed import cluster, golang, images, kube
+from quorate_testbed import cluster, golang, images, kube, versions
 from quorate_testbed.polling import eventually
 from quorate_testbed.progress import step
 
 API: Final = "sigs.k8s.io/gateway-api@v1.5.1"
 API_CHECKSUM: Final = "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0="
 DEFINITIONS: Final = "config/crd/standard"
+IP_RULE: Final = "self.all(h, !isIP(h))"
+"""A validation rule of TLSRoute that requires Kubernetes 1.31. It is disabled on older versions."""
 GROUP: Final = "gateway.networking.k8s.io"
 NAME: Final = "gateway"
 PORT: Final = 8443
@@ -39,8 +41,10 @@ def install_definitions(target: cluster.Cluster) -> None:
     with step("Definitions of the Gateway API"):
         folder = golang.sources(API, API_CHECKSUM) / DEFINITIONS
         files = sorted(folder.glob(f"{GROUP}_*s.yaml"))
-        named = [f"--filename={path}" for path in files if "safeupgrades" not in path.name]
-        target.kubectl("apply", "--server-side", *named)
+        text = "\n---\n".join(path.read_text() for path in files if "safeupgrades" not in path.name)
+        if versions.minor(target.version()) < 31:
+            text = text.replace(IP_RULE, "'true'")
+        target.kubectl("apply", "--server-side", "--filename=-", stdin=text)
         served = ("wait", "--for=condition=Established", "crd", "--all", "--timeout=300s")
         target.kubectl(*served, timeout_s=330)
 
