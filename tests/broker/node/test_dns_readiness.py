@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from typing import Any, cast
+
+import pytest
 
 from quorate_broker.cluster import records
 from quorate_broker.cluster.image import Image
+from quorate_broker.net.peers.lookup import Lookup
 from quorate_broker.node.dns_readiness import UNKNOWN_MS, DnsReadiness
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
 
@@ -28,7 +32,7 @@ class Node:
     def alive(self, node_id: int) -> bool:
         return node_id in self.up
 
-    async def finds(self, host: str) -> bool:
+    async def finds(self, host: str, port: int) -> bool:
         return host in self.known
 
     def knows(self, after_ms: int = 0) -> bool:
@@ -58,3 +62,26 @@ def test_a_name_that_never_resolves_delays_leadership_for_a_limited_time() -> No
     assert not node.knows()
     assert not node.knows(UNKNOWN_MS - 1)
     assert node.knows(1)
+
+
+def test_a_restart_between_two_checks_is_noticed() -> None:
+    node = Node()
+    node.known.add("host-2")
+    assert node.knows()
+    node.known.remove("host-2")
+    node.names.forget(2)
+    assert not node.knows()
+
+
+@pytest.mark.parametrize("records", [[], ["old"], ["new"], ["old", "new"]], ids=str)
+def test_a_name_is_current_only_if_it_has_the_new_address(records):
+    with socket.socket() as old, socket.create_server(("127.0.0.1", 0)) as new:
+        old.bind(("127.0.0.1", 0))
+        addresses = {"old": old.getsockname(), "new": new.getsockname()}
+
+        def resolve(host, port):
+            if not records:
+                raise socket.gaierror("Name or service not known")
+            return [addresses[record] for record in records]
+
+        assert asyncio.run(Lookup("pod", 1, resolve).is_current()) is ("new" in records)

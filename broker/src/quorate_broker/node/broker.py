@@ -330,10 +330,14 @@ class Broker:
         self._gossip.send_flanking_nodes()
         self._view.refresh_soon()
 
+    def peer_lost(self, node_id: int) -> None:
+        self._dns.forget(node_id)
+        self.parts.replica_manager.peer_lost(node_id)
+
     async def hand_over(self, timeout_ms: int) -> None:
         """Transfer this broker's partition leaderships to other brokers before shutdown."""
         self._gossip.announce_stop()
-        await self.transfers.transfer_all(timeout_ms)
+        await self.transfers.transfer_all(timeout_ms, self._dns.is_resolvable)
 
     # -- local_replicas.Subscriber
 

@@ -1,10 +1,10 @@
-"""Tracks which brokers' DNS names resolve.
+"""Tracks which brokers' DNS names resolve to their current addresses.
 
 On Kubernetes the DNS record of a new pod can appear long after the pod has started, and resolvers
-cache the negative answer for seconds. Meanwhile the new broker can replicate, because it can open
-the connections to the other brokers itself. Clients, however, cannot reach it. Leadership is
-therefore not transferred to a broker until its name resolves. `replicas.leader_balancer` and
-`membership.membership_reconciler` use this module.
+cache the old address or the negative answer for seconds. Meanwhile the new broker can replicate,
+because it can open the connections to the other brokers itself. Clients, however, cannot reach it.
+Leadership transfers and replica moves therefore avoid a broker until its name resolves to an
+address that accepts connections.
 """
 
 from __future__ import annotations
@@ -42,6 +42,10 @@ class DnsReadiness:
         now_ms = self._clock.monotonic_ms()
         return now_ms - self._alive_since.get(node_id, now_ms) >= UNKNOWN_MS
 
+    def forget(self, node_id: int) -> None:
+        """Check a disconnected broker's name again, because it may return with a new address."""
+        self._resolved.discard(node_id)
+
     async def run(self) -> None:
         while True:
             await self.refresh(self._controller.image)
@@ -53,8 +57,7 @@ class DnsReadiness:
         alive = [node_id for node_id in image.brokers if self._peers.alive(node_id)]
         self._alive_since = {node_id: self._alive_since.get(node_id, now_ms) for node_id in alive}
         self._resolved.intersection_update(alive)
-        for node_id in alive:
-            if node_id not in self._resolved and await self._resolves(
-                image.brokers[node_id].rpc_host
-            ):
+        pending = {one: image.brokers[one] for one in alive if one not in self._resolved}
+        for node_id, broker in pending.items():
+            if await self._resolves(broker.rpc_host, broker.rpc_port):
                 self._resolved.add(node_id)

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 MIN_RESERVE_BYTES = 1 << 20
 MAX_JOURNAL_FILE_BYTES = 32 << 20
-Resolves = Callable[[str], Awaitable[bool]]
+Resolves = Callable[[str, int], Awaitable[bool]]
 OpenStore = Callable[[StoreLocation, random.Random], "ObjectStore"]
 
 
@@ -45,7 +45,7 @@ def open_configured_store(location: StoreLocation, source: random.Random) -> Obj
     return open_store(location, source)
 
 
-async def _resolves_all(host: str) -> bool:
+async def _resolves_all(host: str, port: int) -> bool:
     return True
 
 
@@ -76,7 +76,7 @@ class Environment:
     workers: Callable[[], Workers]
     peers: Callable[[Peer, Handler], Peers]
     resolves: Resolves = _resolves_all
-    """Returns whether a host name resolves."""
+    """Returns whether a host name resolves to an address that accepts connections on a port."""
     listens: bool = True
     ballast_bytes: int = 0
     """The size of the ballast, a file that reserves space for essential writes on a full disk. See
@@ -105,12 +105,8 @@ def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | No
     )
 
 
-async def _resolves_by_dns(host: str) -> bool:
-    try:
-        await Lookup(host, 0).addresses()
-    except OSError:
-        return False
-    return True
+async def _resolves_by_dns(host: str, port: int) -> bool:
+    return await Lookup(host, port).is_current()
 
 
 def system_environment(

@@ -507,7 +507,7 @@ class Node:
 
     def on_lost(self, node_id: int) -> None:
         if self.broker is not None:
-            self.broker.parts.replica_manager.peer_lost(node_id)
+            self.broker.peer_lost(node_id)
         self._view.refresh_soon()
 
     def on_retired(self, reporter: Peer) -> None:

@@ -79,7 +79,7 @@ class Peers:
 
 
 def give_up(partition: Partition, clock: Clock, timeout_ms: int = 10_000) -> None:
-    asyncio.run(of(partition, clock).transfer_all(timeout_ms))
+    asyncio.run(of(partition, clock).transfer_all(timeout_ms, lambda _: True))
 
 
 def of(
@@ -161,7 +161,7 @@ def test_a_transfer_fails_if_yet_another_broker_is_elected() -> None:
 
 def test_a_node_that_stops_marks_no_leadership_as_moved_by_a_user() -> None:
     clock, peers = Clock(), Peers()
-    asyncio.run(of(Moving(clock), clock, peers).transfer_all(1_000))
+    asyncio.run(of(Moving(clock), clock, peers).transfer_all(1_000, lambda _: True))
     assert peers.asked == []
 
 
@@ -197,6 +197,47 @@ def test_brokers_that_stop_at_the_same_time_transfer_nothing_to_each_other() -> 
     partition = Partition(clock, steps_down_ms=99_999, other_leads_ms=99_999)
     transfers = of(partition, clock)
     transfers._leaders.stopping.add(OTHER)
-    asyncio.run(transfers.transfer_all(10_000))
+    asyncio.run(transfers.transfer_all(10_000, lambda _: True))
     assert partition.asked_ms == []
     assert clock.now_ms < 100
+
+
+class Replicated(Partition):
+    """Has followers on brokers 2, 3 and 4, and records the target of each transfer."""
+
+    def __init__(self, clock: Clock, moves_ms: int = 100, unresponsive: int = -1) -> None:
+        super().__init__(clock, moves_ms, moves_ms)
+        self.in_sync = frozenset({ME, 2, 3, 4})
+        self.targets: list[int | None] = []
+        self._unresponsive = unresponsive
+
+    def transfer_leadership(self, target: int | None) -> None:
+        self.targets.append(target)
+        if target == self._unresponsive:
+            raise KafkaError(ErrorCode.REPLICA_NOT_AVAILABLE, "no follower can take over now")
+
+
+@pytest.mark.parametrize(
+    ("resolvable", "options", "targets"),
+    [
+        pytest.param({3}, {}, [3], id="one name resolves"),
+        pytest.param({2, 3, 4}, {}, [None], id="all names resolve"),
+        pytest.param(set(), {}, [None], id="no name resolves"),
+        pytest.param({3}, {"unresponsive": 3}, [3, None], id="the target is unresponsive"),
+        pytest.param({3}, {"moves_ms": 3_000}, [3, None], id="the first transfer has no effect"),
+    ],
+)
+def test_a_stopping_broker_prefers_followers_that_clients_can_reach(resolvable, options, targets):
+    clock = Clock()
+    partition = Replicated(clock, **options)
+    asyncio.run(of(partition, clock).transfer_all(10_000, resolvable.__contains__))
+    assert partition.targets == targets
+
+
+def test_a_stopping_broker_spreads_its_leaderships_over_the_reachable_followers():
+    clock = Clock()
+    first, second = Replicated(clock), Replicated(clock)
+    second.group = "second"
+    transfers = leadership_transfer.Transfers([first, second], Peers(), clock, Leaders())
+    asyncio.run(transfers.transfer_all(10_000, lambda node_id: node_id != 3))
+    assert (first.targets, second.targets) == ([2], [4])

@@ -16,6 +16,7 @@ import threading
 from collections.abc import Callable
 
 Addresses = list[tuple[str, int]]
+PROBE_TIMEOUT_S = 1.0
 
 
 def _resolve(host: str, port: int) -> Addresses:
@@ -28,6 +29,17 @@ def _is_address(host: str) -> bool:
         ipaddress.ip_address(host)
     except ValueError:
         return False
+    return True
+
+
+async def _accepts_connections(host: str, port: int) -> bool:
+    loop = asyncio.get_running_loop()
+    try:
+        async with asyncio.timeout(PROBE_TIMEOUT_S):
+            transport, _ = await loop.create_connection(asyncio.Protocol, host, port)
+    except OSError:
+        return False
+    transport.close()
     return True
 
 
@@ -51,6 +63,19 @@ class Lookup:
             self._begin()
         assert self._under_way is not None
         return await asyncio.shield(self._under_way)
+
+    async def is_current(self) -> bool:
+        """Whether the name resolves to an address that accepts connections.
+
+        After a pod has restarted, resolvers may still return its old address from their caches.
+        """
+        if _is_address(self._host):
+            return True
+        with contextlib.suppress(OSError):
+            for address in await self.addresses():
+                if await _accepts_connections(*address):
+                    return True
+        return False
 
     def _begin(self) -> None:
         loop = asyncio.get_running_loop()

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Callable
 
 import msgspec
 
@@ -98,9 +99,7 @@ class Transfers:
             if self._clock.monotonic_ms() >= deadline:
                 raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, _describe_failure(asked.target))
             if partition.is_leader and not has_begun:
-                with contextlib.suppress(KafkaError):  # the target has not responded recently
-                    partition.transfer_leadership(asked.target)
-                    has_begun = True
+                has_begun = _try_transfer(partition, asked.target)
             await asyncio.sleep(POLL_INTERVAL_S)
         leader_id = partition.state.leader_id
         if asked.target not in (None, leader_id):
@@ -129,11 +128,12 @@ class Transfers:
                 partition.state.leader_id, MANUAL_TRANSFER, notice, timeout_ms=TIMEOUT_MS
             )
 
-    async def transfer_all(self, timeout_ms: int) -> None:
+    async def transfer_all(self, timeout_ms: int, is_resolvable: Callable[[int], bool]) -> None:
         """Transfer each leadership of this broker to an in-sync replica, if the partition has one.
 
         Each group tries one target at a time, because two candidates would split the vote. This
-        broker waits until the new leader is elected, because its own vote may be needed.
+        broker waits until the new leader is elected, because its own vote may be needed. It prefers
+        brokers whose names resolve, because in a rolling restart one follower has a new address.
         """
         deadline = self._clock.monotonic_ms() + timeout_ms
         asked_ms: dict[str, int] = {}
@@ -141,29 +141,53 @@ class Transfers:
             waiting = [p for p in self._replica_manager if self._needs_transfer(p, asked_ms)]
             if not waiting:
                 return
-            for partition in waiting:
+            for index, partition in enumerate(waiting):
                 again_ms = asked_ms.get(partition.group, now_ms - RETRY_DELAY_MS) + RETRY_DELAY_MS
                 if not partition.is_leader or now_ms < again_ms:
                     continue
+                is_retry = partition.group in asked_ms
                 asked_ms[partition.group] = now_ms
-                with contextlib.suppress(KafkaError):
-                    partition.transfer_leadership(None)
+                target = None if is_retry else self._choose_target(partition, is_resolvable, index)
+                if target is None or not _try_transfer(partition, target):
+                    _try_transfer(partition, None)
             await asyncio.sleep(POLL_INTERVAL_S)
+
+    def _choose_target(
+        self, partition: Partition, is_resolvable: Callable[[int], bool], index: int
+    ) -> int | None:
+        """Return a follower that clients can reach. `index` spreads the partitions over them.
+
+        If clients can reach all followers or none, return None, so that Raft chooses the follower
+        with the longest log.
+        """
+        reachable = list(filter(is_resolvable, self._list_live_followers(partition)))
+        if len(reachable) in (0, len(partition.state.in_sync - {self._peers.me.node_id})):
+            return None
+        return reachable[index % len(reachable)]
 
     def _needs_transfer(self, partition: Partition, asked_ms: dict[str, int]) -> bool:
         if partition.is_leader:
-            return self._has_live_follower(partition)
+            return bool(self._list_live_followers(partition))
         has_other_leader = partition.state.leader_id not in (-1, self._peers.me.node_id)
         return partition.group in asked_ms and not has_other_leader
 
-    def _has_live_follower(self, partition: Partition) -> bool:
-        """Whether an in-sync follower is alive and not stopping.
+    def _list_live_followers(self, partition: Partition) -> list[int]:
+        """Return the in-sync followers that are alive and not stopping.
 
         Stopping followers are excluded so that two stopping brokers do not pass the leadership back
         and forth.
         """
         others = partition.state.in_sync - {self._peers.me.node_id} - self._leaders.stopping
-        return any(self._peers.alive(node_id) for node_id in others)
+        return sorted(filter(self._peers.alive, others))
+
+
+def _try_transfer(partition: Partition, target: int | None) -> bool:
+    """Begin a transfer. Return False if the target has not responded recently."""
+    try:
+        partition.transfer_leadership(target)
+    except KafkaError:
+        return False
+    return True
 
 
 def _describe_failure(target: int | None) -> str:
