@@ -41,9 +41,11 @@ producer = Producer(
     settings | {"error_cb": lambda error: errors.append(error.name()), "message.timeout.ms": 20000}
 )
 producer.produce(topic, b"x", on_delivery=lambda error, _: errors.append(error and error.name()))
-while not errors or errors[-1] == "_ALL_BROKERS_DOWN":
+# The client retries these errors, which occur while DNS has the address of an earlier pod.
+retried = ("_ALL_BROKERS_DOWN", "_RESOLVE", "_TRANSPORT")
+while not (results := [error for error in errors if error not in retried]):
     producer.poll(0.1)
-print(json.dumps(errors[0]))
+print(json.dumps(results[0]))
 """
 
 STAY = """
