@@ -258,6 +258,8 @@ class Survey:
     departed: tuple[int, ...] | None = ()
     """The ids of brokers that have left and may not join. None if the leader's version is too old
     to report these ids."""
+    awaiting_dns: tuple[int, ...] = ()
+    """The ids of live brokers whose DNS records are missing or outdated."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

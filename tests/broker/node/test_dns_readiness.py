@@ -68,6 +68,7 @@ def test_a_restart_between_two_checks_is_noticed() -> None:
     node = Node()
     node.known.add("host-2")
     assert node.knows()
+    assert node.knows(UNKNOWN_MS)
     node.known.remove("host-2")
     node.names.forget(2)
     assert not node.knows()

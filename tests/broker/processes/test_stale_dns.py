@@ -67,9 +67,11 @@ def test_a_restarted_broker_leads_nothing_until_its_record_is_updated(brokers, t
     brokers.start(3)
     brokers.wait_ready(3)
     eventually(lambda: find_leaders({1, 2, 3}), "broker 3 has caught up")
+    assert brokers.get(2, "/v1/cluster/health_overview")["nodes_awaiting_dns"] == [3]
 
     stop(brokers, 1)
     assert eventually(lambda: find_leaders({2, 3}), "new leaders") == {2}
 
     record.write_text(current)
     eventually(lambda: find_leaders({2, 3}) == {2, 3}, "broker 3 leads its partitions again")
+    assert brokers.get(2, "/v1/cluster/health_overview")["nodes_awaiting_dns"] == []

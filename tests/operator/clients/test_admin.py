@@ -62,6 +62,17 @@ async def asking(**answers: tuple[int, Any]) -> AsyncIterator[tuple[FakeBroker, 
         yield broker, HttpAdmin(brokers)
 
 
+def test_a_survey_lists_the_brokers_whose_dns_records_are_outdated():
+    path = "GET /v1/cluster/health_overview"
+    status, health = ANSWERS[path]
+
+    async def story():
+        async with asking(**{path: (status, health | {"nodes_awaiting_dns": [3]})}) as (_, admin):
+            assert (await admin.survey(HOST)).awaiting_dns == (3,)
+
+    asyncio.run(story())
+
+
 def test_a_survey_combines_the_admin_api_answers_of_the_leader():
     async def story():
         async with asking() as (_, admin):

@@ -94,6 +94,10 @@ class StatusView(metrics.View, Protocol):
         """Wait until `overview().version` is greater than `after`. The wait may be cancelled."""
         ...
 
+    def nodes_awaiting_dns(self) -> list[int]:
+        """Return the live brokers whose DNS records are missing or outdated."""
+        ...
+
 
 class AdminView(
     StatusView,
@@ -218,7 +222,7 @@ class _Handlers:
         return self._document
 
     async def health_overview(self, request: Request) -> responses.HealthOverview:
-        return shapes.health_overview(self._view.overview())
+        return shapes.health_overview(self._view.overview(), self._view.nodes_awaiting_dns())
 
     async def watch(self, request: Request) -> responses.ClusterState:
         """Respond as soon as the state's version differs from `after`, or at the timeout.

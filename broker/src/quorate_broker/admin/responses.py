@@ -42,6 +42,7 @@ class HealthOverview(TypedDict):
     controller_id: int
     all_nodes: list[int]
     nodes_down: list[int]
+    nodes_awaiting_dns: list[int]
     departed: list[int]
     nodes_in_recovery_mode: list[int]
     leaderless_partitions: list[str]

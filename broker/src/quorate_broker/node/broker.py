@@ -91,6 +91,7 @@ class Broker:
         resources.view.attach(
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
+        resources.view.attach_dns(broker._dns)
         resources.view.attach_backups(broker.backups.load)
         if broker.registry.is_enabled:
             resources.view.attach_registry(broker.registry.statistics)

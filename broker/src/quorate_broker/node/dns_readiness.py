@@ -4,7 +4,8 @@ On Kubernetes the DNS record of a new pod can appear long after the pod has star
 cache the old address or the negative answer for seconds. Meanwhile the new broker can replicate,
 because it can open the connections to the other brokers itself. Clients, however, cannot reach it.
 Leadership transfers and replica moves therefore avoid a broker until its name resolves to an
-address that accepts connections.
+address that accepts connections. The operator also waits for this before it restarts the next
+broker.
 """
 
 from __future__ import annotations
@@ -42,9 +43,15 @@ class DnsReadiness:
         now_ms = self._clock.monotonic_ms()
         return now_ms - self._alive_since.get(node_id, now_ms) >= UNKNOWN_MS
 
+    def list_waiting(self) -> list[int]:
+        """Return the other live brokers that clients cannot reach by name yet."""
+        others = sorted(self._controller.image.brokers.keys() - {self._peers.me.node_id})
+        return [one for one in others if self._peers.alive(one) and not self.is_resolvable(one)]
+
     def forget(self, node_id: int) -> None:
         """Check a disconnected broker's name again, because it may return with a new address."""
         self._resolved.discard(node_id)
+        self._alive_since.pop(node_id, None)
 
     async def run(self) -> None:
         while True:

@@ -50,6 +50,7 @@ from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, topic_lag
 from quorate_broker.node.context import NodeContext
 from quorate_broker.node.coordinators import open_transactions
+from quorate_broker.node.dns_readiness import DnsReadiness
 from quorate_broker.node.maintenance.dropped_records import DROP_OLDEST
 from quorate_broker.node.membership import (
     decommission_status,
@@ -102,6 +103,7 @@ class NodeView:
         self.serving = False
         self.servers: list[Server] = []
         self.restore = no_restore()
+        self._dns: DnsReadiness | None = None
         self._registry: Statistics | None = None
         self._load_backups: Callable[[], Backups] | None = None
         self.report_tiering: Callable[[], TieredStorageReport | None] = lambda: None
@@ -118,6 +120,9 @@ class NodeView:
         self._parts, self._flanking_nodes, self._transfers = parts, flanking_nodes, transfers
         self._users, self._context = users, context
         self.refresh()
+
+    def attach_dns(self, dns: DnsReadiness) -> None:
+        self._dns = dns
 
     def attach_registry(self, statistics: Statistics) -> None:
         self._registry = statistics
@@ -151,6 +156,9 @@ class NodeView:
 
     def overview(self) -> Overview:
         return self._overview
+
+    def nodes_awaiting_dns(self) -> list[int]:
+        return [] if self._dns is None else self._dns.list_waiting()
 
     def security(self) -> SecurityStatus:
         return self._security.status(self.servers)

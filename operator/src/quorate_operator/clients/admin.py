@@ -353,6 +353,7 @@ def survey(members: Any, health: Any, partitions: Any, drains: dict[int, Any]) -
         leader=LeaderTerm(int(health["controller_id"]), int(health["term"])),
         members=ids,
         nodes_down=_ids(health["nodes_down"]),
+        awaiting_dns=_ids(health.get("nodes_awaiting_dns", ())),
         partitions=tuple(
             Partition(
                 f"{one['ns']}/{one['topic']}/{int(one['partition_id'])}",

@@ -23,6 +23,7 @@ class Reason(enum.StrEnum):
     NO_LEADER = "NoLeader"
     LEADERLESS = "Leaderless"
     UNDER_REPLICATED = "UnderReplicated"
+    DNS = "AwaitingDNS"
     UNANSWERED = "Unanswered"
     APPROVAL = "AwaitingApproval"
     WINDOW = "OutsideWindow"
@@ -82,6 +83,7 @@ MESSAGES: Final = {
     Reason.NO_LEADER: "the cluster has no leader",
     Reason.LEADERLESS: "partition {} has no leader",
     Reason.UNDER_REPLICATED: "partition {} has an out-of-sync replica",
+    Reason.DNS: "the DNS record of {} is missing or outdated, so clients cannot reach it yet",
     Reason.UNANSWERED: "cluster leader {} did not answer the safety check that precedes a restart"
     " or removal",
     Reason.APPROVAL: "revision {} is not approved yet: run kubectl quorate approve",

@@ -253,6 +253,7 @@ SURVEYS = {
     "the leader does not answer": None,
     "another one answers as leader": dataclasses.replace(survey(), leader=LeaderTerm(3, 6)),
     "a broker is down to the brokers": dataclasses.replace(survey(), nodes_down=(3,)),
+    "a DNS record is outdated": dataclasses.replace(survey(), awaiting_dns=(1, 3)),
     "a partition has no leader": dataclasses.replace(
         survey(), partitions=(Partition(PATH, -1, IDS, IDS),)
     ),
@@ -289,6 +290,7 @@ def change(story: Story, what: str) -> None:
         ("another one answers as leader", "Unanswered", "orders-broker-1"),
         ("a broker is down to the brokers", "BrokerDown", "orders-broker-2"),
         ("a partition has no leader", "Leaderless", "kafka/orders/0"),
+        ("a DNS record is outdated", "AwaitingDNS", "orders-broker-2"),
         ("a replica lags", "UnderReplicated", "kafka/orders/0"),
     ],
 )

@@ -4,7 +4,8 @@ All other brokers have to be up, and every partition must have a leader. In each
 broker, the replicas on the other brokers must be in sync. The check uses the survey, which is the
 report that the cluster leader (Kafka's controller) sent in this reconcile pass. Partitions with a
 single replica are unavailable during the restart. The status lists these partitions, but they do
-not block the restart.
+not block the restart. The DNS records of the other brokers must be up to date, because clients will
+be sent to these brokers.
 
 A failing sidecar makes a pod unready. The sidecar could therefore block the rolling restart that
 would fix it. To prevent that, a pod that is waiting for its restart counts as up if its broker
@@ -46,9 +47,7 @@ def restart_blockers(
         return (Blocked(Reason.NO_LEADER),)
     if context.survey is None:
         return (Blocked(Reason.UNANSWERED, context.names.broker_pod(cluster.leader.node_id)),)
-    return tuple(_partition_blockers(context, context.survey, node_id("broker", pod.ordinal)))[
-        :LISTED
-    ]
+    return tuple(_survey_blockers(context, context.survey, node_id("broker", pod.ordinal)))[:LISTED]
 
 
 def allows_eviction(context: ReconcileContext, cluster: ClusterState) -> bool:
@@ -92,7 +91,7 @@ def find_missing_pods(
             yield name
 
 
-def _partition_blockers(context: ReconcileContext, survey: Survey, going: int) -> Iterator[Blocked]:
+def _survey_blockers(context: ReconcileContext, survey: Survey, going: int) -> Iterator[Blocked]:
     for down in survey.nodes_down:
         if down != going:
             yield Blocked(Reason.BROKER_DOWN, context.names.broker_pod(down))
@@ -103,6 +102,9 @@ def _partition_blockers(context: ReconcileContext, survey: Survey, going: int) -
             yield Blocked(Reason.LEADERLESS, partition.path)
         elif not _is_replicated_without(partition, going):
             yield Blocked(Reason.UNDER_REPLICATED, partition.path)
+    for waiting in survey.awaiting_dns:
+        if waiting != going:
+            yield Blocked(Reason.DNS, context.names.broker_pod(waiting))
 
 
 def _is_replicated_without(partition: Partition, going: int) -> bool:

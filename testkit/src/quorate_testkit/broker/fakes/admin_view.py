@@ -204,6 +204,9 @@ class FakeView:
             raise self.error
         self.transferred.append((group_id, target))
 
+    def nodes_awaiting_dns(self) -> list[int]:
+        return []
+
     def load(self) -> tuple[int, int]:
         return 4, 3
 
