@@ -32,12 +32,15 @@ def printed_by_hash_seed() -> Callable[[str], set[str]]:
 
 @pytest.fixture(autouse=True)
 def format_log_records_at_once() -> Iterator[None]:
-    """pytest keeps a test's log records, and an exception among their arguments would keep a whole
+    """pytest keeps a test's log records, and an exception in one of them would keep a whole
     simulated cluster in memory."""
 
     def make_record(*arguments: object, **named: object) -> logging.LogRecord:
         record = original(*arguments, **named)
         record.msg, record.args = record.getMessage(), None
+        if record.exc_info:
+            record.exc_text = logging.Formatter().formatException(record.exc_info)
+            record.exc_info = None
         return record
 
     original = logging.getLogRecordFactory()

@@ -2,6 +2,7 @@
 
 import gc
 import inspect
+import logging
 import types
 
 from quorate_testkit.broker.simulation.clock import HostClock, Scheduler
@@ -17,6 +18,12 @@ def test_a_seed_frees_its_brokers():
     before = count_loops()
     assert TIERING.run(36, None).error == ""
     assert count_loops() <= before
+
+
+def test_a_captured_log_record_has_its_traceback_only_as_text(caplog):
+    logging.getLogger(__name__).error("A backup has failed", exc_info=OSError("disk full"))
+    assert "OSError: disk full" in caplog.text
+    assert [record.exc_info for record in caplog.records] == [None]
 
 
 def test_a_killed_process_closes_a_handler_that_has_not_started():
