@@ -15,6 +15,7 @@ import asyncio
 import copy
 import dataclasses
 import json
+import re
 import urllib.parse
 import urllib.request
 from collections.abc import AsyncIterator, Callable, Mapping
@@ -44,6 +45,8 @@ METADATA: Final = f"application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8
 WATCHED_METADATA: Final = f"application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,{JSON}"
 WATCH_S: Final = 240
 """The server-side timeout of a watch, in seconds. The client-side timeout is five minutes."""
+BROKEN_NAMESPACE_WATCH: Final = re.compile(r"v1\.30\.[0-3]\b")
+"""The Kubernetes versions in which a watch of one namespace delivers only its initial state."""
 CONFLICT: Final = 409
 """The HTTP status of a write to an object that has changed since it was read."""
 CREATE_ONLY_VERSION: Final = "1"
@@ -271,14 +274,15 @@ class Kube:
         A `Namespace` is watched through `/api/v1/watch/namespaces/NAME`, because the usual path
         would require cluster-wide permissions.
         """
+        is_itself = kind == "Namespace"
+        seconds = await self._choose_namespace_watch_s() if is_itself else WATCH_S
         # With resourceVersion 0, the watch starts from the API server's cache. Otherwise, the watch
         # would wait for that cache to catch up with etcd, which fails if etcd sends no progress
         # notifications.
-        is_itself = kind == "Namespace"
         request = await self._api.param_serialize(
             "GET",
             f"/api/v1/watch/namespaces/{namespace}" if is_itself else _path(kind, namespace),
-            query_params={"watch": "true", "resourceVersion": "0", "timeoutSeconds": str(WATCH_S)},
+            query_params={"watch": "true", "resourceVersion": "0", "timeoutSeconds": str(seconds)},
             header_params={"Accept": WATCHED_METADATA},
             auth_settings=["BearerToken"],
         )
@@ -297,6 +301,14 @@ class Kube:
                     receive(event["type"], _without_managed_fields(event["object"]["metadata"]))
         except (OSError, TimeoutError, aiohttp.ClientError, HttpProcessingError) as error:
             raise KubeError(0, f"no answer from the Kubernetes API: {error!r}") from error
+
+    async def _choose_namespace_watch_s(self) -> int:
+        """Returns the timeout of a namespace's watch. A broken watch must be restarted often."""
+        try:
+            version = await self._request("GET", "/version")
+        except KubeError:
+            return WATCH_S
+        return 1 if BROKEN_NAMESPACE_WATCH.match(version.get("gitVersion", "")) else WATCH_S
 
     async def apply(self, manifest: Json, manager: str, *, force: bool, part: str = "") -> Json:
         """Applies a manifest with server-side apply. `part` is a subresource such as `/status`.
