@@ -130,6 +130,9 @@ def operator_chaos(
     if request.param == "calm":
         yield
         return
+    if chaos.has_long_back_off(three.kubectl.cluster):  # start with a pod that has never crashed
+        operator.scale(0)
+        operator.scale(1)
     with chaos.operator_chaos(three.kubectl.cluster, install.NAMESPACE, SEED) as running:
         yield
     assert running.kills > 0, "nobody was killed"

@@ -1,6 +1,9 @@
 """Kills the operator repeatedly, at times that a seed determines.
 
 A test must have the same result despite this, since each new operator knows only what it observes.
+
+The kubelet doubles its delay after each crash of a container, up to five minutes. On versions that
+cannot limit this delay, every other kill is a deletion of the pod, which resets the delay.
 """
 
 import contextlib
@@ -8,8 +11,9 @@ import random
 import threading
 from collections.abc import Iterator
 
-from quorate_testbed import cluster
+from quorate_testbed import cluster, product, versions
 from quorate_testbed.kube import Json, Kubectl
+from quorate_testbed.local import release
 from quorate_testbed.progress import BedError
 from quorate_testbed.shell import CommandError
 
@@ -26,6 +30,7 @@ class OperatorChaos:
         self.kills = 0
         self._kubectl = kubectl
         self._random = random.Random(seed)
+        self._resets_back_off = has_long_back_off(kubectl.cluster)
         self._stop = threading.Event()
 
     def run(self) -> None:
@@ -39,12 +44,17 @@ class OperatorChaos:
         self._stop.set()
 
     def _kill(self) -> None:
-        for pod in self._kubectl.list("pods", LABEL):
-            if ready(pod):
-                self._kubectl.cluster.kill(
-                    pod["metadata"]["name"], namespace=self._kubectl.namespace
-                )
+        for pod in filter(ready, self._kubectl.list("pods", LABEL)):
+            name = pod["metadata"]["name"]
+            if self._resets_back_off and product.restarts(pod):
+                self._kubectl("delete", "pod", name)
+            else:
+                self._kubectl.cluster.kill(name, namespace=self._kubectl.namespace)
                 self.kills += 1
+
+
+def has_long_back_off(target: cluster.Cluster) -> bool:
+    return versions.minor(target.version()) < release.SHORT_BACK_OFF
 
 
 def ready(pod: Json) -> bool:
