@@ -149,8 +149,10 @@ def test_records_that_go_before_a_slow_group_has_read_them_are_caught(
 def test_a_broker_that_does_not_replay_its_append_journal_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """A leader then lacks a committed entry, or has another entry in its place."""
+    assert WHOLE.run(36, None).error == ""
     journal_mutations.the_journal_is_not_replayed(monkeypatch)
-    assert is_caught("it has None", 36)
+    assert is_caught("ViolationError: E: ", 36)
 
 
 @pytest.mark.quick
