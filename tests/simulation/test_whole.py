@@ -152,7 +152,7 @@ def test_a_broker_that_does_not_replay_its_append_journal_is_caught(
     """A leader then lacks a committed entry, or has another entry in its place."""
     assert WHOLE.run(36, None).error == ""
     journal_mutations.the_journal_is_not_replayed(monkeypatch)
-    assert is_caught("ViolationError: E: ", 36)
+    assert is_caught(", and at ", 36)  # "N leads P, and at INDEX it has TERM, not TERM"
 
 
 @pytest.mark.quick
