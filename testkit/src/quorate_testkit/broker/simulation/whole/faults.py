@@ -166,10 +166,16 @@ class Faults:
         self._cluster.seen["wiped"] += 1
 
     def _old_disk(self) -> None:
-        """Brings back a replaced broker's disk. The others ignore it, and it restarts empty."""
+        """Brings back a replaced broker's disk. The others ignore it, and it restarts empty.
+
+        The fault waits for a finished replacement, which few seeds have at a random moment.
+        """
+        if self._is_over:
+            return
         lost = ((machine, machine.old_disk) for machine in self._machines)
         machine, disk = next(((one, old) for one, old in lost if old), (None, None))
         if machine is None or disk is None or not self._run.is_whole(3):
+            self._after(100_000, self._old_disk)
             return
         machine.kill()
         machine.take_disk(disk)
