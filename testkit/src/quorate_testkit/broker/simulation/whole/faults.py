@@ -166,21 +166,25 @@ class Faults:
         self._cluster.seen["wiped"] += 1
 
     def _old_disk(self) -> None:
-        """Brings back a replaced broker's disk. The others ignore it, and it restarts empty.
+        """Waits for a finished disk replacement, which few seeds have at a random moment."""
+        if not self._is_over and not self.bring_back_old_disk():
+            self._after(100_000, self._old_disk)
 
-        The fault waits for a finished replacement, which few seeds have at a random moment.
+    def bring_back_old_disk(self) -> bool:
+        """Gives a broker its replaced disk again. The others reject it, and it restarts empty.
+
+        Returns False if no disk was replaced, or if a replica is out of sync.
         """
-        if self._is_over:
-            return
         lost = ((machine, machine.old_disk) for machine in self._machines)
         machine, disk = next(((one, old) for one, old in lost if old), (None, None))
         if machine is None or disk is None or not self._run.is_whole(3):
-            self._after(100_000, self._old_disk)
-            return
+            return False
         machine.kill()
         machine.take_disk(disk)
+        machine.make_room()  # the disk may have been full when it was replaced
         self._cluster.trace(f"{machine.node_id} has the disk that it once lost")
         self._cluster.seen["old disk"] += 1
+        return True
 
     def _restore(self) -> None:
         """Copies a disk while its broker runs, and later replaces the disk with the copy."""

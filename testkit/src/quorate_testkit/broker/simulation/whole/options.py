@@ -111,7 +111,7 @@ def draw(dice: random.Random, younger: random.Random) -> Options:
         work_low_us=work_low,
         work_high_us=work_low * dice.choice((2, 20)),
         disk_error=dice.choice((0.0, 0.0, 0.0005)),
-        misread=dice.choice((0.0, 0.0, 0.002)),
+        misread=dice.choice((0.0, 0.0, 0.02)),
         drift=dice.choice((0, 200)),
         older=dice.choice((0.3, 1.0)) if is_mixed else 0.0,
         segment_bytes=dice.choice((2_048, 8_192, 1 << 30)),
@@ -139,7 +139,7 @@ def draw(dice: random.Random, younger: random.Random) -> Options:
         restore=2 if wipe else 0,
         rot=dice.choice((0, 0, 1)),
         upgrade=dice.choice((1, 2)) * is_mixed,
-        downgrade=dice.choice((0, 1)) * is_mixed,
+        downgrade=dice.choice((0, 4)) * is_mixed,
         chaos_us=dice.choice((8_000_000, 12_000_000)),
     )
     return _draw_younger(options, younger)

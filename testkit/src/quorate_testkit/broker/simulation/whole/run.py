@@ -186,16 +186,15 @@ class WholeSimulation:
         healed_us = self._become_healthy()
         self._read_all()
         # Coordinators may have ended transactions and removed members meanwhile.
-        self._until(self._is_at_rest, HEAL_US, "G: not all in sync")
-        self._until(self._knows_leaders, HEAL_US, "G: a broker does not know a leader")
-        self._compare()
-        self._check()
+        self._check_at_rest()
         for machine in self.machines:
             self.seen.update(f"disk: {what}" for what in machine.disk.seen)
         for newcomer in self.machines[self.options.nodes :]:
             assert newcomer.parts is not None
             # The new broker has received more than the metadata partition.
             self.seen["filled"] += len(list(newcomer.parts.replica_manager)) > 1
+        if self.faults.bring_back_old_disk():  # most replacements finish only after the faults
+            self._check_at_rest()
         acked, reads = len(self.history.acked), self.history.reads
         self.trace(f"{acked} acknowledged, {reads} read, {self.cluster.dice.random()}")
         return healed_us
@@ -251,6 +250,12 @@ class WholeSimulation:
             machine.read_rotten_metadata()
         self._until(self._is_at_rest, HEAL_US, "G: not all in sync")
         return self.scheduler.now_us - began_us
+
+    def _check_at_rest(self) -> None:
+        self._until(self._is_at_rest, HEAL_US, "G: not all in sync")
+        self._until(self._knows_leaders, HEAL_US, "G: a broker does not know a leader")
+        self._compare()
+        self._check()
 
     def _has_run_natively(self) -> bool:
         missing = [event for event in NATIVE_EVENTS if not self.seen[event]]
