@@ -14,7 +14,7 @@ from quorate_testkit.broker.fakes.simdisk import SimDisk
 PATH = "/data/g"
 
 
-def log_of(segments: int) -> Log:
+def log_of(segments: int, has_checkpoint: bool = True) -> Log:
     disk = SimDisk(random.Random(1))
     log = Log.open(disk, PATH, LogSettings(600, 150, 100, 0), 0, founding=b"")
     number = 0
@@ -30,7 +30,8 @@ def log_of(segments: int) -> Log:
             assert job is not None
             job.run()
             log.job_done(job)
-    log.checkpoint(log.last_index, b"")
+    if has_checkpoint:
+        log.checkpoint(log.last_index, b"")
     while (job := log.take_job()) is not None:
         job.run()
         log.job_done(job)
@@ -99,8 +100,7 @@ def test_a_corrupt_index_is_reported_as_harmless(log: Log) -> None:
         disk.flip(name, at)
 
 
-def test_a_rebuilt_index_that_is_not_written_yet_is_reported_as_harmless(log: Log) -> None:
-    """Seed 1412 of the simulator's core layer: a healthy replica was quarantined."""
+def test_a_rebuilt_index_that_is_not_written_yet_is_no_damage(log: Log) -> None:
     segment = log.segments[1]
     disk_of(log).flip(f"{PATH}/{segment.base_offset:020d}.qindex", 3)
     again = Log.open(disk_of(log), PATH, log.settings, 0)
@@ -108,8 +108,16 @@ def test_a_rebuilt_index_that_is_not_written_yet_is_reported_as_harmless(log: Lo
     assert again.read(segment.base_offset + 2, 1, again.next_offset)
     assert segment.index is not None
     assert len(segment.index) > segment.index_entries == 0
-    (damage,) = round_of(again)
-    assert damage.harmless
+    assert round_of(again) == []
+
+
+def test_segments_that_were_recovered_after_a_crash_are_checked_without_a_false_alarm() -> None:
+    crashed = log_of(3, has_checkpoint=False)
+    log = Log.open(disk_of(crashed), PATH, crashed.settings, 0)
+    assert round_of(log) == []
+    disk_of(log).flip(f"{PATH}/{log.segments[1].name}", 100)
+    (damage,) = round_of(log)
+    assert not damage.harmless
 
 
 def test_an_index_of_another_segment_is_reported(log: Log) -> None:

@@ -48,7 +48,10 @@ class _Target:
 
     segment: Segment
     index_entries: int | None
-    """The number of entries in the index file, or None if that file is out of date."""
+    """The number of entries in the index file, or None if the next checkpoint will write that file.
+
+    An index that was rebuilt, for example after a crash, exists only in memory until then.
+    """
     tail: IndexTail
 
 
@@ -106,7 +109,7 @@ class Scrub:
         `step` can stop there."""
         segment = target.segment
         index = self._index(target)
-        if index is None:
+        if index is None and target.index_entries is not None:
             name = index_name(segment.base_offset)
             yield Damage(segment, f"{name}: an entry is damaged or missing", harmless=True)
         headers = _Headers(segment, index)
