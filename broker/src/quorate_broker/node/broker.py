@@ -208,7 +208,7 @@ class Broker:
                 "maintenance": MaintenanceMode(parts, self._dns).run(),
                 "dns": self._dns.run(),
                 "disk space": self.disk_space.run(
-                    parts.replica_manager, parts.peers, parts.leaders
+                    parts.replica_manager, parts.peers, parts.leaders, self._dns
                 ),
                 "space reclaimer": self.space_reclaimer.run(),
                 "deleted topics": self._deleted_topics.run(),

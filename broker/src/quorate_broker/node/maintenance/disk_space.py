@@ -34,19 +34,20 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from quorate_broker import config
 from quorate_broker.api.produce.produce_gate import ProduceGate
 from quorate_broker.clock import Clock
-from quorate_broker.errors import KafkaError
 from quorate_broker.log.disk import UNLIMITED_BYTES
 from quorate_broker.log.disk_layers.ballast import BallastDisk
 from quorate_broker.log_rate_limit import LogRateLimit
 from quorate_broker.net.peers.peers import Peers
 from quorate_broker.node.disks import Disks
+from quorate_broker.node.dns_readiness import DnsReadiness
 from quorate_broker.node.maintenance.dropped_records import DROP_OLDEST
 from quorate_broker.node.replicas.leaders import Leaders
+from quorate_broker.node.replicas.leadership_transfer import try_transfer
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, ReplicaManager
 from quorate_broker.partition.partition import Partition
 
@@ -168,7 +169,9 @@ class DiskSpaceMonitor:
         """
         return self.is_short or self.wanted_bytes > 0
 
-    async def run(self, replica_manager: ReplicaManager, peers: Peers, leaders: Leaders) -> None:
+    async def run(
+        self, replica_manager: ReplicaManager, peers: Peers, leaders: Leaders, dns: DnsReadiness
+    ) -> None:
         """Measure the disk. While space is low, pause partitions and transfer their leadership."""
         self._partitions = replica_manager, leaders
         handed_over_ms = 0
@@ -181,7 +184,7 @@ class DiskSpaceMonitor:
             now_ms = self._clock.monotonic_ms()
             if self.is_short and now_ms - handed_over_ms >= HAND_OVER_INTERVAL_MS:
                 handed_over_ms = now_ms
-                transfer_leaders(replica_manager, peers, leaders)
+                transfer_leaders(replica_manager, peers, leaders, dns)
             await self._pause_until_due()
 
     def leadership_changed(self, partition: Partition) -> None:
@@ -322,26 +325,20 @@ def _call_soon(loop: asyncio.AbstractEventLoop, callback: Callable[[], None]) ->
         loop.call_soon_threadsafe(callback)
 
 
-def transfer_leaders(replica_manager: ReplicaManager, peers: Peers, leaders: Leaders) -> None:
-    """Start to transfer some of this broker's leaderships to brokers that have disk space."""
-    asked = 0
+def transfer_leaders(
+    replica_manager: ReplicaManager, peers: Peers, leaders: Leaders, dns: DnsReadiness
+) -> None:
+    """Start to transfer some of this broker's leaderships to brokers that can accept records.
+
+    Brokers whose DNS names resolve are preferred, because clients cannot reach the others yet.
+    """
+    excluded = {peers.me.node_id} | leaders.short | leaders.hung | leaders.stopping
+    begun = 0
     for partition in replica_manager:
-        if replica_manager.is_internal(partition):
+        if replica_manager.is_internal(partition) or not partition.is_leader:
             continue
-        targets = sorted(_find_targets(partition, peers, leaders))
-        if targets:
-            try:
-                partition.transfer_leadership(targets[asked % len(targets)])
-            except KafkaError:
-                continue
-            asked += 1
-        if asked >= MAX_TRANSFERS_PER_CHECK:
+        followers = sorted(filter(peers.alive, partition.state.in_sync - excluded))
+        if targets := list(filter(dns.is_resolvable, followers)) or followers:
+            begun += try_transfer(partition, targets[begun % len(targets)])
+        if begun == MAX_TRANSFERS_PER_CHECK:
             return
-
-
-def _find_targets(partition: Partition, peers: Peers, leaders: Leaders) -> Iterator[int]:
-    if not partition.is_leader:
-        return
-    for node_id in partition.state.in_sync - {peers.me.node_id}:
-        if node_id not in leaders.short and peers.alive(node_id):
-            yield node_id

@@ -14,9 +14,9 @@ import asyncio
 from collections.abc import Iterator
 
 from quorate_broker.admin.view import MaintenanceStatus
-from quorate_broker.errors import KafkaError
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.dns_readiness import DnsReadiness
+from quorate_broker.node.replicas.leadership_transfer import try_transfer
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_name
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.quorum import majority
@@ -54,7 +54,8 @@ class MaintenanceMode:
             if not partition.is_leader or partition.group in self._asked_ms:
                 continue
             if targets := self._find_targets(partition):
-                begun += self._transfer(partition, targets[begun % len(targets)], now_ms)
+                self._asked_ms[partition.group] = now_ms
+                begun += try_transfer(partition, targets[begun % len(targets)])
         return begun
 
     def _find_targets(self, partition: Partition) -> list[int]:
@@ -68,14 +69,6 @@ class MaintenanceMode:
         if me in parts.leaders.hung and len(others) < majority(len(partition.state.members.voters)):
             return []  # the election needs this broker's vote, but a hung disk cannot store it
         return [node_id for node_id in others if self._dns.is_resolvable(node_id)] or others
-
-    def _transfer(self, partition: Partition, target: int, now_ms: int) -> int:
-        self._asked_ms[partition.group] = now_ms
-        try:
-            partition.transfer_leadership(target)
-        except KafkaError:
-            return 0  # this broker is no longer the leader, or the target is unresponsive
-        return 1
 
 
 def status(parts: BrokerComponents, node_id: int) -> MaintenanceStatus:

@@ -23,9 +23,9 @@ import asyncio
 from collections.abc import Iterator
 
 from quorate_broker.cluster.image import Image, PartitionInfo
-from quorate_broker.errors import KafkaError
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.dns_readiness import DnsReadiness
+from quorate_broker.node.replicas.leadership_transfer import try_transfer
 from quorate_broker.partition.partition import Partition
 
 CHECK_INTERVAL_S = 1.0
@@ -82,7 +82,8 @@ class LeaderBalancer:
             if begun < MAX_TRANSFERS and self._should_transfer(
                 partition, info, now_ms - led[group][1], now_ms
             ):
-                begun += self._transfer(partition, info, now_ms)
+                self._asked_ms[group] = now_ms
+                begun += try_transfer(partition, info.wanted[0].node_id)
         self._led_since = led
         self._asked_ms = {g: at for g, at in self._asked_ms.items() if now_ms < at + RETRY_MS}
         return begun
@@ -122,11 +123,3 @@ class LeaderBalancer:
     def _was_moved_by_user(self, partition: Partition) -> bool:
         moved = self._parts.leaders.by_hand
         return moved.get(partition.group) == partition.state.term
-
-    def _transfer(self, partition: Partition, info: PartitionInfo, now_ms: int) -> int:
-        self._asked_ms[partition.group] = now_ms
-        try:
-            partition.transfer_leadership(info.wanted[0].node_id)
-        except KafkaError:
-            return 0  # this broker is no longer the leader, or a transfer is already running
-        return 1

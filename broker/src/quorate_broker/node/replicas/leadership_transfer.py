@@ -99,7 +99,7 @@ class Transfers:
             if self._clock.monotonic_ms() >= deadline:
                 raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, _describe_failure(asked.target))
             if partition.is_leader and not has_begun:
-                has_begun = _try_transfer(partition, asked.target)
+                has_begun = try_transfer(partition, asked.target)
             await asyncio.sleep(POLL_INTERVAL_S)
         leader_id = partition.state.leader_id
         if asked.target not in (None, leader_id):
@@ -148,8 +148,8 @@ class Transfers:
                 is_retry = partition.group in asked_ms
                 asked_ms[partition.group] = now_ms
                 target = None if is_retry else self._choose_target(partition, is_resolvable, index)
-                if target is None or not _try_transfer(partition, target):
-                    _try_transfer(partition, None)
+                if target is None or not try_transfer(partition, target):
+                    try_transfer(partition, None)
             await asyncio.sleep(POLL_INTERVAL_S)
 
     def _choose_target(
@@ -181,8 +181,11 @@ class Transfers:
         return sorted(filter(self._peers.alive, others))
 
 
-def _try_transfer(partition: Partition, target: int | None) -> bool:
-    """Begin a transfer. Return False if the target has not responded recently."""
+def try_transfer(partition: Partition, target: int | None) -> bool:
+    """Begin a transfer, and return whether Raft has accepted it.
+
+    Raft refuses if this broker is no longer the leader, or the target has not responded recently.
+    """
     try:
         partition.transfer_leadership(target)
     except KafkaError:
