@@ -22,6 +22,7 @@ FOUND = {
     395: "a cluster whose StatefulSet was scaled by hand counted as one that never formed",
     361: "an autoscaler that could not be listed was given no flanking node to begin with",
     410: "brokers were removed at once since one of them had lost its volume",
+    811: "the check counted the restart of a decommissioned broker as a second outage",
 }
 
 outcome = functools.cache(run_seed)

@@ -121,6 +121,8 @@ class Laws:
 
     def _serves(self, node_id: int, pod: Json) -> bool:
         """Whether the broker serves as far as the operator knows: it is ready, or has answered."""
+        if node_id in self._brokers.departed:  # it has no replicas, even if its pod is still ready
+            return False
         one = self._brokers.processes.get(pod["metadata"]["uid"])
         member = one is not None and self._brokers.members.get(node_id) == one.disk
         return is_ready(pod) or (self._cluster.claim_of(pod) is None and member)
