@@ -88,6 +88,7 @@ class Broker:
         broker = cls(resources, replicas, await replicas.open_metadata(founders))
         replicas.subscribe(broker)
         broker.config_publisher.subscribe(broker.context)
+        broker.parts.controller.on_leading(broker._became_controller)
         resources.view.attach(
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
@@ -292,6 +293,11 @@ class Broker:
         self.replica_reconciler.trigger()
         self._membership_reconciler.trigger()
         self._view.refresh_soon()
+
+    def _became_controller(self) -> None:
+        """Continue the previous metadata leader's work, even if the metadata does not change."""
+        self._membership_reconciler.trigger()
+        self.config_publisher.trigger()
 
     def _unsupported_level_message(self, image: Image) -> str:
         return (

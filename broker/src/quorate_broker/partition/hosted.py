@@ -239,6 +239,8 @@ class Host:
         self._timer: asyncio.TimerHandle | None = None
         self._armed_ms: int | None = None
         """When the timer will call the machine's `expire`."""
+        self.on_loaded: Callable[[], None] = lambda: None
+        """Called in each term in which this node leads, once the machine accepts commands."""
         partition.add_waiter(self._changed, is_urgent=False)
         self._changed()
 
@@ -356,6 +358,7 @@ class Host:
             self._loading = None
             self._machine = machine
             self._carry_out(machine.start_leading(self._clock.monotonic_ms()))
+            self.on_loaded()
         except KafkaError:
             self._drop()
         except _RecordDeleted as error:

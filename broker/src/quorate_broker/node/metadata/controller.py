@@ -116,6 +116,11 @@ class Controller:
     def snapshot_every(self, size_bytes: int) -> None:
         self._snapshots.every_bytes = size_bytes
 
+    def on_leading(self, callback: Callable[[], None]) -> None:
+        """Call `callback` whenever `leads` becomes true. That is later than the election, because
+        a new leader first replays the metadata log."""
+        self._host.on_loaded = callback
+
     def follow(self) -> None:
         """Begin to apply the committed log to the image."""
         self._follower = Follower(self.partition, self.image, self._on_applied)

@@ -165,6 +165,10 @@ class ConfigPublisher:
         self._may_restart = True
         self._wakeup.set()
 
+    def trigger(self) -> None:
+        """Check again whether this broker has to initialize the cluster's settings."""
+        self._wakeup.set()
+
     async def run(self) -> None:
         while True:
             await self._wakeup.wait()
