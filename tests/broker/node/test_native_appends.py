@@ -6,10 +6,13 @@ import errno
 import os
 import random
 import time
+import types
 
 import pytest
 
 from quorate_broker import native
+from quorate_broker.log.append_journal.journal import AppendJournal, JournalSettings
+from quorate_broker.log.checkpoint_queue import MIN_SHARING, CheckpointQueue
 from quorate_broker.log.disk import OsDisk
 from quorate_broker.log.disk_layers.ballast import BallastDisk
 from quorate_broker.log.disk_layers.sync_timer import SyncTimer
@@ -37,12 +40,16 @@ class Broker:
         folder.mkdir(exist_ok=True)
         self.folder = folder
         self.timer = SyncTimer(OsDisk(), lambda: time.monotonic_ns() // 1_000_000)
-        self.ballast = BallastDisk(self.timer, str(folder), 1 << 20)
+        self.journal_files, self.journal_failures = [], []
+        self.journal = AppendJournal(self.timer, str(folder), self.journal_failures.append)
+        self.ballast = BallastDisk(self.journal, str(folder), 1 << 20)
         self.ballast.refill()
         self.workers = CountedWorkers(2)
         self.disks = Disks(self.workers, pytest.fail)
         if natively:
-            self.disks.appends = NativeAppends(2, self.disks, self.ballast, self.timer)
+            self.disks.appends = NativeAppends(
+                2, self.disks, self.ballast, self.journal, self.timer
+            )
         self.logs = []
 
     async def open_log(self, segment_bytes=1 << 20):
@@ -67,6 +74,8 @@ class Broker:
         for log in self.logs:
             log.close()
         self.ballast.release_handles()
+        for file in self.journal_files:
+            os.close(file.handle)
 
 
 def run(folder, natively, test):
@@ -90,6 +99,15 @@ def redirect(log, path, flags=os.O_RDWR):
     other = os.open(path, flags)
     os.dup2(other, log.segments[-1].handle)
     os.close(other)
+
+
+def start_journal(broker, log):
+    """Starts the append journal, which may then have records of the log's active segment."""
+    writer = types.SimpleNamespace(
+        add_journal_file=broker.journal_files.append, release_segment=lambda _: True
+    )
+    assert broker.journal.start(writer, JournalSettings(64 << 10, 4096, False), seed=0)
+    broker.journal.add_segment(f"{log.path}/{log.segments[-1].name}")
 
 
 def test_the_same_script_leaves_the_same_files(tmp_path):
@@ -165,6 +183,49 @@ def test_an_error_ends_the_log_and_nothing_counts_as_synced(
         assert log.take_job() is None
 
     run(tmp_path, natively, test)
+
+
+@both
+@pytest.mark.parametrize(
+    ("flags", "is_journaled", "is_fatal"),
+    [(os.O_RDWR, True, True), (os.O_RDWR, False, False), (os.O_RDONLY, True, False)],
+    ids=["sync", "sync-without-journal-records", "write"],
+)
+def test_only_a_failed_sync_of_a_journaled_segment_fails_the_append_journal(
+    tmp_path, natively, flags, is_journaled, is_fatal
+):
+    async def test(broker):
+        log, other = await broker.open_log(), await broker.open_log()
+        start_journal(broker, log if is_journaled else other)
+        redirect(log, "/dev/null", flags)
+        append(log)
+        error = await broker.flush(log)
+        assert error is not None
+        assert broker.journal_failures == [error] * is_fatal
+
+    run(tmp_path, natively, test)
+
+
+@pytest.mark.parametrize(("count", "is_fatal"), [(1, False), (MIN_SHARING, True)])
+def test_a_failed_sync_that_checkpoints_share_fails_the_append_journal(
+    tmp_path, monkeypatch, count, is_fatal
+):
+    """The checkpoints share a syncfs, whose error may belong to a journaled segment."""
+
+    def fail(*_):
+        raise OSError(errno.EIO, "Input/output error")
+
+    async def test(broker):
+        logs, queue = [await broker.open_log() for _ in range(count)], CheckpointQueue()
+        start_journal(broker, logs[0])
+        for log in logs:
+            log.checkpoint(log.synced_index, b"")
+            queue.add(job := log.take_job(), None)
+        monkeypatch.setattr(OsDisk, "sync_all", fail)
+        assert [one.error.errno for one, _ in queue.run(job)] == [errno.EIO] * count
+        assert broker.journal_failures == [job.error] * is_fatal
+
+    run(tmp_path, False, test)
 
 
 @both

@@ -274,19 +274,9 @@ class OsDisk:
             os.close(handle)
 
     def sync_all(self, unsynced: Sequence[Unsynced]) -> None:
-        error_handle = next(
-            (each.error_handle for each in unsynced if each.error_handle is not None), None
-        )
-        several = (
-            sum(len(each.handles) + len(each.folders) for each in unsynced) > _MAX_SEPARATE_SYNCS
-        )
-        if (
-            several
-            and _SYNCFS_REPORTS_ERRORS
-            and error_handle is not None
-            and _kind(error_handle) in _JOURNALLED
-        ):
-            self.sync_file_system(error_handle)
+        handle = find_syncfs_handle(unsynced)
+        if handle is not None and _SYNCFS_REPORTS_ERRORS and _kind(handle) in _JOURNALLED:
+            self.sync_file_system(handle)
         else:
             sync_each(self, unsynced)
 
@@ -454,6 +444,14 @@ def _call(name: str, *arguments: object) -> None:
     if getattr(_LIBC, name)(*arguments):
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
+
+
+def find_syncfs_handle(unsynced: Sequence[Unsynced]) -> int | None:
+    """Returns the handle with which `Disk.sync_all` may sync the whole file system, or None if it
+    must sync each file separately."""
+    if sum(len(each.handles) + len(each.folders) for each in unsynced) <= _MAX_SEPARATE_SYNCS:
+        return None
+    return next((each.error_handle for each in unsynced if each.error_handle is not None), None)
 
 
 def sync_each(disk: Disk, unsynced: Sequence[Unsynced]) -> None:

@@ -158,7 +158,7 @@ class Node:
         # with the real disk, because a test disk that injects faults has to see every write.
         if type(environment.disk) is OsDisk and native.is_used(settings.native_enable):
             self._disks.appends = NativeAppends(
-                settings.disk_threads, self._disks, self._disk, self._timer
+                settings.disk_threads, self._disks, self._disk, self._appends, self._timer
             )
         version = registration.advertised_version(
             settings, importlib.metadata.version("quorate-broker")

@@ -24,11 +24,11 @@ import errno
 import posixpath
 import random
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from quorate_broker.log.append_journal import blocks, replay
-from quorate_broker.log.disk import Disk, Unsynced, close_quietly, reserve
+from quorate_broker.log.disk import Disk, Unsynced, close_quietly, find_syncfs_handle, reserve
 from quorate_broker.log.disk_layers.layer import DiskLayer
 from quorate_broker.log.segments.files import opened
 
@@ -176,6 +176,12 @@ class AppendJournal(DiskLayer):
             self._failure = error
             self._on_failure(error)
 
+    def sync_failed(self, handles: Iterable[int], error: OSError) -> None:
+        """Records a failed sync of these files, if the journal may have records of one of them."""
+        paths = (self._paths.get(handle, "") for handle in handles)
+        if self.is_running and any(map(self._list_segments, paths)):
+            self.fail(error)
+
     def _raise_if_failed(self) -> None:
         if self._failure is not None:
             raise OSError(errno.EIO, f"the append journal has failed: {self._failure}")
@@ -240,20 +246,19 @@ class AppendJournal(DiskLayer):
         self.inner.close(handle)
 
     def sync(self, handle: int) -> None:
-        with self._watching([handle]):
+        try:
             self.inner.sync(handle)
+        except OSError as error:
+            self.sync_failed([handle], error)
+            raise
 
     def sync_all(self, unsynced: Sequence[Unsynced]) -> None:
-        with self._watching([handle for each in unsynced for handle in each.handles]):
-            self.inner.sync_all(unsynced)
-
-    @contextlib.contextmanager
-    def _watching(self, handles: list[int]) -> Iterator[None]:
         try:
-            yield
+            self.inner.sync_all(unsynced)
         except OSError as error:
-            paths = (self._paths.get(handle, "") for handle in handles)
-            if self.is_running and any(map(self._list_segments, paths)):
+            if find_syncfs_handle(unsynced) is None:
+                self.sync_failed((handle for each in unsynced for handle in each.handles), error)
+            elif self.is_running and self._segments:  # syncfs does not say which file has failed
                 self.fail(error)
             raise
 

@@ -2,9 +2,10 @@
 
 A Python thread takes the global interpreter lock (GIL) three times for such a job, and each time
 the event loop has to release the lock. Native threads never take the lock. They also bypass the
-wrappers that count written bytes and measure the duration of syncs (`log.disk_layers`), so this
-module reports each write to those wrappers. More complex jobs, and writes that found the disk full,
-run in Python (`log.jobs`, the reference implementation). Next: `disks`.
+wrappers that count written bytes, measure the duration of syncs (`log.disk_layers`) and notice
+failed syncs (`log.append_journal`), so this module reports each write to those wrappers. More
+complex jobs, and writes that found the disk full, run in Python (`log.jobs`, the reference
+implementation). Next: `disks`.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from quorate_broker import native
+from quorate_broker.log.append_journal.journal import AppendJournal
 from quorate_broker.log.disk import FULL
 from quorate_broker.log.disk_layers.ballast import BallastDisk
 from quorate_broker.log.disk_layers.sync_timer import SyncTimer
@@ -36,8 +38,15 @@ class _Blocking(NamedTuple):
 class NativeAppends:
     """Implements `disks.Appends`. Each broker has one instance, on its event loop."""
 
-    def __init__(self, threads: int, disks: Disks, ballast: BallastDisk, timer: SyncTimer) -> None:
-        self._disks, self._ballast, self._timer = disks, ballast, timer
+    def __init__(
+        self,
+        threads: int,
+        disks: Disks,
+        ballast: BallastDisk,
+        journal: AppendJournal,
+        timer: SyncTimer,
+    ) -> None:
+        self._disks, self._ballast, self._journal, self._timer = disks, ballast, journal, timer
         self._appender = native.extension.Appender(threads)
         self._started: dict[int, _Started] = {}
         self._tokens = itertools.count()
@@ -81,12 +90,14 @@ class NativeAppends:
 
     def _handle_error(self, started: _Started, write_errno: int, sync_errno: int) -> None:
         """Handle an error as `BallastDisk` does: retry a write to a full disk, but never a sync."""
-        job, _, done = started
+        job, handle, done = started
         if write_errno in FULL:
             self._disks.run_in_thread(job, done)
             return
         number = write_errno or sync_errno
         error = OSError(number, os.strerror(number))
+        if sync_errno:
+            self._journal.sync_failed([handle], error)
         job.end(error)
         make_room = _Blocking(lambda: self._ballast.sync_failed(error))
         self._disks.run_in_thread(make_room, lambda _: done(error))
