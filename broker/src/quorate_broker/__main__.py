@@ -77,7 +77,9 @@ def run(chosen: argparse.Namespace) -> NoReturn:
     Settings come from FILE, then from QUORATE_… environment variables (upper case, underscores
     for dots), then from --set; later ones win. `quorate-broker config` lists them all.
     """
-    faulthandler.enable(_STDERR)  # a crash in native code logs the stacks of all threads
+    # A crash in native code logs the stack of the crashed thread. The other threads keep running,
+    # so reading their stacks could crash the handler before it has logged that stack.
+    faulthandler.enable(_STDERR, all_threads=False)
     file: pathlib.Path | None = chosen.config
     overrides = _overrides(chosen)
     watched = None if file is None else config.WatchedFile(file)

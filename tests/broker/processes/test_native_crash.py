@@ -1,4 +1,4 @@
-"""A broker that crashes in native code logs where its threads were."""
+"""A broker that crashes in native code logs the stack of the crashed thread."""
 
 from __future__ import annotations
 
@@ -18,7 +18,9 @@ def test_a_segmentation_fault_leaves_a_traceback_in_the_log(tmp_path: pathlib.Pa
         resource.prlimit(one.pid(1), resource.RLIMIT_CORE, (0, 0))
         one.signal(1, signal.SIGSEGV)
         assert one.wait_ended(1) == -signal.SIGSEGV
-        log = one.nodes[1].log_file.read_text()
-        _, found, stacks = log.partition("Fatal Python error: Segmentation fault")
+        # The report is written in pieces, and another thread may log between them.
+        _, found, report = one.nodes[1].log_file.read_text().partition("Fatal Python error: ")
         assert found
-        assert "quorate_broker/__main__.py" in stacks
+        assert "Segmentation fault" in report
+        assert "quorate_broker/__main__.py" in report
+        assert report.count("(most recent call first)") == 1

@@ -116,7 +116,7 @@ def _shorten(result: Result) -> Result:
 
 
 def main(descriptor: str, name: str, source: str, *topics: str) -> None:
-    faulthandler.enable()
+    faulthandler.enable(all_threads=False)  # reading other threads' stacks can crash the handler
     faulthandler.register(DUMP_SIGNAL, chain=True)
     decoder = msgspec.msgpack.Decoder(Record)
     sys.path.insert(0, source)
