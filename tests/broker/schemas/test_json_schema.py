@@ -27,6 +27,14 @@ def closed(**properties: object) -> dict[str, Any]:
     return opened(**properties) | {"additionalProperties": False}
 
 
+def sealed(*parts: object) -> dict[str, Any]:
+    return DRAFT_2020 | {"allOf": parts, "unevaluatedProperties": False}
+
+
+def containing(item: object, **counts: int) -> dict[str, Any]:
+    return DRAFT_2020 | {"contains": item} | counts
+
+
 WIDE_AND_NARROW = [
     (NUMBER, INTEGER, "TYPE_NARROWED"),
     ({}, STRING, "TYPE_NARROWED"),
@@ -69,6 +77,26 @@ WIDE_AND_NARROW = [
         "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL",
     ),
     (closed(a=NUMBER, b={"$ref": "#"}), closed(a=INTEGER, b={"$ref": "#"}), "TYPE_NARROWED"),
+    (opened(a=NULL), sealed(opened(a=NULL)), "ADDITIONAL_PROPERTIES_REMOVED"),
+    (
+        sealed(opened(a=NULL, b=opened()) | {"required": ["a"]}),
+        sealed(opened(a=NULL) | {"required": ["a"]}),
+        "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+    ),
+    (
+        ARRAY | DRAFT_2020 | {"prefixItems": [NULL, NULL], "unevaluatedItems": False},
+        ARRAY | DRAFT_2020 | {"allOf": [{"prefixItems": [NULL]}], "unevaluatedItems": False},
+        "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+    ),
+    (ARRAY, ARRAY | {"contains": NULL}, "CONTAINS_ADDED"),
+    (containing(NUMBER), containing(INTEGER), "TYPE_NARROWED"),
+    (containing(NULL, minContains=0), containing(NULL), "MIN_CONTAINS_INCREASED"),
+    (containing(NULL), containing(NULL, maxContains=1), "MAX_CONTAINS_ADDED"),
+    (
+        containing(INTEGER, minContains=0, maxContains=1),
+        containing(NUMBER, minContains=0, maxContains=1),
+        "CONTAINS_EXTENDED",
+    ),
 ]
 
 
@@ -102,6 +130,16 @@ def test_a_compatible_schema_accepts_the_records_of_the_old_one() -> None:
         ({"multipleOf": 0.3}, {"multipleOf": 0.1}),
         (DRAFT_4 | {"minimum": 1, "exclusiveMinimum": True}, {"exclusiveMinimum": 1}),
         (opened(a=STRING), opened(a={"$ref": "#/$defs/a"}) | {"$defs": {"a": STRING}}),
+        (sealed(opened(a=NULL), opened(b=NULL)), closed(a=NULL, b=NULL)),
+        (sealed(opened(a=NULL), opened(a={})), sealed(opened(a={}), opened(a=NULL, b=NULL))),
+        (sealed(opened(), {"anyOf": [{"required": ["a"]}, {}]}), sealed(opened(b=NULL))),
+        (closed(a=NULL), sealed({"anyOf": [opened(a=NULL)]})),
+        (closed(a=NULL), sealed({"if": {}, "then": opened(a=NULL)})),
+        (closed(a=NULL), sealed({"additionalProperties": NULL})),
+        (closed(a=NULL), sealed({"patternProperties": {"^a": NULL}})),
+        (opened(), opened() | {"unevaluatedProperties": False}),  # not a keyword of draft 7
+        ({"contains": NULL}, {"contains": NULL, "maxContains": 1}),  # nor is this
+        (ARRAY, containing(NULL, minContains=0)),
     ],
 )
 def test_these_changes_are_backward_compatible(old: object, new: object) -> None:

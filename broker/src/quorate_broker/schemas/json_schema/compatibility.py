@@ -93,6 +93,7 @@ class Comparison:
             yield from self._other_properties(reader, writer)
         if "array" in writer.types:
             yield from self._items(reader, writer)
+            yield from self._contains(reader, writer)
         excluded, never_written = reader.keywords.get("not"), writer.keywords.get("not")
         if excluded and (not never_written or self.run(never_written, excluded)):
             message = f"{self._roles.reader} excludes values that {self._roles.writer} allows"
@@ -132,6 +133,26 @@ class Comparison:
             else:
                 yield from self._removed("ITEM", f"the item {index}", other_read, theirs)
         yield from self._additional("items", other_read, other_written)
+
+    def _contains(self, reader: Subschema, writer: Subschema) -> Iterator[Incompatibility]:
+        """Under a minimum, the reader must count all items that the writer counts. Under a maximum,
+        it must count no others."""
+        read, written = reader.keywords.get("contains"), writer.keywords.get("contains")
+        minimum, has_maximum = reader.keywords.get("minContains"), "maxContains" in reader.keywords
+        if not read or not (minimum or has_maximum):
+            return
+        roles = self._roles
+        if not written:
+            message = f"contains is set in {roles.reader}, but not in {roles.writer}"
+            yield Incompatibility("CONTAINS_ADDED", read.path, message)
+            return
+        if minimum:
+            yield from self.run(read, written)
+        if has_maximum and self.run(written, read):
+            message = (
+                f"more items count towards maxContains in {roles.reader} than in {roles.writer}"
+            )
+            yield Incompatibility("CONTAINS_EXTENDED", read.path, message)
 
     def _added(self, kind: str, label: str, added: Subschema, written: Subschema) -> Findings:
         if not self.run(added, written):

@@ -48,6 +48,9 @@ class Constraints:
                 yield self._changed(keyword, "CHANGED" if written.get(keyword) else "ADDED")
         if "number" in types and "multipleOf" in read:
             yield from self._multiple(read["multipleOf"], written.get("multipleOf"))
+        if "array" in types and "contains" in read and "contains" in written:
+            yield from self._bound("minContains")
+            yield from self._bound("maxContains")
         if "object" in types:
             yield from self._required()
             yield from self._dependencies()

@@ -44,6 +44,8 @@ def of(contents: object, default: Draft = _DRAFTS["draft-07"]) -> Draft:
 
 
 def has_keyword(draft: Draft, keyword: str) -> bool:
+    if keyword in ("minContains", "maxContains"):
+        return draft in (_DRAFTS["2019-09"], _DRAFTS["2020-12"])
     return _EVALUATED_WITH.get(keyword, keyword) in draft.VALIDATORS
 
 

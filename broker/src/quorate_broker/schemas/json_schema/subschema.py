@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -25,7 +26,9 @@ KEYWORDS_BY_TYPE = {
 }
 ALL_TYPES = frozenset({*KEYWORDS_BY_TYPE, "boolean", "null"})
 CHOICES = ("anyOf", "oneOf")
-_CONSTRAINTS = {"type", "enum", "const", "not"}.union(*KEYWORDS_BY_TYPE.values())
+_CONTAINS = ("contains", "minContains", "maxContains")
+_CONSTRAINTS = {"type", "enum", "const", "not"}.union(_CONTAINS, *KEYWORDS_BY_TYPE.values())
+_DYNAMIC_REFS = ("$dynamicRef", "$recursiveRef")
 _TYPE_NAMES = {str: "string", bool: "boolean", int: "integer", list: "array", dict: "object"}
 
 
@@ -56,9 +59,67 @@ class Subschema:
     @cached_property
     def _own_terms(self) -> list[Subschema]:
         plain = {key: value for key, value in self.keywords.items() if key in _CONSTRAINTS}
+        if "contains" in plain:
+            plain.setdefault("minContains", 1)
+        if rewritten := self._unevaluated_properties() | self._unevaluated_items():
+            # Keep a declared type, so that none is inferred from the rewritten keywords.
+            types = ({"type": x.keywords["type"]} for x in self.parts if "type" in x.keywords)
+            plain |= rewritten | next(types, {})
         choices = [{key: self.keywords[key]} for key in CHOICES if key in self.keywords]
         terms = [one for one in (plain, *choices) if one]
         return [self] if terms == [self.keywords] else [Subschema(self.path, one) for one in terms]
+
+    def _unevaluated_properties(self) -> dict[str, Any]:
+        """Rewrite `unevaluatedProperties` as `additionalProperties` of one merged object."""
+        naming = ("properties", "patternProperties")
+        if not self._can_rewrite("unevaluatedProperties", naming, ("additionalProperties",)):
+            return {}
+        return {keyword: self._merged_entries(keyword) for keyword in naming} | {
+            "required": [name for part in self.parts for name in part.keywords.get("required", ())],
+            "additionalProperties": self.keywords["unevaluatedProperties"],
+        }
+
+    def _unevaluated_items(self) -> dict[str, Any]:
+        """Rewrite `unevaluatedItems` as `additionalItems` of one merged tuple."""
+        if not self._can_rewrite("unevaluatedItems", ("items", "prefixItems"), ("contains",)):
+            return {}
+        tuples, others = zip(*(part.items for part in self.parts), strict=True)
+        if any(other is not ANYTHING for other in others):
+            return {}
+        first = [_all_of(list(filter(None, one))) for one in itertools.zip_longest(*tuples)]
+        return {"items": first, "additionalItems": self.keywords["unevaluatedItems"]}
+
+    def _can_rewrite(self, keyword: str, naming: tuple[str, ...], others: tuple[str, ...]) -> bool:
+        """Whether this schema has the `unevaluated` keyword, and the `naming` keywords of its parts
+        alone decide what is evaluated. The `others` are keywords that evaluate more."""
+        if keyword not in self.keywords:
+            return False
+        schemas, seen, parts = [self], {self}, set(self.parts)
+        for one in schemas:
+            present = one.keywords.keys()
+            if present & {*others, *_DYNAMIC_REFS} or (one is not self and keyword in present):
+                return False
+            if one not in parts and present & naming:
+                return False
+            unseen = {*one.parts, *one._conditional_parts} - seen
+            schemas += unseen
+            seen |= unseen
+        return True
+
+    @property
+    def _conditional_parts(self) -> list[Subschema]:
+        return [
+            *(branch for key in CHOICES for branch in self.keywords.get(key, ())),
+            *(self.keywords[key] for key in ("if", "then", "else") if key in self.keywords),
+            *self.dependencies(Subschema).values(),
+        ]
+
+    def _merged_entries(self, keyword: str) -> dict[str, Subschema]:
+        entries: dict[str, list[Subschema]] = {}
+        for part in self.parts:
+            for name, schema in part.entries(keyword).items():
+                entries.setdefault(name, []).append(schema)
+        return {name: _all_of(schemas) for name, schemas in entries.items()}
 
     @property
     def branches(self) -> list[Subschema] | None:
@@ -134,6 +195,10 @@ ANYTHING = Subschema("#", {})
 
 def includes(types: frozenset[str], name: str) -> bool:
     return name in types or (name == "integer" and "number" in types)
+
+
+def _all_of(schemas: list[Subschema]) -> Subschema:
+    return schemas[0] if len(schemas) == 1 else Subschema(schemas[0].path, {"allOf": schemas})
 
 
 def _type_of(value: object) -> str:
