@@ -14,11 +14,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import confluent_kafka
+import httpx
 import pytest
 from confluent_kafka import admin
 
 from quorate_testbed import pages, paths
 from quorate_testkit.broker import processes
+from quorate_testkit.broker.harnesses.registry import avro
 from quorate_testkit.broker.kafka import kafka_tools
 from quorate_testkit.broker.kafka.apache_kafka import ApacheKafka
 from quorate_testkit.broker.processes import eventually
@@ -178,39 +180,82 @@ def settings_of_topic(bootstrap: str) -> dict[str, str]:
     return {name: found[name].value for name in SETTINGS}
 
 
-def test_an_application_moves_to_quorate_and_back_without_a_lost_or_doubled_record(
-    tmp_path: pathlib.Path, jars: pathlib.Path
-) -> None:
-    mirror, *steps, delete, turn, mirror_back = pages.commands("move-from-kafka")
-    kafka, application = ApacheKafka(tmp_path / "kafka", jars), Application()
+@contextmanager
+def both_clusters(
+    folder: pathlib.Path, jars: pathlib.Path
+) -> Iterator[tuple[ApacheKafka, processes.Cluster, Reader]]:
+    kafka = ApacheKafka(folder / "kafka", jars)
     kafka.settings |= AUTHORIZER
-    settings = [f"{name}={value}" for name, value in AUTHORIZER.items()]
-    with processes.cluster(tmp_path / "quorate", 1, settings=settings) as quorate:
+    settings = ["registry.enable=true", *(f"{name}={value}" for name, value in AUTHORIZER.items())]
+    with processes.cluster(folder / "quorate", 1, settings=settings) as quorate:
         addresses = {
             "kafka.example.com:9092": kafka.bootstrap,
             "quickstart-bootstrap:9092": quorate.bootstrap,
         }
-        reader = Reader(tmp_path, jars, addresses)
         try:
             kafka.start()
             kafka.wait_ready()
-            client = admin.AdminClient({"bootstrap.servers": kafka.bootstrap})
-            new = admin.NewTopic(TOPIC, 2, 1, config=SETTINGS)
-            client.create_topics([new])[TOPIC].result(PATIENCE_S)
-            allow(client, admin.AclOperation.READ, admin.AclOperation.WRITE)
-            application.work(kafka.bootstrap)
-            with reader.in_another_terminal(mirror):
-                application.work(kafka.bootstrap)
-                switch(reader, steps)
-                assert settings_of_topic(quorate.bootstrap) == SETTINGS
-                assert allowed(quorate.bootstrap) == {admin.AclOperation.READ}
-                application.work(quorate.bootstrap)
-            reader.type(delete)
-            reader.type(turn)
-            with reader.in_another_terminal(mirror_back):
-                application.work(quorate.bootstrap)
-                switch(reader, [turned(step) for step in steps])
-                assert settings_of_topic(kafka.bootstrap) == SETTINGS
-                application.work(kafka.bootstrap)
+            yield kafka, quorate, Reader(folder, jars, addresses)
         finally:
             kafka.stop()
+
+
+def test_an_application_moves_to_quorate_and_back_without_a_lost_or_doubled_record(
+    tmp_path: pathlib.Path, jars: pathlib.Path
+) -> None:
+    mirror, *steps, delete, turn, mirror_back = pages.commands("move-from-kafka")
+    application = Application()
+    with both_clusters(tmp_path, jars) as (kafka, quorate, reader):
+        client = admin.AdminClient({"bootstrap.servers": kafka.bootstrap})
+        new = admin.NewTopic(TOPIC, 2, 1, config=SETTINGS)
+        client.create_topics([new])[TOPIC].result(PATIENCE_S)
+        allow(client, admin.AclOperation.READ, admin.AclOperation.WRITE)
+        application.work(kafka.bootstrap)
+        with reader.in_another_terminal(mirror):
+            application.work(kafka.bootstrap)
+            switch(reader, steps)
+            assert settings_of_topic(quorate.bootstrap) == SETTINGS
+            assert allowed(quorate.bootstrap) == {admin.AclOperation.READ}
+            application.work(quorate.bootstrap)
+        reader.type(delete)
+        reader.type(turn)
+        with reader.in_another_terminal(mirror_back):
+            application.work(quorate.bootstrap)
+            switch(reader, [turned(step) for step in steps])
+            assert settings_of_topic(kafka.bootstrap) == SETTINGS
+            application.work(kafka.bootstrap)
+
+
+def store_schema(bootstrap: str, subject: str, schema_id: int | None) -> None:
+    """Writes to `_schemas` as an external registry would. Without an id, it writes a tombstone."""
+    place = {"subject": subject, "version": 1}
+    value = json.dumps({**place, "id": schema_id, "schema": avro(subject)}) if schema_id else None
+    producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap})
+    producer.produce("_schemas", value, json.dumps({"keytype": "SCHEMA", **place, "magic": 1}))
+    assert producer.flush(PATIENCE_S) == 0
+
+
+def test_mirror_maker_moves_the_schemas_of_a_registry_with_their_ids(
+    tmp_path: pathlib.Path, jars: pathlib.Path
+) -> None:
+    with (
+        both_clusters(tmp_path, jars) as (kafka, quorate, reader),
+        httpx.Client(base_url=quorate.registry_url(), timeout=PATIENCE_S, trust_env=False) as http,
+    ):
+
+        def wait_for_subjects(*names: str) -> None:
+            what = f"the subjects {names}"
+            eventually(lambda: http.get("/subjects").json() == list(names), what, PATIENCE_S)
+
+        client = admin.AdminClient({"bootstrap.servers": kafka.bootstrap})
+        new = admin.NewTopic("_schemas", 1, 1, config={"cleanup.policy": "compact"})
+        client.create_topics([new])["_schemas"].result(PATIENCE_S)
+        store_schema(kafka.bootstrap, "kept", 17)
+        store_schema(kafka.bootstrap, "purged", 42)
+        wait_for_subjects()
+        with reader.in_another_terminal(next(pages.commands("move-from-kafka"))):
+            wait_for_subjects("kept", "purged")
+            store_schema(kafka.bootstrap, "purged", None)
+            wait_for_subjects("kept")
+        assert http.get("/schemas/ids/17").json()["schema"] == avro("kept")
+        assert http.post("/subjects/new/versions", json={"schema": avro("new")}).json()["id"] == 43
