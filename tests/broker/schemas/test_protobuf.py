@@ -205,6 +205,39 @@ def test_a_change_breaks_exactly_these_rules(old: str, new: str, rules: str) -> 
     assert PROTOBUF.broken_rules(order(old), order(new)) == rules
 
 
+def test_a_member_may_leave_its_oneof_but_not_come_back() -> None:
+    old = order("oneof payment { A card = 4; B voucher = 7; E cash = 9; }")
+    for voucher in ("optional B voucher = 7;", "oneof discount { B voucher = 7; }"):
+        new = order("oneof payment { A card = 4; E cash = 9; }" + voucher)
+        assert PROTOBUF.broken_rules(old, new) == ""
+        assert PROTOBUF.broken_rules(new, old) == "FIELD_MOVED_TO_EXISTING_ONEOF"
+
+
+def test_a_oneof_is_recognized_by_its_name_or_by_a_member() -> None:
+    old = order("oneof payment { A card = 4; B voucher = 7; }")
+    (found,) = PROTOBUF.check(old, order("oneof paid_by { B voucher = 7; E cash = 9; }"))
+    assert str(found).startswith("ONEOF_FIELD_REMOVED at shop.Order.payment: the field 'card'")
+    assert len(PROTOBUF.check(old, order("oneof payment { E cash = 9; }"))) == 2
+    assert PROTOBUF.check(old, order("optional A card = 4; oneof size { E e = 9; }")) == []
+
+
+@pytest.mark.parametrize(
+    ("name", "definition", "rules"),
+    [
+        ("Price", "message Price { sint64 cents = 1; Price tax = 2; }", ""),
+        ("Price", "message Price { double cents = 1; }", "FIELD_SCALAR_KIND_CHANGED"),
+        ("Offer.Price", "message Offer { message Price {} }", "FIELD_NAMED_TYPE_CHANGED"),
+    ],
+)
+def test_an_imported_message_may_change_its_package(name: str, definition: str, rules: str) -> None:
+    def schema(package: str, name: str, definition: str) -> object:
+        text = order(f"map<string, {package}.{name}> prices = 1;") + 'import "price.proto";'
+        return PROTOBUF.schema(text, {"price.proto": HEAD.replace("shop", package) + definition})
+
+    old = schema("money", "Price", "message Price { sint32 cents = 1; Price tax = 2; }")
+    assert PROTOBUF.broken_rules(old, schema("billing.v2", name, definition)) == rules
+
+
 def test_another_package_is_incompatible() -> None:
     assert PROTOBUF.broken_rules(order(""), order("").replace("shop", "x")) == "PACKAGE_CHANGED"
 

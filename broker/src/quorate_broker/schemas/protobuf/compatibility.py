@@ -1,7 +1,8 @@
 """Checks that one Protobuf schema can read the records of another.
 
 Fields are matched by number, and messages by name. Imported messages are compared where a field
-uses them. A rule's name describes the change from the writer to the reader.
+uses them, and their package may change. A rule's name describes the change from the writer to the
+reader.
 """
 
 from __future__ import annotations
@@ -53,7 +54,8 @@ class Comparison:
                 visited.add(pair)
                 read, written = self._reader.messages[pair[0]], self._writer.messages[pair[1]]
                 yield from self._fields(read, written, pair[0][1:])
-                yield from self._oneofs(read, written, pair[0][1:])
+                yield from self._removed_members(read, written, pair[0][1:])
+                yield from self._merged_members(read, written, pair[0][1:])
 
     def _but(self, subject: str, read: str, written: str) -> str:
         return f"{subject} {read} in {self._roles.reader}, but {written} in {self._roles.writer}"
@@ -80,22 +82,34 @@ class Comparison:
         is_map = bool(self._reader.map_entry(read))
         if read.type != written.type or is_map != bool(self._writer.map_entry(written)):
             return "FIELD_KIND_CHANGED"
-        if read.type_name != written.type_name and not is_map:
+        is_renamed = self._reader.name_in_package(read) != self._writer.name_in_package(written)
+        if is_renamed and not is_map:
             return "FIELD_NAMED_TYPE_CHANGED"
         self._pending.append((read.type_name, written.type_name))
         return None
 
-    def _oneofs(
+    def _removed_members(
+        self, reader: DescriptorProto, writer: DescriptorProto, path: str
+    ) -> Iterator[Incompatibility]:
+        """Find the members that are missing although their oneof remains, perhaps under another
+        name. A member that has only moved elsewhere in the message can still be read."""
+        read, numbers = _oneofs(reader), {field.number for field in reader.field}
+        in_oneofs = {number for members in read.values() for number in members}
+        for name, members in _oneofs(writer).items():
+            if name not in read and in_oneofs.isdisjoint(members):
+                continue
+            for number in sorted(members.keys() - numbers):
+                subject = f"the field '{members[number]}' (number {number})"
+                text = self._but(subject, "is not in this oneof", "is in it")
+                yield Incompatibility("ONEOF_FIELD_REMOVED", f"{path}.{name}", text)
+
+    def _merged_members(
         self, reader: DescriptorProto, writer: DescriptorProto, path: str
     ) -> Iterator[Incompatibility]:
         read, written = _oneofs(reader), _oneofs(writer)
         origins = {field.number: _exclusive_group(field) for field in writer.field}
         for name, members in read.items():
             place, before = f"{path}.{name}", written.get(name, {})
-            for number in sorted(before.keys() - members.keys()):
-                subject = f"the field '{before[number]}' (number {number})"
-                text = self._but(subject, "is not in this oneof", "is in it")
-                yield Incompatibility("ONEOF_FIELD_REMOVED", place, text)
             if len({origins[number] for number in members if number in origins}) > 1:
                 rule = (
                     "FIELD_MOVED_TO_EXISTING_ONEOF" if before else "MULTIPLE_FIELDS_MOVED_TO_ONEOF"

@@ -38,6 +38,11 @@ class FileSet:
         message = self.messages.get(field.type_name)
         return message if message and message.options.map_entry else None
 
+    def name_in_package(self, field: Field) -> str:
+        """Return the name of the field's message type without its package."""
+        package = self.pool.FindMessageTypeByName(field.type_name[1:]).file.package
+        return field.type_name.removeprefix(f".{package}").removeprefix(".")
+
     def shortest_name(self, name: str, scope: str) -> str:
         """Return the shortest form of `name` that resolves correctly in `scope`. A name from
         another package keeps its package prefix."""
