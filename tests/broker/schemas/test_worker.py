@@ -135,3 +135,13 @@ def test_the_parent_imports_no_library_and_its_death_ends_the_worker() -> None:
             parent.kill()
     eventually(lambda: has_ended(int(pid)) or None, "the end of the worker")
     assert not {"avro", "google.protobuf", "grpc_tools", "jsonschema"} & set(modules)
+
+
+def test_the_first_protobuf_error_of_a_worker_omits_the_compilers_own_log() -> None:
+    """The compiler warns about its logging once per process, here because `syntax` is missing."""
+
+    async def scenario(engine: WorkerEngine) -> None:
+        with pytest.raises(InvalidSchemaError, match='is invalid: line 1: "B" is not defined'):
+            await engine.parse(Schema(SchemaType.PROTOBUF, "message A { optional B b = 1; }"))
+
+    run(scenario)

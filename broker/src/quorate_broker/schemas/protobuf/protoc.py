@@ -19,6 +19,7 @@ from quorate_broker.schemas.model import InvalidSchemaError
 
 REPORTED_ERRORS = 3
 _STANDARD_ERROR = 2
+_ERROR_LINE = re.compile(r"^(?!WARNING:)([^:\n]+):(?:(\d+):\d+:)? (?!warning)(.*)", re.M)
 
 
 def run(texts: Mapping[str, str], root: str) -> list[FileDescriptorProto]:
@@ -42,7 +43,7 @@ def run(texts: Mapping[str, str], root: str) -> list[FileDescriptorProto]:
 
 def _error(log: str, names: Mapping[str, str], root: str) -> InvalidSchemaError:
     errors = []
-    for file, line, text in re.findall(r"^([^:\n]+):(?:(\d+):\d+:)? (?!warning)(.*)", log, re.M):
+    for file, line, text in _ERROR_LINE.findall(log):
         name = names.get(file, file)
         place = f"{'' if name == root else name} {f'line {line}' if line else ''}".strip()
         errors.append(f"{place}: {text}" if place else text)
