@@ -53,6 +53,29 @@ async def test_equal_schemas_share_an_id_and_every_route_finds_them(r: Registry)
 
 
 @on_brokers()
+async def test_legacy_routes_return_only_the_fields_that_old_clients_know(r: Registry) -> None:
+    metadata = {"properties": {"owner": "billing"}}
+    await r.put("/config", compatibility="FULL", defaultMetadata=metadata)
+    for _ in range(2):
+        assert await r.post("/legacy/subjects/legacy/versions", schema=V1) == {"id": 1}
+    version = {"subject": "legacy", "version": 1, "id": 1, "schema": V1}
+    assert await r.post("/legacy/subjects/legacy?deleted=true", schema=V1) == version
+    for url, expected in {
+        "": {},
+        "/subjects": ["legacy"],
+        "/subjects/legacy/versions/1?deleted=true": version,
+        "/subjects/legacy/versions/1/schema": json.loads(V1),
+        "/schemas": [version],
+        "/schemas/ids/1?fetchMaxId=true": {"schema": V1, "maxId": 1},
+        "/schemas/ids/2": 40403,
+        "/config": {"compatibilityLevel": "FULL"},
+        "/contexts/.test/schemas/ids/1": 40403,
+    }.items():
+        assert await r.get(f"/legacy{url}") == expected, url
+    assert (await r.get("/schemas/ids/1"))["metadata"] == metadata
+
+
+@on_brokers()
 async def test_errors_have_the_codes_and_messages_that_clients_know(r: Registry) -> None:
     await r.register("a", V1)
     for url, code, message in (

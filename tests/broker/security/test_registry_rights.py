@@ -79,7 +79,10 @@ async def test_each_route_needs_its_permission(r: Registry) -> None:
     async def is_allowed(row: str, *acls: Acl) -> bool:
         grant(r, *acls)
         method, path = row.format(**found).split()
-        return bool(await r.request(method, path, {"schema": '"int"'}) != FORBIDDEN)
+        body = {"schema": '"int"'}
+        usual, legacy = [await r.request(method, one, body) for one in (path, f"/legacy{path}")]
+        assert (usual == FORBIDDEN) == (legacy == FORBIDDEN), row
+        return bool(usual != FORBIDDEN)
 
     for row, right in ROWS.items():
         assert await is_allowed(row) == (right is None), row

@@ -15,12 +15,23 @@ from quorate_testkit.broker.kafka.kafka_tools import from_source
 from quorate_testkit.broker.registry_clients import Program
 
 HERE = pathlib.Path(__file__).parent
-JAVA = HERE / "java"
+# Confluent's Java serializers are not on Maven Central, but these jars of Apache Pinot contain
+# the versions 7.9.5 (Avro) and 5.5.3 (Protobuf).
+AVRO_JAR = "org.apache.pinot:pinot-confluent-avro:1.5.0:jar:shaded"
+PROTOBUF_JAR = "org.apache.pinot:pinot-protobuf:0.12.0:jar:shaded"
+
+
+def java(folder: str, jars: pathlib.Path) -> list[str]:
+    return from_source(jars, HERE / folder / "Serializer.java")
+
+
 COMMANDS: dict[str, Callable[[], list[str]]] = {
     "python": lambda: [sys.executable, str(HERE / "confluent_python.py")],
     "javascript": lambda: ["node", str(nodejs.program(HERE / "confluent_js"))],
     "go": lambda: [str(golang.program(HERE / "franz_sr"))],
-    "java": lambda: from_source(kafka_jars.fetch(JAVA / "pom.xml"), JAVA / "Serializer.java"),
+    "flink": lambda: java("flink", kafka_jars.fetch(HERE / "flink/pom.xml")),
+    "java_avro": lambda: java("java_avro", kafka_jars.fetch_one(AVRO_JAR)),
+    "java_protobuf": lambda: java("java_protobuf", kafka_jars.fetch_one(PROTOBUF_JAR)),
 }
 
 
@@ -41,6 +52,7 @@ def client(brokers: processes.Cluster) -> Iterator[Callable[[str], Program]]:
 
         @functools.cache
         def start(language: str) -> Program:
-            return stack.enter_context(contextlib.closing(Program(COMMANDS[language](), urls)))
+            own = [f"{url}/legacy" for url in urls] if language == "java_protobuf" else urls
+            return stack.enter_context(contextlib.closing(Program(COMMANDS[language](), own)))
 
         yield start

@@ -26,12 +26,13 @@ pytestmark = pytest.mark.process
 Clients = Callable[[str], Program]
 Order = dict[str, Any]
 FORMATS = ("AVRO", "PROTOBUF", "JSON")
+JAVA_FORMATS = {"flink": "AVRO", "java_avro": "AVRO", "java_protobuf": "PROTOBUF"}
+"""The format of each Java program. Confluent's JSON Schema serializer is not on Maven Central."""
 TIMEOUT_S = 60
 
 
 def supports(language: str, one: Order) -> bool:
-    """Confluent's Java libraries for Protobuf and JSON Schema are not on Maven Central."""
-    return language != "java" or one["type"] == "AVRO"
+    return language not in JAVA_FORMATS or JAVA_FORMATS[language] == one["type"]
 
 
 @contextlib.contextmanager
@@ -78,16 +79,24 @@ def convert_again(one: Order, data: bytes) -> bytes:
 @pytest.mark.parametrize(
     ("languages", "versions"),
     [
-        (("python", "go", "java"), 2),
-        pytest.param(("python", "javascript", "go", "java"), 5, marks=pytest.mark.full),
+        (("python", "go", "flink"), 2),
+        pytest.param(
+            ("python", "javascript", "go", "flink", "java_avro"), 5, marks=pytest.mark.full
+        ),
+        pytest.param(("java_protobuf", "python", "javascript", "go"), 3, marks=pytest.mark.full),
     ],
-    ids=["short", "long"],
+    ids=["short", "long", "legacy"],
 )
 def test_every_client_reads_what_every_client_wrote_while_leaders_were_killed(
     brokers: Cluster, client: Clients, languages: tuple[str, ...], versions: int
 ) -> None:
     topics = {kind: f"{kind.lower()}{versions}" for kind in FORMATS}
     written: list[tuple[Order, bytes]] = []
+    # Version 5.5 of the Java client needs a reference even for the files that are built in.
+    built_in_import = "java_protobuf" not in languages
+
+    def orders_of(version: int) -> list[Order]:
+        return [order(kind, topic, version, built_in_import) for kind, topic in topics.items()]
 
     def write(language: str, orders: list[Order]) -> None:
         for one in orders:
@@ -101,9 +110,9 @@ def test_every_client_reads_what_every_client_wrote_while_leaders_were_killed(
                 assert value == one["value"], language
 
     for language in languages:
-        write(language, [order(kind, topic, 1) for kind, topic in topics.items()])
+        write(language, orders_of(1))
     for version in range(2, versions + 1):
-        orders = [order(kind, topic, version) for kind, topic in topics.items()]
+        orders = orders_of(version)
         with threads_during_failover(brokers) as threads:
             results = threads.map(write, languages, [orders] * len(languages))
         list(results)
@@ -127,7 +136,7 @@ def test_a_deserializer_finds_the_schema_by_the_guid_in_a_header(
     assert client("python")("write and read with a header", **one) == one["value"]
 
 
-@pytest.mark.parametrize("language", ["python", "go", "java"])
+@pytest.mark.parametrize("language", ["python", "go", "flink"])
 def test_a_serializer_reports_the_incompatible_field(client: Clients, language: str) -> None:
     client(language)("write", **order("AVRO", language, 1))
     second = order("AVRO", language, 2)
@@ -151,4 +160,4 @@ def test_the_stored_avro_text_is_the_one_that_confluents_library_writes(client: 
     text = json.dumps(
         {"z": {}, "fields": fields, "doc": "", "name": "shop.Order", "type": "record"}
     )
-    assert SchemaFormat(SchemaType.AVRO).parse(text) == client("java")("format", schema=text)
+    assert SchemaFormat(SchemaType.AVRO).parse(text) == client("flink")("format", schema=text)

@@ -21,7 +21,7 @@ import msgspec
 from quorate_broker import config
 from quorate_broker.clock import Clock
 from quorate_broker.quotas.quota_manager import QuotaManager
-from quorate_broker.registry import routes
+from quorate_broker.registry import legacy, routes
 from quorate_broker.registry.calls import Call, Caller, Reply
 from quorate_broker.registry.entry import Statistics
 from quorate_broker.registry.errors import Code, RegistryError
@@ -84,6 +84,7 @@ class Service:
 
     async def _answer(self, caller: Caller, call: Call, meter: Meter) -> Reply:
         permissions = Permissions(self._ports.authorizer, caller.client)
+        call, is_legacy = legacy.remove_prefix(call)
         try:
             self._check_authenticated(caller)
             operation, parameters = routes.find(call)
@@ -102,6 +103,8 @@ class Service:
         except TimeoutError:
             problem = f"The request did not finish within {TIMEOUT_S} s, and may still take effect"
             return Reply.refusing(RegistryError(Code.TIMED_OUT, problem))
+        if is_legacy:
+            result = legacy.omit_newer_fields(operation, result)
         return Reply(200, result if isinstance(result, bytes) else msgspec.json.encode(result))
 
     def _check_authenticated(self, caller: Caller) -> None:

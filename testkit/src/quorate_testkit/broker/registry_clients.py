@@ -10,6 +10,7 @@ a new client for each request, so no cache can hide a schema that the registry h
 from __future__ import annotations
 
 import base64
+import functools
 import json
 import subprocess
 from collections.abc import Sequence
@@ -47,11 +48,12 @@ class Program:
         self._process.communicate()
 
 
-def order(kind: str, topic: str, version: int) -> dict[str, Any]:
+def order(kind: str, topic: str, version: int, built_in_import: bool = True) -> dict[str, Any]:
     """Return the fields of a request. Each version adds a field to the order and to its item."""
     added = [f"note{number}" for number in range(1, version + 1)]
     notes = {name: f"é {name}" for name in added}
-    schemas = {"AVRO": _avro, "PROTOBUF": _protobuf, "JSON": _json}[kind](topic, added)
+    protobuf = functools.partial(_protobuf, built_in_import=built_in_import)
+    schemas = {"AVRO": _avro, "PROTOBUF": protobuf, "JSON": _json}[kind](topic, added)
     value = {"item": {"price": 2.5, **notes}, "tags": {"gift": "yes"}, **notes}
     return {"type": kind, "topic": topic, "value": value, **schemas}
 
@@ -78,12 +80,14 @@ def _json(topic: str, added: list[str]) -> dict[str, str]:
     return {"reference": item, "item": closed("Item", price={"type": "number"}), "order": text}
 
 
-def _protobuf(topic: str, added: list[str]) -> dict[str, str]:
+def _protobuf(topic: str, added: list[str], built_in_import: bool) -> dict[str, str]:
     name, head = f"{topic}/item.proto", 'syntax = "proto3"; package shop;'
     notes = "".join(f"string {field} = {number};" for number, field in enumerate(added, start=10))
     item = f"{head} message Item {{ double price = 1; {notes} }}"
-    text = f"""{head} import "{name}"; import "{_TIMESTAMP}";
-        message Receipt {{ google.protobuf.Timestamp at = 1; }}
+    receipt = "message Receipt { int64 at = 1; }"
+    if built_in_import:
+        receipt = f'import "{_TIMESTAMP}"; message Receipt {{ google.protobuf.Timestamp at = 1; }}'
+    text = f"""{head} import "{name}"; {receipt}
         message Order {{ Item item = 1; map<string, string> tags = 2; {notes} }}"""
     texts = {name: item, "order.proto": text, _TIMESTAMP: built_in.files()[_TIMESTAMP]}
     files = FileDescriptorSet(file=protoc.run(texts, "order.proto"))

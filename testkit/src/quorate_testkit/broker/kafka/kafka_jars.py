@@ -26,19 +26,29 @@ def version() -> str:
 
 def fetch(pom: pathlib.Path = POM) -> pathlib.Path:
     """Returns the folder of the jars that the pom lists. Maven downloads them if missing."""
-    cache = os.environ.get("QUORATE_CACHE") or os.path.expanduser("~/.cache/quorate")
     digest = zlib.crc32(pom.read_bytes())  # each version of the pom has its own folder
-    folder = pathlib.Path(cache) / f"kafka-{version()}-{digest:08x}"
+    name = f"kafka-{version()}-{digest:08x}"
+    return _download(name, "-f", str(pom), "dependency:copy-dependencies")
+
+
+def fetch_one(artifact: str) -> pathlib.Path:
+    """Returns a folder with the jar that has these Maven coordinates, without its dependencies."""
+    return _download(artifact.replace(":", "-"), "dependency:copy", f"-Dartifact={artifact}")
+
+
+def _download(name: str, *arguments: str) -> pathlib.Path:
+    cache = os.environ.get("QUORATE_CACHE") or os.path.expanduser("~/.cache/quorate")
+    folder = pathlib.Path(cache) / name
     if folder.is_dir():
         return folder
     folder.parent.mkdir(parents=True, exist_ok=True)
     partial = folder.with_name(f"{folder.name}.{os.getpid()}")
-    goal = ("dependency:copy-dependencies", f"-DoutputDirectory={partial}")
-    command = [program("mvn"), "--batch-mode", "--quiet", "-f", str(pom), *goal]
+    options = ("--batch-mode", "--quiet", f"-DoutputDirectory={partial}")
+    command = [program("mvn"), *options, *arguments]
     fetched = subprocess.run(command, capture_output=True, text=True, timeout=FETCH_S, check=False)
     if fetched.returncode != 0:
         shutil.rmtree(partial, ignore_errors=True)
-        raise OSError(f"Maven could not fetch Kafka's jars:\n{fetched.stdout}{fetched.stderr}")
+        raise OSError(f"Maven could not fetch {name}:\n{fetched.stdout}{fetched.stderr}")
     try:
         partial.rename(folder)
     except OSError:  # another process was faster
