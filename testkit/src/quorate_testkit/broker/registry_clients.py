@@ -10,7 +10,6 @@ a new client for each request, so no cache can hide a schema that the registry h
 from __future__ import annotations
 
 import base64
-import functools
 import json
 import subprocess
 from collections.abc import Sequence
@@ -52,8 +51,10 @@ def order(kind: str, topic: str, version: int, built_in_import: bool = True) -> 
     """Return the fields of a request. Each version adds a field to the order and to its item."""
     added = [f"note{number}" for number in range(1, version + 1)]
     notes = {name: f"é {name}" for name in added}
-    protobuf = functools.partial(_protobuf, built_in_import=built_in_import)
-    schemas = {"AVRO": _avro, "PROTOBUF": protobuf, "JSON": _json}[kind](topic, added)
+    if kind == "PROTOBUF":
+        schemas = _protobuf(topic, added, built_in_import)
+    else:
+        schemas = {"AVRO": _avro, "JSON": _json}[kind](topic, added)
     value = {"item": {"price": 2.5, **notes}, "tags": {"gift": "yes"}, **notes}
     return {"type": kind, "topic": topic, "value": value, **schemas}
 
