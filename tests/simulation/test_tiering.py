@@ -41,6 +41,10 @@ def test_a_moved_replica_is_deleted_although_its_membership_has_a_later_index() 
     assert TIERING.run(11, None).error == ""
 
 
+def test_a_partition_without_uploaded_segments_loses_records_before_a_tiered_one() -> None:
+    assert TIERING.run(46, None).error == ""
+
+
 @pytest.mark.full
 @pytest.mark.timeout(7_200)
 @pytest.mark.parametrize("first", range(0, MANY, AT_A_TIME))

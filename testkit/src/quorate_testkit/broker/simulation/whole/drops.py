@@ -3,6 +3,8 @@
 With `storage.full.policy=drop-oldest`, a broker's choice must satisfy invariant L:
 
 - It deletes only records of topics that may lose records.
+- It deletes segments of tiered partitions only if it also deletes all local sealed segments of the
+  other partitions. The next two rules apply to each of these two kinds separately.
 - It deletes records that a group has not read only if it also deletes all local sealed segments
   that every group has read.
 - Among the read segments, and among the unread segments, it deletes the oldest first.
@@ -116,7 +118,7 @@ class Drops:
 
     def _check(self, choice: Choice) -> None:
         self._seen["records dropped"] += 1
-        parts, known = choice.broker.parts, list[Known]()
+        parts, local, tiered = choice.broker.parts, list[Known](), list[Known]()
         for topic in parts.controller.image.topics_by_id.values():
             for info in topic.partitions:
                 partition = parts.replica_manager.get(topic.id, info.index)
@@ -126,10 +128,16 @@ class Drops:
                 must(not start or _may_lose(topic), f"L: {choice.node_id} drops {topic.name}")
                 if topic.name == TOPIC:
                     self._history.may_begin_at(info.index, start)
+                    uploads = topic.effective_config(parts.settings).uploads
+                    known = tiered if uploads or partition.state.remote.spans else local
                     known += self._describe(info.index, partition, start, choice.began_us)
-        gone = [(one.partition, one.end_offset) for one in known if one.is_gone]
+        gone = [(one.partition, one.end_offset) for one in local + tiered if one.is_gone]
         self._trace(f"{choice.node_id} drops segments that end at {gone}")
-        self._compare(choice.node_id, known, parts.clock.wall_ms())
+        if any(one.is_gone for one in tiered):
+            kept = [one for one in local if not one.is_gone]
+            must(not kept, f"L: {choice.node_id} drops tiered segments, and keeps {kept}")
+        for known in (local, tiered):
+            self._compare(choice.node_id, known, parts.clock.wall_ms())
 
     def _describe(
         self, index: int, partition: Partition, start: int, began_us: int
