@@ -1,4 +1,4 @@
-"""Every port takes IPv4 and IPv6 where it is opened at `::`, and sends without delay."""
+"""Every port takes IPv4 and IPv6 at `::`, sends without delay, and closes its connections."""
 
 from __future__ import annotations
 
@@ -131,18 +131,26 @@ def test_a_name_stands_for_all_its_addresses(
     assert asyncio.run(reached(serving, "both.test", port)) == (True, True)
 
 
-@every_port
-def test_what_is_accepted_sends_without_delay(
-    serving: Serving, port: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Else the second write of an answer waits until the client acknowledges the first: 40 ms."""
-    accepted: list[socket.socket] = []
+@pytest.fixture
+def accepted(monkeypatch: pytest.MonkeyPatch) -> list[socket.socket]:
+    """The server's socket of each connection that is accepted during the test."""
+    sockets: list[socket.socket] = []
     accept = socket.socket.accept
 
     def accepting(self: socket.socket) -> Any:
         connection, address = accept(self)
-        accepted.append(connection)
+        sockets.append(connection)
         return connection, address
+
+    monkeypatch.setattr(socket.socket, "accept", accepting)
+    return sockets
+
+
+@every_port
+def test_what_is_accepted_sends_without_delay(
+    serving: Serving, port: int, accepted: list[socket.socket]
+) -> None:
+    """Else the second write of an answer waits until the client acknowledges the first: 40 ms."""
 
     async def run() -> None:
         async with serving("127.0.0.1", port):
@@ -156,8 +164,32 @@ def test_what_is_accepted_sends_without_delay(
             assert await reader.read() == b""
             writer.close()
 
-    monkeypatch.setattr(socket.socket, "accept", accepting)
     asyncio.run(run())
+
+
+@every_port
+def test_connections_that_arrive_while_a_port_closes_are_closed(
+    serving: Serving, port: int, accepted: list[socket.socket], caplog: pytest.LogCaptureFixture
+) -> None:
+    async def connect_in_every_iteration(clients: contextlib.ExitStack) -> None:
+        with contextlib.suppress(ConnectionRefusedError):
+            for _ in range(50):
+                clients.enter_context(socket.create_connection(("127.0.0.1", port), timeout=10))
+                await asyncio.sleep(0)
+
+    async def run() -> None:
+        with contextlib.ExitStack() as clients:
+            async with serving("127.0.0.1", port):
+                assert await asyncio.to_thread(answers, "127.0.0.1", port)
+                connecting = asyncio.create_task(connect_in_every_iteration(clients))
+                while len(accepted) < 5:
+                    await asyncio.sleep(0)
+            await connecting
+            await asyncio.sleep(0)  # a closed transport closes its socket in the next iteration
+            assert [each for each in accepted if each.fileno() >= 0] == []
+
+    asyncio.run(run())
+    assert "ERROR" not in caplog.text  # the HTTP server would report that its shutdown timed out
 
 
 def test_port_0_is_the_same_port_at_all_addresses() -> None:

@@ -1,5 +1,4 @@
-"""Chooses the addresses that a port binds. Kafka, inter-broker and HTTP ports follow the same
-rules.
+"""Opens and closes listening sockets. Kafka, inter-broker and HTTP ports follow the same rules.
 
 As in Kafka, `::` and an empty host mean all addresses of the machine, including IPv4. A host name
 means all addresses that it resolves to. Each address gets its own socket, so that an IPv4 client
@@ -8,6 +7,7 @@ appears with its IPv4 address, not with an IPv4-mapped IPv6 address.
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import socket
 from collections.abc import Sequence
@@ -59,6 +59,19 @@ def bind(host: str, port: int, backlog: int) -> list[socket.socket]:
             each.close()
         raise
     return opened
+
+
+async def stop_accepting(server: asyncio.Server) -> None:
+    """Stop accepting, and wait until every accepted connection has reached its protocol.
+
+    Call this before `server.close`. asyncio sets up an accepted connection in two further
+    iterations of the event loop. If the server closes before that, the connection stays open until
+    the garbage collector finds it, and Python 3.13 then logs a TypeError.
+    """
+    were_accepting = [server.get_loop().remove_reader(each.fileno()) for each in server.sockets]
+    if any(were_accepting):
+        await asyncio.sleep(0)  # creates the transports
+        await asyncio.sleep(0)  # calls `connection_made`
 
 
 def _open(family: int, proto: int, address: tuple[str | int, ...], backlog: int) -> socket.socket:

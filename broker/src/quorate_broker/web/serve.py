@@ -145,6 +145,11 @@ class _Server(uvicorn.Server):
         self.should_exit = True
         self._stopping.set()
 
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        for server in self.servers:
+            await listening.stop_accepting(server)
+        await super().shutdown(sockets)
+
     def abandon(self) -> None:
         """Close what is still open after a cancelled `serve`."""
         for server in self.servers:

@@ -108,7 +108,11 @@ class Server:
 
     async def close(self) -> None:
         """Stop accepting, wait briefly for requests in progress, then close all connections."""
-        self._stop_accepting()
+        try:
+            if self._listening is not None:
+                await listening.stop_accepting(self._listening)
+        finally:
+            self._close_port()
         for connection in list(self._connections):
             if connection.busy:
                 connection.stop_reading()
@@ -127,7 +131,7 @@ class Server:
         for task in list(self._orphaned):
             task.cancel()
 
-    def _stop_accepting(self) -> None:
+    def _close_port(self) -> None:
         self.closing = True
         if self._sweeper is not None:
             self._sweeper.cancel()

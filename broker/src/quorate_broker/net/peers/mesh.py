@@ -120,14 +120,20 @@ class Mesh:
                         self.tls.reload_if_changed(*self._registry.tls_in_use())
                         self._dialer.replace_outdated(tasks)
         finally:
+            await self._close(server)
+
+    async def _close(self, server: asyncio.Server) -> None:
+        try:
+            await listening.stop_accepting(server)
+        finally:
             server.close()
             if self.tls is not None:
                 self.tls.close()
             for protocol, _ in self._registry.connections():
                 protocol.abort()
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(1):
-                    await server.wait_closed()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(1):
+                await server.wait_closed()
 
     @contextlib.asynccontextmanager
     async def _sharing(self, tasks: asyncio.TaskGroup) -> AsyncIterator[None]:

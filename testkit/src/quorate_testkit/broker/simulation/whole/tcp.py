@@ -161,6 +161,12 @@ class SimServer:
     def getsockname(self) -> Address:
         return self.address
 
+    def fileno(self) -> int:
+        return -1  # the fabric delivers connections without a file descriptor
+
+    def get_loop(self) -> VirtualLoop:
+        return self.loop
+
     async def start_serving(self) -> None:
         self.open()
 
