@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import pathlib
 import resource
 import signal
@@ -16,7 +17,9 @@ pytestmark = pytest.mark.process
 def test_a_segmentation_fault_leaves_a_traceback_in_the_log(tmp_path: pathlib.Path) -> None:
     with cluster(tmp_path, nodes=1) as one:
         resource.prlimit(one.pid(1), resource.RLIMIT_CORE, (0, 0))
-        one.signal(1, signal.SIGSEGV)
+        # A real fault signals one thread. With `kill`, the kernel could choose any thread.
+        process = main_thread = one.pid(1)
+        assert ctypes.CDLL(None).tgkill(process, main_thread, signal.SIGSEGV) == 0
         assert one.wait_ended(1) == -signal.SIGSEGV
         # The report is written in pieces, and another thread may log between them.
         _, found, report = one.nodes[1].log_file.read_text().partition("Fatal Python error: ")
