@@ -38,7 +38,7 @@ PRINT_IDS = "import os; print(os.getuid(), os.getgid())"
 def openshift(kubectl: kube.Kubectl, operator: product.Operator) -> Iterator[None]:
     """An operator that finds the API group. It looks when it begins."""
     kubectl.apply(KIND)
-    kubectl("wait", "crd", KIND["metadata"]["name"], "--for=condition=Established")
+    kube.wait_established(kubectl.cluster, KIND["metadata"]["name"])
     try:
         operator.scale(0)
         operator.scale(1)

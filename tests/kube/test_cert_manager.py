@@ -79,8 +79,7 @@ def install_definitions(target: clusters.Cluster) -> None:
         one["metadata"] = {"name": one["metadata"]["name"]}
     text = yaml.safe_dump_all(several)
     target.kubectl("apply", "--server-side", "--filename=-", stdin=text)
-    served = ("wait", "--for=condition=Established", "crd", "--all", "--timeout=300s")
-    target.kubectl(*served, timeout_s=330)
+    kube.wait_established(target)
 
 
 @contextlib.contextmanager

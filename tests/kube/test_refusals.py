@@ -124,7 +124,7 @@ def test_a_cluster_that_already_has_a_listener_with_two_hyphens_can_be_changed_a
     apply = ("apply", "--server-side", "--filename=-")
     accepted(*apply, stdin=present.replace("contains('--')", "contains('!')"))
     try:
-        accepted("wait", f"crd/{kind}", "--for=condition=Established", "--timeout=100s")
+        kube.wait_established(accepted.cluster, kind)
         accepted(*apply, stdin=json.dumps(written))
         accepted(*apply, stdin=present)
         eventually(is_refused, deadline_s=120, what="the rule in force")

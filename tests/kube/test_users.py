@@ -204,7 +204,7 @@ def test_a_resource_that_is_older_than_these_rules_can_be_edited_and_deleted(
     another = {**old, "metadata": {"name": "another"}}
     try:
         kubectl.apply(without_new_rules(definition))
-        kubectl("wait", f"crd/{name}", "--for=condition=Established")
+        kube.wait_established(kubectl.cluster, name)
         kubectl.apply(old)
         kubectl.apply(definition)
         eventually(is_refused, deadline_s=SOON_S, what="the new rules in force")

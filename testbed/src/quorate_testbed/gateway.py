@@ -45,8 +45,7 @@ def install_definitions(target: cluster.Cluster) -> None:
         if versions.minor(target.version()) < 31:
             text = text.replace(IP_RULE, "'true'")
         target.kubectl("apply", "--server-side", "--filename=-", stdin=text)
-        served = ("wait", "--for=condition=Established", "crd", "--all", "--timeout=300s")
-        target.kubectl(*served, timeout_s=330)
+        kube.wait_established(target)
 
 
 def start(kubectl: kube.Kubectl) -> str:

@@ -21,6 +21,7 @@ from quorate_testbed.polling import eventually
 Json = dict[str, Any]
 GONE_S = 90
 READY_S = 180
+ESTABLISHED_S = 300
 CLIENT_IMAGE = "quorate-client:dev"
 OF_TESTS = "t-"
 """The prefix of the names of test namespaces."""
@@ -120,6 +121,23 @@ def _without_managers(item: Json) -> Json:
 def _name(item: Json) -> str:
     name: str = item["metadata"]["name"]
     return name
+
+
+def wait_established(cluster: cluster.Cluster, *names: str) -> None:
+    """Waits until the API server serves these CustomResourceDefinitions, or all of them.
+
+    `kubectl wait` is not used, because it fails while the conditions of a new definition are null.
+    """
+
+    def established() -> bool:
+        found = json.loads(cluster.kubectl("get", "crd", *names, "--output=json"))
+        for one in found.get("items", [found]):
+            conditions = one.get("status", {}).get("conditions") or []
+            true = [each["type"] for each in conditions if each["status"] == "True"]
+            assert "Established" in true, f"{_name(one)} has the conditions {conditions}"
+        return True
+
+    eventually(established, deadline_s=ESTABLISHED_S, what="established definitions")
 
 
 @contextlib.contextmanager
