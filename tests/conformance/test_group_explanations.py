@@ -140,6 +140,7 @@ def slow_departures(found: dict[str, Any]) -> list[dict[str, Any]]:
     return [one for one in found["departures"] if one["reason"] == "poll_timeout"]
 
 
+@pytest.mark.full
 def test_a_slow_handler_is_named_by_its_limit_or_by_its_member(readers: Readers) -> None:
     readers.write("slow", "fine", "fine")
     for name in ("java", "java-newer-groups", "librdkafka"):
@@ -161,6 +162,7 @@ def test_a_killed_process_is_named_by_its_last_heartbeat(readers: Readers) -> No
         assert "sent no heartbeat for 6 s" in found["departures"][-1]["message"]
 
 
+@pytest.mark.full
 def test_a_record_that_crashes_its_readers_is_named_by_its_offset(readers: Readers) -> None:
     readers.write("crash", "fine")
     for name in CLIENTS:

@@ -99,6 +99,7 @@ def test_a_cluster_settles_under_a_mutating_policy_and_manual_changes_are_revert
         assert generation(policed) == before + 2, "set by hand, and back once"
 
 
+@pytest.mark.full
 def test_a_policy_that_writes_another_template_each_time_restarts_each_broker_once(
     policed: BrokerCluster,
 ) -> None:

@@ -25,6 +25,7 @@ WORKED_S = 5
 
 
 @pytest.mark.alone
+@pytest.mark.full
 def test_the_autoscaler_adds_flanking_nodes_under_load(
     kubectl: kube.Kubectl, client_pod: kube.ClientPod
 ) -> None:

@@ -17,6 +17,7 @@ def run(three: BrokerCluster, command: str, where: Path) -> str:
     return Shell(three.kubectl, where, where).run(command.replace("quickstart", three.name))
 
 
+@pytest.mark.full
 def test_the_commands_of_the_troubleshooting_guide_work_as_they_stand(
     three: BrokerCluster, tmp_path: Path
 ) -> None:

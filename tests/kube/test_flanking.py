@@ -130,6 +130,7 @@ def test_flanking_nodes_coming_dying_and_going_under_load_change_nothing_for_the
     assert [(pod["metadata"]["uid"], restarts(pod)) for pod in three.pods("broker")] == brokers
 
 
+@pytest.mark.full
 def test_clients_beside_flanking_nodes_share_a_topic_also_after_one_of_them_was_killed(
     three: BrokerCluster, figure: Callable[[str, float], None]
 ) -> None:

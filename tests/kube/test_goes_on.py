@@ -66,6 +66,7 @@ def test_five_brokers_of_which_three_are_schedulable_can_be_scaled_to_three(
     assert crowd.settle()["readyText"] == "3/3"
 
 
+@pytest.mark.full
 def test_a_mistyped_storage_class_and_size_can_be_corrected(
     kubectl: kube.Kubectl, api: product.Api
 ) -> None:

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from quorate_testbed import install
 from quorate_testbed.kube import Kubectl
 from quorate_testbed.polling import eventually
@@ -121,6 +123,7 @@ def test_a_deleted_pod_comes_back_as_the_same_node_with_its_data(three: BrokerCl
     assert any(node_id in [r["node_id"] for r in p["replicas"]] for p in summary), "it has replicas"
 
 
+@pytest.mark.full
 def test_another_order_of_the_same_spec_changes_nothing(three: BrokerCluster) -> None:
     kinds = ("configmap/three-config", "statefulset/three-broker", "statefulset/three-flanking")
     kinds += ("service/three-bootstrap",)

@@ -172,6 +172,7 @@ def set_code(shop: BrokerCluster, code: str) -> None:
     shop.kubectl.apply(head | {"data": {"faulty.py": code}})
 
 
+@pytest.mark.full
 def test_a_missing_image_or_config_map_and_an_import_error_are_named_and_stop_nothing_else(
     shop: BrokerCluster,
 ) -> None:

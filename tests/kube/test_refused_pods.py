@@ -94,6 +94,7 @@ Refusing = Callable[[kube.Kubectl], contextlib.AbstractContextManager[Json]]
         (policy, DENIED),
     ],
 )
+@pytest.mark.full
 def test_the_status_says_why_pods_are_rejected_and_they_start_once_they_are_allowed(
     kubectl: kube.Kubectl, api: Api, refusing: Refusing, words: str
 ) -> None:

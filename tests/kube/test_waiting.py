@@ -9,6 +9,7 @@ from quorate_testkit.operator import kstatus
 WAIT = ("wait", "--for=condition=Reconciling=False", "--timeout=3m")
 
 
+@pytest.mark.full
 def test_kubectl_wait_after_scaling_returns_once_all_brokers_are_ready(
     three: BrokerCluster,
 ) -> None:

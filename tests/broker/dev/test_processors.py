@@ -17,6 +17,7 @@ pytestmark = pytest.mark.process
 LOOPING = "--processor looping:run --name loop --input logs --retries 0 --timeout-ms 100"
 
 
+@pytest.mark.full
 def test_the_guide_works_beside_an_endless_loop_and_after_a_broken_edit(
     start, eventually, tmp_path, monkeypatch
 ) -> None:

@@ -42,6 +42,7 @@ def written_bytes(brokers: Cluster, node_id: int) -> int:
     return int(dict(line.split(": ") for line in lines)["wchar"])
 
 
+@pytest.mark.full
 def test_a_replaced_broker_copies_only_the_tail_and_serves_everything(tmp_path: Path) -> None:
     store, small = tmp_path / "store", RECORDS * RECORD_BYTES // 20
     store.mkdir()

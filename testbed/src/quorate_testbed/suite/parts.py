@@ -197,7 +197,7 @@ PARTS = (
     *_area("fuzzing", Tier.ALL, Track.BACKGROUND, 6),
     *_area("tooling", Tier.ALL, Track.BACKGROUND, 4),
     _oldest(Tier.TEST, 1, Track.SERIAL, 8),
-    _oldest(Tier.ALL, 2, Track.SERIAL, 47),
+    _oldest(Tier.ALL, 2, Track.SERIAL, 40),
     *_area("guides", Tier.FULL, Track.SERIAL, 20),
     *_area("conformance", Tier.FULL, Track.PROCESSES, 45),
     *_area("chaos", Tier.FULL, Track.PROCESSES, 25, 25),
@@ -205,8 +205,8 @@ PARTS = (
     *_area("packages", Tier.FULL, Track.PROCESSES, 45),
     *_area("availability", Tier.FULL, Track.ALONE, 15),
     # These tests drain nodes, stop the API server, and set limits on how long clients wait.
-    *_area("kubernetes", Tier.FULL, Track.ALONE, 80),
-    _oldest(Tier.FULL, 3, Track.ALONE, 80),
+    *_area("kubernetes", Tier.FULL, Track.ALONE, 85),
+    _oldest(Tier.FULL, 3, Track.ALONE, 85),
     # Fuzzing runs for a fixed time, so it starts first.
     *_area("fuzzing", Tier.FULL, Track.BACKGROUND, 260),
     *_area("simulation", Tier.FULL, Track.BACKGROUND, 410, 410),
