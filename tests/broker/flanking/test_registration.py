@@ -18,6 +18,7 @@ from starlette.routing import Route
 from quorate_broker import config, flanking
 from quorate_broker.clock import SystemClock
 from quorate_broker.web import serve
+from quorate_testkit.broker.processes import free_port
 
 HOST = "127.0.0.1"
 
@@ -44,21 +45,13 @@ def settings(*urls: str) -> config.Settings:
         node_role="flanking",
         node_id=101,
         pod_name="q-flanking-0",
-        bootstrap_servers=(f"{HOST}:{unused_port()}",),
+        bootstrap_servers=(f"{HOST}:{free_port()}",),
         admin_urls=urls,
         admin_host=HOST,
-        admin_port=unused_port(),
+        admin_port=free_port(),
         proxy_host=HOST,
-        proxy_port=unused_port(),
+        proxy_port=free_port(),
     )
-
-
-def unused_port() -> int:
-    server = serve.HttpServer(Starlette(), HOST, 0)
-    server.bind()
-    port = server.port
-    server.release()
-    return port
 
 
 @asynccontextmanager
@@ -125,7 +118,7 @@ def test_it_turns_to_another_broker_when_one_refuses_or_is_gone(
             serve.serving(good.app(), HOST, 0) as one,
             serve.serving(bad.app(), HOST, 0) as other,
         ):
-            urls = [f"http://{HOST}:{port}" for port in (unused_port(), other.port, one.port)]
+            urls = [f"http://{HOST}:{port}" for port in (free_port(), other.port, one.port)]
             async with running(settings(*urls)) as node:
                 for _ in range(3):
                     assert (await good.asked.get())[0] == "PUT"
@@ -137,7 +130,7 @@ def test_it_turns_to_another_broker_when_one_refuses_or_is_gone(
 
 def test_it_serves_its_own_small_admin_api_without_any_broker() -> None:
     async def scenario() -> None:
-        wanted = settings(f"http://{HOST}:{unused_port()}")
+        wanted = settings(f"http://{HOST}:{free_port()}")
         async with running(wanted), httpx.AsyncClient() as client:
             admin = f"http://{HOST}:{wanted.admin_port}"
             transport = httpx.AsyncHTTPTransport(retries=5)
@@ -163,7 +156,7 @@ def test_a_taken_port_ends_it_with_an_exit_code() -> None:
             wanted = config.Settings(
                 node_role="flanking",
                 node_id=101,
-                bootstrap_servers=(f"{HOST}:{unused_port()}",),
+                bootstrap_servers=(f"{HOST}:{free_port()}",),
                 admin_urls=(f"http://{HOST}:{server.port}",),
                 admin_host=HOST,
                 admin_port=server.port,

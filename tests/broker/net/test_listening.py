@@ -23,6 +23,7 @@ from quorate_broker.tcp import listening
 from quorate_broker.web import serve
 from quorate_testkit.broker.clients.kafka_client import until
 from quorate_testkit.broker.fakes.stub_node import LISTENER, StubNode
+from quorate_testkit.broker.processes import free_port
 
 Serving = Callable[[str, int], AbstractAsyncContextManager[None]]
 
@@ -77,9 +78,7 @@ every_port = pytest.mark.parametrize("serving", [kafka, between_brokers, http])
 
 @pytest.fixture
 def port() -> int:
-    (opened,) = listening.bind("0.0.0.0", 0, 1)
-    with opened:
-        return int(opened.getsockname()[1])
+    return free_port()
 
 
 def answers(host: str, port: int) -> bool:

@@ -10,7 +10,6 @@ import asyncio
 import pathlib
 import random
 import re
-import socket
 from asyncio import selector_events
 from collections.abc import Iterable
 from typing import Any
@@ -39,6 +38,7 @@ from quorate_testkit.broker.clients.kafka_client import (
     until,
 )
 from quorate_testkit.broker.fakes.stub_node import StubNode
+from quorate_testkit.broker.processes import free_port
 
 
 class Recorder(asyncio.Transport):
@@ -78,9 +78,7 @@ class Listener:
 
 
 def free_address() -> tuple[str, int]:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return "127.0.0.1", int(probe.getsockname()[1])
+    return "127.0.0.1", free_port()
 
 
 @pytest.fixture

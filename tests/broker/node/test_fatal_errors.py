@@ -15,14 +15,9 @@ from quorate_broker import config, node
 from quorate_broker.clock import SystemClock
 from quorate_broker.log.disk import OsDisk
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP
+from quorate_testkit.broker.processes import free_port
 
 FOREVER_S = 10
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def settings(folder: pathlib.Path, *overrides: str, seeds: int = 1) -> config.Settings:

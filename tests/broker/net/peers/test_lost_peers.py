@@ -25,6 +25,7 @@ from quorate_broker.net.peers.peer_connections import ALIVE_TIMEOUT_MS, IDLE_TIM
 from quorate_broker.net.peers.rpc import Frame, FrameReader, Kind
 from quorate_broker.raft.messages import Message, Peer
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
+from quorate_testkit.broker.processes import free_port
 
 TWO = Peer(2, "disk-2")
 
@@ -134,12 +135,6 @@ class MeshHarness:
         for _ in range(after_ms // 500):
             self.clock.now_ms += 500
             self.peers.close_dead_connections()
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 @contextlib.asynccontextmanager

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
-import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 import msgspec
@@ -18,6 +17,7 @@ from quorate_broker.net.peers.handshake import LocalPeer
 from quorate_broker.net.peers.mesh import Mesh
 from quorate_broker.net.peers.rpc import Frame, FrameReader, Kind, RaftHead
 from quorate_broker.raft.messages import Heartbeat, Message, Peer, Vote
+from quorate_testkit.broker.processes import free_port
 
 
 class Notes:
@@ -56,9 +56,7 @@ class Broker:
     """One mesh that listens, and has no peers until the test adds them."""
 
     def __init__(self, node_id: int) -> None:
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            self.address = ("127.0.0.1", int(probe.getsockname()[1]))
+        self.address = ("127.0.0.1", free_port())
         self.me = Peer(node_id, f"disk-{node_id}")
         self.notes = Notes()
         source = random.Random(node_id)

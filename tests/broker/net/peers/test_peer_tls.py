@@ -8,7 +8,6 @@ import dataclasses
 import logging
 import pathlib
 import random
-import socket
 from collections.abc import AsyncIterator
 
 import pytest
@@ -23,6 +22,7 @@ from quorate_broker.raft.messages import Message, Peer
 from quorate_broker.tcp.certificates import CertificateError
 from quorate_testkit.broker.certificates import Authority, Identity
 from quorate_testkit.broker.clients.kafka_client import until
+from quorate_testkit.broker.processes import free_port
 
 
 class Quiet:
@@ -68,9 +68,7 @@ async def connecting(*secured: PeerTls | None) -> AsyncIterator[list[Mesh]]:
     """Brokers 1 and 2, not yet connected."""
     addresses = {}
     for node_id in (1, 2):
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            addresses[node_id] = ("127.0.0.1", int(probe.getsockname()[1]))
+        addresses[node_id] = ("127.0.0.1", free_port())
     meshes = []
     async with asyncio.TaskGroup() as tasks:
         runs = []

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
-import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 import pytest
@@ -15,6 +14,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.mesh import Mesh
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.raft.messages import Append, Heartbeat, Message, Peer
+from quorate_testkit.broker.processes import free_port
 
 DEADLINE_S = 10
 
@@ -87,12 +87,6 @@ class Pair:
     async def close(self) -> None:
         for node_id in list(self._running):
             await self.stop(node_id)
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 @contextlib.asynccontextmanager

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import dataclasses
 import random
-import socket
 from collections.abc import Awaitable, Callable, Iterator
 from typing import cast
 
@@ -35,6 +34,7 @@ from quorate_broker.wire.messages import metadata
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import DATA, SingleNode, produce, running_node
+from quorate_testkit.broker.processes import free_port
 
 LISTENER = 'listeners=[{name="plain", host="127.0.0.1", port=PORT, authentication="none"}]'
 DYNAMIC = {
@@ -48,11 +48,7 @@ DYNAMIC = {
 def ports() -> tuple[str, ...]:
     """For the sockets of one test. The brokers' own port is never opened, so it is none that the
     system assigns."""
-    with (
-        socket.create_server(("127.0.0.1", 0)) as one,
-        socket.create_server(("127.0.0.1", 0)) as other,
-    ):
-        kafka, proxy = one.getsockname()[1], other.getsockname()[1]
+    kafka, proxy = free_port(), free_port()
     listener = LISTENER.replace("PORT", str(kafka))
     proxied = ("proxy.host=127.0.0.1", f"proxy.port={proxy}")
     return (listener, *proxied, "rpc.port=1", "log.preallocate.bytes=0")
