@@ -124,7 +124,7 @@ def _name(item: Json) -> str:
 
 
 def wait_established(cluster: cluster.Cluster, *names: str) -> None:
-    """Waits until the API server serves these CustomResourceDefinitions, or all of them.
+    """Waits until the named CustomResourceDefinitions (by default, all) are Established.
 
     `kubectl wait` is not used, because it fails while the conditions of a new definition are null.
     """

@@ -1,4 +1,4 @@
-"""Every port takes IPv4 and IPv6 at `::`, sends without delay, and closes its connections."""
+"""Every listener binds IPv4 and IPv6, sets TCP_NODELAY, and closes its connections at shutdown."""
 
 from __future__ import annotations
 
@@ -146,10 +146,10 @@ def accepted(monkeypatch: pytest.MonkeyPatch) -> list[socket.socket]:
 
 
 @every_port
-def test_what_is_accepted_sends_without_delay(
+def test_accepted_connections_have_tcp_nodelay(
     serving: Serving, port: int, accepted: list[socket.socket]
 ) -> None:
-    """Else the second write of an answer waits until the client acknowledges the first: 40 ms."""
+    """Without TCP_NODELAY, a response's second write waits 40 ms for the client's delayed ACK."""
 
     async def run() -> None:
         async with serving("127.0.0.1", port):

@@ -1,4 +1,4 @@
-"""Opens and closes listening sockets. Kafka, inter-broker and HTTP ports follow the same rules.
+"""Binds Kafka, inter-broker and HTTP ports, and stops accepting connections at shutdown.
 
 As in Kafka, `::` and an empty host mean all addresses of the machine, including IPv4. A host name
 means all addresses that it resolves to. Each address gets its own socket, so that an IPv4 client
@@ -62,7 +62,7 @@ def bind(host: str, port: int, backlog: int) -> list[socket.socket]:
 
 
 async def stop_accepting(server: asyncio.Server) -> None:
-    """Stop accepting, and wait until every accepted connection has reached its protocol.
+    """Stop accepting connections, and wait until `connection_made` has run for the accepted ones.
 
     Call this before `server.close`. asyncio sets up an accepted connection in two further
     iterations of the event loop. If the server closes before that, the connection stays open until
