@@ -19,6 +19,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 7   deleted topics that can be restored, subscriptions to clients' metrics, share groups
     level 8   brokers sync small writes in an append journal, which older versions cannot read
     level 9   tiered storage
+    level 10  the object store has an identity and an owner
 
 Read next: `image`.
 """
@@ -30,7 +31,7 @@ import msgspec
 from quorate_broker.security.acls import Acl
 from quorate_broker.wire import batch
 
-FEATURE_LEVEL = 9
+FEATURE_LEVEL = 10
 OLDEST = 2
 """The lowest supported feature level, at which every new cluster starts."""
 MOVING = 2
@@ -57,6 +58,8 @@ APPEND_JOURNAL = 8
 """The first level at which brokers may sync small writes of all partitions in a shared journal."""
 TIERED_STORAGE = 9
 """The first level with tiered topics, whose logs have entries that older brokers reject."""
+STORE_OWNER = 10
+"""The first level at which the metadata records the identity and the owner of the object store."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -69,6 +72,7 @@ FEATURES = {
     "share_groups": SHARE_GROUPS,
     "append_journal": APPEND_JOURNAL,
     "tiered_storage": TIERED_STORAGE,
+    "store_owner": STORE_OWNER,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 
