@@ -10,7 +10,8 @@ import pytest
 
 from quorate_broker.admin import group_findings
 from quorate_broker.admin.view import GroupExplanation, PartitionLag
-from quorate_broker.cli import grammar, parsing
+from quorate_broker.cli import parsing
+from quorate_broker.cli.grammar import index
 from quorate_broker.groups.departures import Departure, GroupHistory, Reason
 from quorate_broker.groups.group_report import GroupReport, MemberReport
 from quorate_testkit.broker.fakes.admin_view import FakeView, ask, get
@@ -136,7 +137,7 @@ def test_a_record_that_ends_its_readers_is_named_with_how_to_skip_it() -> None:
     )
     words = shlex.split(advice(found, "record-ends-its-reader").partition("then run quorate ")[2])
     command, chosen = parsing.parse(words)
-    assert (command, chosen.group) == (grammar.COMMANDS["groups reset"], found.report.group_id)
+    assert (command, chosen.group) == (index.COMMANDS["groups reset"], found.report.group_id)
     assert (chosen.topic, chosen.partition, chosen.to) == (["orders"], [3], ("offset", 18))
 
 

@@ -7,8 +7,9 @@ import sys
 
 import pytest
 
-from quorate_broker.cli import grammar, output, parsing
+from quorate_broker.cli import output, parsing
 from quorate_broker.cli.connection import broker_cluster, profile
+from quorate_broker.cli.grammar import index
 from quorate_testbed import pages
 from quorate_testkit.broker.processes import free_port
 
@@ -39,7 +40,7 @@ def test_consume_starts_without_the_code_for_schemas() -> None:
 
 
 def test_every_command_has_help_a_function_and_a_valid_example(quorate) -> None:
-    for name, command in grammar.COMMANDS.items():
+    for name, command in index.COMMANDS.items():
         assert command.about in quorate(f"{name} --help")
         assert callable(pkgutil.resolve_name(command.function))
         assert parsing.parse(f"{name} {command.example.partition('>')[0]}".split())[0] is command
@@ -54,7 +55,7 @@ def test_the_commands_in_all_guides_are_valid() -> None:
 def test_options_may_stand_before_and_between_the_other_words() -> None:
     _, chosen = parsing.parse(shlex.split("-ojson --cluster topics produce orders -k a file"))
     assert (chosen.output, chosen.cluster, chosen.file) == ("json", "topics", "file")
-    assert parsing.parse(shlex.split("acls --topic create"))[0] is grammar.COMMANDS["acls list"]
+    assert parsing.parse(shlex.split("acls --topic create"))[0] is index.COMMANDS["acls list"]
     assert parsing.parse(shlex.split("groups describe -- -odd"))[1].group == "-odd"
 
 

@@ -11,7 +11,8 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any, NoReturn
 
-from quorate_broker.cli import grammar, output, values
+from quorate_broker.cli import output, values
+from quorate_broker.cli.grammar import global_options, index, table
 from quorate_broker.cli.printing import Version
 
 EXIT_USAGE = 2
@@ -25,12 +26,12 @@ class _Parser(argparse.ArgumentParser):
 
 def split(words: Sequence[str]) -> tuple[str, list[str]]:
     """Return the name of the command, which may be incomplete or unknown, and the other words."""
-    with_value = {flag for one in grammar.GLOBAL if one.metavar for flag in one.flags}
+    with_value = {flag for one in global_options.GLOBAL if one.metavar for flag in one.flags}
     switches = {"--tls", "-h", "--help"}
     name = ""
     rest: list[str] = []
     for at, word in enumerate(words):
-        if name and name not in grammar.FAMILIES:
+        if name and name not in index.FAMILIES:
             return name, [*rest, *words[at:]]
         is_value = bool(rest) and rest[-1] in with_value
         if is_value or word in switches or {word.partition("=")[0], word[:2]} & with_value:
@@ -45,29 +46,29 @@ def split(words: Sequence[str]) -> tuple[str, list[str]]:
 def subcommands(family: str) -> dict[str, str]:
     """Describe the subcommands of a command such as `topics`, or else the top-level commands."""
     found = {}
-    for name, command in grammar.COMMANDS.items():
+    for name, command in index.COMMANDS.items():
         first, _, second = name.partition(" ")
         if not family:
-            found[first] = grammar.FAMILIES.get(first, command.about)
+            found[first] = index.FAMILIES.get(first, command.about)
         elif first == family:
             found[second] = command.about
     return found
 
 
-def parse(words: Sequence[str]) -> tuple[grammar.Command, argparse.Namespace]:
+def parse(words: Sequence[str]) -> tuple[table.Command, argparse.Namespace]:
     """Return the command and its arguments. Exits after --help or a usage error."""
     name, rest = split(words)
-    if not name or (name in grammar.FAMILIES and {"-h", "--help"} & set(rest)):
+    if not name or (name in index.FAMILIES and {"-h", "--help"} & set(rest)):
         overview = _overview(name)
         overview.parse_args(rest)
         overview.print_help(sys.stderr)
         sys.exit(EXIT_USAGE)
-    if name in grammar.FAMILIES:
+    if name in index.FAMILIES:
         name = f"{name} {next(iter(subcommands(name)))}"
-    if name not in grammar.COMMANDS:
-        family = name.partition(" ")[0] if name.partition(" ")[0] in grammar.FAMILIES else ""
+    if name not in index.COMMANDS:
+        family = name.partition(" ")[0] if name.partition(" ")[0] in index.FAMILIES else ""
         _overview(family).error(f"{name!r} is not a command: use {', '.join(subcommands(family))}")
-    command = grammar.COMMANDS[name]
+    command = index.COMMANDS[name]
     about = f"{command.about}\n\nexample:\n  quorate {name} {command.example}"
     parser = make_parser(name, usage(command), about)
     for option in command.options:
@@ -76,7 +77,7 @@ def parse(words: Sequence[str]) -> tuple[grammar.Command, argparse.Namespace]:
     return command, (parser.parse_args if "--" in rest else parser.parse_intermixed_args)(rest)
 
 
-def usage(command: grammar.Command) -> str:
+def usage(command: table.Command) -> str:
     """Return the placeholders of the command's positional arguments."""
     positional = (one for one in command.options if one.is_positional)
     return "".join(
@@ -94,22 +95,22 @@ def make_parser(name: str = "", placeholders: str = "", about: str = "") -> argp
         allow_abbrev=False,
     )
     group = parser.add_argument_group("options of all commands")
-    for option in grammar.GLOBAL:
+    for option in global_options.GLOBAL:
         _add(group.add_argument, option)
-    parser.set_defaults(**grammar.GLOBAL_DEFAULTS)
+    parser.set_defaults(**global_options.GLOBAL_DEFAULTS)
     return parser
 
 
 def _overview(family: str) -> argparse.ArgumentParser:
-    about = grammar.FAMILIES.get(family, "Use and manage a Quorate cluster.")
+    about = index.FAMILIES.get(family, "Use and manage a Quorate cluster.")
     listed = "\n".join(f"  {name:<14}{text}" for name, text in subcommands(family).items())
     parser = make_parser(family, " COMMAND", f"{about}\n\ncommands:\n{listed}")
     parser.add_argument("--version", action=Version, nargs=0, help="Print the version.")
     return parser
 
 
-def _add(add: Callable[..., object], option: grammar.Option) -> None:
+def _add(add: Callable[..., object], option: table.Option) -> None:
     kind: dict[str, Any] = {"action": "store_true"}
     if option.metavar:
         kind = {"metavar": option.metavar, "type": str if option.metavar == "FILE" else values.name}
-    add(*option.flags, help=grammar.describe(option), **(kind | option.more))
+    add(*option.flags, help=table.describe(option), **(kind | option.more))

@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from quorate_broker.cli import grammar, parsing
+from quorate_broker.cli import parsing
+from quorate_broker.cli.grammar import global_options, index, table
 
 HEAD = """\
 # The quorate command
@@ -25,8 +26,8 @@ Results go to standard output. Progress, questions and errors go to standard err
 
 
 def page() -> str:
-    lines = [HEAD, *_table(grammar.GLOBAL)]
-    for name, command in grammar.COMMANDS.items():
+    lines = [HEAD, *_table(global_options.GLOBAL)]
+    for name, command in index.COMMANDS.items():
         lines += ["", f"## {name}{parsing.usage(command)}", command.about]
         if command.example:
             lines += [f"Example: `quorate {name} {command.example}`"]
@@ -35,9 +36,9 @@ def page() -> str:
     return "\n".join(lines) + "\n"
 
 
-def _table(options: Sequence[grammar.Option]) -> list[str]:
+def _table(options: Sequence[table.Option]) -> list[str]:
     lines = ["", "| Argument | Description |", "|---|---|"]
     for one in options:
         flags = "" if one.is_positional else ", ".join(one.flags)
-        lines.append(f"| `{f'{flags} {one.metavar}'.strip()}` | {grammar.describe(one)} |")
+        lines.append(f"| `{f'{flags} {one.metavar}'.strip()}` | {table.describe(one)} |")
     return lines

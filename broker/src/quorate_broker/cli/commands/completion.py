@@ -15,9 +15,10 @@ import sys
 from argparse import Namespace
 from collections.abc import Iterable, Mapping
 
-from quorate_broker.cli import grammar, parsing
+from quorate_broker.cli import parsing
 from quorate_broker.cli.connection import profile
 from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.grammar import global_options, index, table
 from quorate_broker.cli.output import CommandError
 
 TIMEOUT_S = 2
@@ -52,8 +53,8 @@ def complete(environment: Mapping[str, str]) -> None:
 
 def _candidates(words: list[str], last: str) -> Iterable[str]:
     name, rest = parsing.split(words)
-    command = grammar.COMMANDS.get(name)
-    options = [*(command.options if command else ()), *grammar.GLOBAL]
+    command = index.COMMANDS.get(name)
+    options = [*(command.options if command else ()), *global_options.GLOBAL]
     with_value = {
         flag: one for one in options for flag in one.flags if one.metavar and not one.is_positional
     }
@@ -71,7 +72,7 @@ def _candidates(words: list[str], last: str) -> Iterable[str]:
     return _values(missing[0], rest) if missing else ()
 
 
-def _values(option: grammar.Option, words: list[str]) -> Iterable[str]:
+def _values(option: table.Option, words: list[str]) -> Iterable[str]:
     chosen, _ = parsing.make_parser().parse_known_args(words)
     chosen.timeout = TIMEOUT_S
     with contextlib.closing(Session(chosen, may_prompt=False)) as session:

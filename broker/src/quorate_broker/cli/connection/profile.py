@@ -28,7 +28,7 @@ _EXCLUDES = {
 
 
 class Profile(NamedTuple):
-    """The options that say where a cluster is and how to authenticate; see `grammar.GLOBAL`."""
+    """The options that say where a cluster is and how to authenticate; see `grammar`."""
 
     brokers: str = ""
     admin: str = ""

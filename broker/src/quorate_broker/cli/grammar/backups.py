@@ -1,0 +1,76 @@
+"""The commands for backups."""
+
+from quorate_broker.cli import values
+from quorate_broker.cli.grammar.table import (
+    NO_WAIT,
+    YES,
+    Command,
+    Option,
+)
+
+_STORE_FORMS = "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or a directory"
+_STORE = Option("--store", "URL", f"Use this object store instead of a cluster: {_STORE_FORMS}.")
+_STORE_ACCESS = (
+    Option("--endpoint", "URL", "Server of the store (default: that of the cloud provider)."),
+    Option("--region", "NAME", "Region of the S3 bucket (default: us-east-1)."),
+    Option("--account", "NAME", "Azure storage account."),
+    Option(
+        "--credentials-source",
+        "SOURCE",
+        "Where the credentials for the store come from.",
+        choices=("files", "environment", "workload-identity"),
+    ),
+    Option("--credentials-dir", "DIR", "Directory with one file per credential. Implies files."),
+    Option("--store-cacert", "FILE", "Additional CA certificates for the store, as PEM."),
+)
+
+
+FAMILIES = {
+    "backup": "List, create, verify and delete backups.",
+}
+COMMANDS = {
+    "backup list": Command(
+        "quorate_broker.cli.commands.backups:list_all",
+        "List the backups in the object store, oldest first.",
+        "--max-age 26h",
+        Option(
+            "--max-age",
+            "AGE",
+            "Exit with code 1 unless the cluster has a backup of at most this age.",
+            type=values.age_ms,
+        ),
+        _STORE,
+        *_STORE_ACCESS,
+    ),
+    "backup create": Command(
+        "quorate_broker.cli.commands.backups:create",
+        "Back up the cluster to its object store.",
+        "before-upgrade",
+        Option("name", "NAME", "Name of the backup (default: generated from the time).", nargs="?"),
+        Option("--full", "", "Upload all records, even if an earlier backup has them."),
+        Option(
+            "--keep",
+            "N",
+            "Then delete all but the newest N backups of this cluster that have generated names.",
+            type=values.number(1, 10_000),
+        ),
+        NO_WAIT,
+    ),
+    "backup verify": Command(
+        "quorate_broker.cli.commands.backups:verify",
+        "Read a whole backup, and name each missing or damaged object. Needs no cluster.",
+        "--store s3://backups/orders --credentials-source environment",
+        Option("name", "NAME", "Name of the backup (default: the newest).", nargs="?"),
+        Option("--store", "URL", f"Object store (required): {_STORE_FORMS}.", required=True),
+        *_STORE_ACCESS,
+    ),
+    "backup delete": Command(
+        "quorate_broker.cli.commands.backups:delete",
+        "Delete a backup, and the objects that no other backup needs.",
+        "before-upgrade",
+        Option("name", "NAME", "Name of the backup."),
+        YES,
+        _STORE,
+        *_STORE_ACCESS,
+    ),
+}

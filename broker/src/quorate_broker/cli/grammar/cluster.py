@@ -1,0 +1,63 @@
+"""The commands for the health of the cluster, and for its brokers."""
+
+from quorate_broker.cli import values
+from quorate_broker.cli.grammar.table import (
+    GROUP,
+    NO_WAIT,
+    YES,
+    Command,
+    Option,
+)
+
+_BROKER = Option("id", "ID", "ID of the broker.", type=values.number(0))
+
+FAMILIES = {
+    "explain": "Explain what is wrong with the cluster or a group, and what to do.",
+    "brokers": "List, drain and remove brokers.",
+}
+COMMANDS = {
+    "status": Command(
+        "quorate_broker.cli.commands.cluster:status",
+        "Show the health of the cluster, and its brokers.",
+        "--cluster quickstart",
+        Option("--check", "", "Exit with code 1 if the cluster has a problem."),
+    ),
+    "explain cluster": Command(
+        "quorate_broker.cli.commands.cluster:explain",
+        "List the problems of the cluster, and what to do about them.",
+        "",
+    ),
+    "explain group": Command(
+        "quorate_broker.cli.commands.cluster:explain_group",
+        "Explain why a consumer group is stuck.",
+        "billing",
+        GROUP,
+    ),
+    "brokers list": Command(
+        "quorate_broker.cli.commands.cluster:list_brokers", "List the brokers.", ""
+    ),
+    "brokers drain": Command(
+        "quorate_broker.cli.commands.cluster:drain",
+        "Start maintenance mode, which moves partition leadership to other brokers.",
+        "2",
+        _BROKER,
+        NO_WAIT,
+    ),
+    "brokers resume": Command(
+        "quorate_broker.cli.commands.cluster:resume", "End maintenance mode.", "2", _BROKER
+    ),
+    "brokers decommission": Command(
+        "quorate_broker.cli.commands.cluster:decommission",
+        "Move the replicas of a broker to other brokers, and remove it permanently.",
+        "4",
+        _BROKER,
+        NO_WAIT,
+        YES,
+    ),
+    "brokers recommission": Command(
+        "quorate_broker.cli.commands.cluster:recommission",
+        "Cancel the removal of a broker.",
+        "4",
+        _BROKER,
+    ),
+}

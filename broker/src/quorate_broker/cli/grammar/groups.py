@@ -1,0 +1,49 @@
+"""The commands for consumer groups and share groups."""
+
+from quorate_broker.cli import values
+from quorate_broker.cli.grammar.table import (
+    GROUP,
+    PARTITIONS,
+    POSITIONS,
+    YES,
+    Command,
+    Option,
+    repeated,
+)
+
+FAMILIES = {
+    "groups": "Inspect consumer groups and share groups, and reset their offsets.",
+}
+COMMANDS = {
+    "groups list": Command("quorate_broker.cli.commands.groups:list_all", "List the groups.", ""),
+    "groups describe": Command(
+        "quorate_broker.cli.commands.groups:describe",
+        "Show the members, offsets and lag of a group.",
+        "billing",
+        GROUP,
+    ),
+    "groups reset": Command(
+        "quorate_broker.cli.commands.groups:reset",
+        "Change the offsets of a group that has no members, after a preview.",
+        "billing --topic orders --to 2h",
+        GROUP,
+        Option("--to", "POSITION", f"New position: {POSITIONS}.", type=values.position),
+        Option(
+            "--shift",
+            "N",
+            "Move the offsets forward by N, or back if N is negative.",
+            type=values.number(-(10**18), 10**18),
+        ),
+        repeated("--topic", "TOPIC", "Topic to reset (default: all with committed offsets)."),
+        PARTITIONS,
+        Option("--dry-run", "", "Only print the preview."),
+        YES,
+    ),
+    "groups delete": Command(
+        "quorate_broker.cli.commands.groups:delete",
+        "Delete a group and its offsets.",
+        "billing",
+        GROUP,
+        YES,
+    ),
+}

@@ -1,0 +1,52 @@
+"""The options of `quorate produce`."""
+
+from quorate_broker.cli import values
+from quorate_broker.cli.grammar.table import (
+    TOPIC,
+    Command,
+    Option,
+    repeated,
+)
+
+COMMANDS = {
+    "produce": Command(
+        "quorate_broker.cli.commands.produce:produce",
+        "Write one record for each line of a file or of standard input.",
+        "orders orders.jsonl --key-field id",
+        TOPIC,
+        Option("file", "FILE", "File to read (default: standard input).", nargs="?", default="-"),
+        Option(
+            "-f --format",
+            "FORMAT",
+            "Input format: lines of text, JSON Lines, the records that `consume -o json` prints, "
+            "or lines of raw bytes (default: jsonl with --key-field and for .jsonl and .ndjson "
+            "files, otherwise lines).",
+            choices=("lines", "jsonl", "records", "raw"),
+        ),
+        Option(
+            "--encoding",
+            "NAME",
+            "Encoding of input without a byte order mark (default: utf-8).",
+            type=values.encoding,
+            default="utf-8",
+        ),
+        Option("-k --key", "KEY", "Key of all records."),
+        Option("--key-field", "NAME", "Top-level JSON field that contains the key."),
+        Option("--key-separator", "TEXT", r"Text between the key and the value; \t is a tab."),
+        repeated("-H --header", "KEY=VALUE", "Header of all records.", type=values.pair),
+        Option(
+            "-p --partition",
+            "N",
+            "Partition of all records (default: by key, as in the Java client).",
+            type=values.number(0),
+        ),
+        Option(
+            "-z --compression",
+            "CODEC",
+            "Compression (default: none).",
+            choices=("none", "gzip", "snappy", "lz4", "zstd"),
+            default="none",
+        ),
+        Option("--dry-run", "", "Print the records as JSON Lines, without connecting."),
+    ),
+}

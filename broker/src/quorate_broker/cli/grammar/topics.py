@@ -1,0 +1,81 @@
+"""The commands for topics."""
+
+from quorate_broker.cli import values
+from quorate_broker.cli.grammar.table import (
+    TOPIC,
+    YES,
+    Command,
+    Option,
+    repeated,
+)
+
+_SET = repeated("-c --set", "KEY=VALUE", "Topic setting.", type=values.pair)
+
+FAMILIES = {
+    "topics": "List, create, change, delete and restore topics.",
+}
+COMMANDS = {
+    "topics list": Command(
+        "quorate_broker.cli.commands.topics:list_all",
+        "List the topics.",
+        "-o json",
+        Option("--internal", "", "Include internal topics."),
+    ),
+    "topics describe": Command(
+        "quorate_broker.cli.commands.topics:describe",
+        "Show the partitions and settings of a topic.",
+        "orders",
+        TOPIC,
+        Option("--all-settings", "", "Include the settings that the topic does not override."),
+    ),
+    "topics create": Command(
+        "quorate_broker.cli.commands.topics:create",
+        "Create a topic.",
+        "orders --partitions 6 --set retention.ms=86400000",
+        TOPIC,
+        Option(
+            "-p --partitions",
+            "N",
+            "Number of partitions (default: the cluster's).",
+            type=values.number(1),
+        ),
+        Option(
+            "-r --replicas",
+            "N",
+            "Replication factor (default: the cluster's).",
+            type=values.number(1, 99),
+        ),
+        _SET,
+        Option("--if-not-exists", "", "Succeed without a change if the topic exists."),
+    ),
+    "topics alter": Command(
+        "quorate_broker.cli.commands.topics:alter",
+        "Change the settings of a topic, or add partitions.",
+        "orders --set cleanup.policy=compact",
+        TOPIC,
+        _SET,
+        repeated("--unset", "KEY", "Setting that returns to its default."),
+        Option("-p --partitions", "N", "New total number of partitions.", type=values.number(1)),
+    ),
+    "topics storage": Command(
+        "quorate_broker.cli.commands.tiered_storage:show",
+        "Show which records are on disk and in the object store.",
+        "orders",
+        Option("topic", "TOPIC", "Name of the topic (default: all tiered topics).", nargs="?"),
+    ),
+    "topics delete": Command(
+        "quorate_broker.cli.commands.topics:delete", "Delete a topic.", "orders", TOPIC, YES
+    ),
+    "topics deleted": Command(
+        "quorate_broker.cli.commands.deleted_topics:list_all",
+        "List the deleted topics that can be restored.",
+        "",
+    ),
+    "topics undelete": Command(
+        "quorate_broker.cli.commands.deleted_topics:restore",
+        "Restore a deleted topic.",
+        "orders",
+        Option("topic", "NAME", "Name or ID of the deleted topic."),
+        Option("--as", "NEW", "Restore the topic under this name.", dest="new_name"),
+    ),
+}
