@@ -17,7 +17,7 @@ from typing import NamedTuple
 import msgspec
 
 from quorate_broker.child_processes import die_with
-from quorate_broker.processors import function_host, results
+from quorate_broker.processors import function_host, results, variables
 from quorate_broker.processors.options import Options
 from quorate_broker.processors.records import Record
 from quorate_broker.processors.results import Failure, ProcessorError, Result
@@ -70,6 +70,7 @@ class FunctionProcess:
                 *(sys.executable, "-B", "-P", "-u", "-m", function_host.__name__),
                 *(str(theirs.fileno()), options.function, options.source or "", *options.output),
                 stdin=asyncio.subprocess.DEVNULL,
+                env=variables.build_environment(os.environ),
                 pass_fds=[theirs.fileno()],
                 start_new_session=True,
                 preexec_fn=die_with(os.getpid()),

@@ -44,6 +44,7 @@ class Reason(enum.StrEnum):
     # Errors that stop the processor until they are resolved.
     IMPORT_FAILED = "ImportFailed"
     CREDENTIALS_INVALID = "CredentialsInvalid"
+    VARIABLE_MISSING = "VariableMissing"
     TOPIC_MISSING = "TopicMissing"
     KAFKA_FAILED = "KafkaFailed"
     # Errors of one call of the function.

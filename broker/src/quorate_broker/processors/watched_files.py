@@ -1,4 +1,4 @@
-"""Detects changes of a processor's code and credentials. Read next: `supervisor`.
+"""Detects changes of a processor's code, variables and credentials. Read next: `supervisor`.
 
 Kubernetes replaces all files of a ConfigMap or Secret at once, so any change of such a volume gives
 every file a new inode.
@@ -13,7 +13,7 @@ import os
 import pathlib
 from collections.abc import Iterator
 
-from quorate_broker.processors import credentials
+from quorate_broker.processors import credentials, variables
 from quorate_broker.processors.options import Options
 
 MAX_ENTRIES = 2_000
@@ -41,6 +41,7 @@ def is_suspended(options: Options) -> bool:
 
 
 def _paths(options: Options) -> Iterator[pathlib.Path | str]:
+    yield from variables.list_files(os.environ)
     if options.ca_file is not None:
         yield options.ca_file
     if options.credentials_dir is not None:

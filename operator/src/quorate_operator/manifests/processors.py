@@ -11,6 +11,7 @@ This module does no I/O. Read next: `plan/processors/suspension.py`, for contain
 from __future__ import annotations
 
 import copy
+import re
 from typing import Any, Final
 
 from quorate_operator.facts import Subject
@@ -29,6 +30,8 @@ DEFAULT_RESOURCES: Final[Json] = {
     "requests": {"cpu": "10m", "memory": "96Mi"},
     "limits": {"cpu": "1", "memory": "256Mi"},
 }
+_VALUE_SOURCES: Final = {"secretKeyRef": "secret", "configMapKeyRef": "configMap"}
+_FILE_NAME: Final = re.compile(r"[\w-][\w.-]*")
 _MECHANISMS: Final = {"scram": "scram-sha-512", "tls": "tls"}
 
 
@@ -91,7 +94,8 @@ def add_containers(pod: Json, subject: Subject) -> None:
     for one in sorted(wanted, key=lambda one: (one.source.image is not None, one.name)):
         name = PROCESSOR_CONTAINER_PREFIX + one.name
         connection, credentials = _build_connection(one, subject)
-        volumes = _build_volumes(one) | credentials
+        variables, values = _build_variables(one)
+        volumes = _build_volumes(one) | credentials | values
         pod["volumes"] += [{"name": f"{name}-{use}", **source} for use, source in volumes.items()]
         pod["containers"].append(
             {
@@ -100,7 +104,7 @@ def add_containers(pod: Json, subject: Subject) -> None:
                 "imagePullPolicy": subject.spec.image.pull_policy,
                 "command": ["quorate-broker", "processor"],
                 "args": [*_build_arguments(one), *connection],
-                "env": [_make_optional(variable.written()) for variable in one.env],
+                "env": variables,
                 "resources": _build_resources(one),
                 "securityContext": copy.deepcopy(pods.CONTAINER_SECURITY),
                 "volumeMounts": [
@@ -171,8 +175,31 @@ def _build_resources(one: Processor) -> Json:
     return one.resources.model_dump(exclude_defaults=True)
 
 
-def _make_optional(variable: Json) -> Json:
-    match variable.get("valueFrom"):
-        case {"secretKeyRef": dict(reference)} | {"configMapKeyRef": dict(reference)}:
-            reference["optional"] = True
-    return variable
+def _build_variables(one: Processor) -> tuple[list[Json], dict[str, Json]]:
+    """Returns the container's variables, and a volume with those from Secrets and ConfigMaps.
+
+    The references are optional for Kubernetes. The processor itself waits for the required values,
+    and reads them from the volume, which the kubelet fills when the object appears.
+    """
+    variables = [variable.written() for variable in one.env]
+    sources, required = [], []
+    for variable in variables:
+        for field, kind in _VALUE_SOURCES.items():
+            match variable.get("valueFrom"):
+                case dict(source) if isinstance(reference := source.get(field), dict):
+                    if _FILE_NAME.fullmatch(name := variable["name"]):
+                        sources.append({kind: _project(reference, name)})
+                        required += [] if reference.get("optional") else [name]
+                    reference["optional"] = True
+    if not sources:
+        return variables, {}
+    variables.append({"name": "QUORATE_PROCESSOR_VARIABLES_DIR", "value": f"{DIR}/variables"})
+    if required:
+        names = " ".join(required)
+        variables.append({"name": "QUORATE_PROCESSOR_REQUIRED_VARIABLES", "value": names})
+    return variables, {"variables": {"projected": {"sources": sources, "defaultMode": 0o440}}}
+
+
+def _project(reference: Json, path: str) -> Json:
+    items = [{"key": reference.get("key", ""), "path": path}]
+    return {"name": reference.get("name", ""), "items": items, "optional": True}

@@ -137,8 +137,9 @@ class Processor(Model):
         default=[],
         max_length=32,
         description=(
-            "Environment variables of the function. A variable stays unset if the Secret or"
-            " ConfigMap that it refers to is missing."
+            "Environment variables of the function. If a variable refers to a missing Secret,"
+            " ConfigMap or key, the processor waits for it, unless the reference is `optional`."
+            " A changed value reloads the function."
         ),
         json_schema_extra=BY_NAME,
     )

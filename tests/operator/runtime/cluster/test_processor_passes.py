@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from quorate_broker.processors import variables
 from quorate_operator.cli import views
 from quorate_operator.clients import processors
 from quorate_operator.manifests import parsing
@@ -103,6 +104,12 @@ def test_a_container_mounts_only_its_own_volumes_and_no_missing_object_holds_up_
         assert not any("secret" in volumes[one["name"]] for one in node["volumeMounts"])
         assert volumes["processor-alerts-source"]["configMap"]["optional"]
         assert own["env"][0]["valueFrom"]["secretKeyRef"]["optional"]
+        told = {one["name"]: one["value"] for one in own["env"][1:]}
+        mounts = {one["mountPath"]: volumes[one["name"]] for one in own["volumeMounts"]}
+        assert told[variables.REQUIRED] == "KEY"
+        assert mounts[told[variables.DIRECTORY]]["projected"]["sources"] == [
+            {"secret": {"name": "api", "items": [{"key": "key", "path": "KEY"}], "optional": True}}
+        ]
         assert (alerts["image"], own["image"]) == (node["image"], "own:1")
         assert alerts["resources"]["limits"]["memory"] == "256Mi"
         assert own["resources"] == {"limits": {"memory": "1Gi"}}
