@@ -7,7 +7,9 @@ from collections.abc import Callable
 
 import pytest
 
+from quorate_broker.log.batched_sync import run_steps
 from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.log.recovery.recovery import Group
 from quorate_broker.wire import batch
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 
@@ -24,10 +26,13 @@ class Bench:
     def __init__(self, settings: LogSettings = SMALL, seed: int = 1) -> None:
         self.disk = SimDisk(random.Random(seed))
         self.settings = settings
+        self.is_replicated = False
         self.log = self.open()
 
     def open(self) -> Log:
-        self.log = Log.open(self.disk, PATH, self.settings, 1_000, founding=FOUNDING)
+        group = Group(FOUNDING, lambda _: self.is_replicated)
+        steps = Log.open_steps(self.disk, PATH, self.settings, 1_000, group)
+        self.log = run_steps(self.disk, steps)
         return self.log
 
     def append(self, records: int = 1, term: int = 1, size: int = 40, time: int = 1_000) -> bytes:

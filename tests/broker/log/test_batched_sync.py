@@ -14,6 +14,7 @@ from quorate_broker.log import disk as disks
 from quorate_broker.log.batched_sync import Steps, run_all_steps
 from quorate_broker.log.disk import OsDisk, Unsynced, sync_each
 from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.log.recovery.recovery import Group
 from quorate_broker.wire import batch
 from quorate_testkit.broker.fakes.simdisk import PowerCutError, SimDisk
 
@@ -35,7 +36,7 @@ class Counting(SimDisk):
 
 
 def opening(disk: SimDisk) -> list[Steps[Log]]:
-    return [Log.open_steps(disk, path, SETTINGS, 1_000, b"founders") for path in LOGS]
+    return [Log.open_steps(disk, path, SETTINGS, 1_000, Group(b"founders")) for path in LOGS]
 
 
 def opened(disk: SimDisk) -> list[Log]:

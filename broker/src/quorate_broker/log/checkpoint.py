@@ -30,6 +30,7 @@ from quorate_broker.log.segments.layout import Layout, Segment
 from quorate_broker.log.segments.layout import Swap as Swap
 from quorate_broker.log.segments.offset_translator import OffsetTranslator
 from quorate_broker.log.segments.terms import TermTable
+from quorate_broker.log.suspicion import Suspicion
 
 NAME = "checkpoint"
 _MAGIC = b"QCKP"
@@ -75,6 +76,7 @@ class Checkpoint(msgspec.Struct, frozen=True):
     # The group's last membership, if this replica has lost its log in a group of two voters. See
     # `recovery.quarantine`.
     pair: bytes = b""
+    suspicion: Suspicion | msgspec.UnsetType = msgspec.UNSET  # only together with `recovering`
     # Only the checkpoints of tiered partitions have the following fields; see `ControlState`.
     remote: RemoteLog | msgspec.UnsetType = msgspec.UNSET
     remotes: tuple[tuple[int, RemoteLog], ...] | msgspec.UnsetType = msgspec.UNSET
@@ -104,6 +106,7 @@ def from_layout(layout: Layout, extra_index: int, extra: bytes) -> Checkpoint:
         recovering=layout.recovering,
         clean_to=layout.clean_to,
         pair=layout.pair,
+        suspicion=layout.suspicion or msgspec.UNSET,
         remote=msgspec.UNSET if layout.control.remote == UNUSED else layout.control.remote,
         remotes=layout.control.remotes or msgspec.UNSET,
     )
@@ -167,6 +170,7 @@ def _to_layout(checkpoint: Checkpoint, index_interval: int) -> Layout:
     if checkpoint.remotes is not msgspec.UNSET:
         layout.control.remotes = checkpoint.remotes
     layout.recovering, layout.pair = checkpoint.recovering, checkpoint.pair
+    layout.suspicion = checkpoint.suspicion or None
     layout.clean_to = checkpoint.clean_to
     layout.segments = [
         Segment(
@@ -217,12 +221,16 @@ def load(disk: Disk, path: str, founding: bytes | None) -> Checkpoint | None:
     A version 1 checkpoint stores no membership, so `founding` is used as the initial membership. If
     `founding` is None, the log is marked as recovering and must catch up with the leader.
     """
-    data = read_if_there(disk, f"{path}/{NAME}")
-    if data is None:
-        return None
-    known = decode(data)
-    if known.founding is None:
+    known = read(disk, path)
+    if known is not None and known.founding is None:
+        recovering = known.recovering or founding is None
         known = msgspec.structs.replace(
-            known, founding=(-1, founding or b""), recovering=founding is None
+            known, founding=(-1, founding or b""), recovering=recovering
         )
     return known
+
+
+def read(disk: Disk, path: str) -> Checkpoint | None:
+    """Like `load`, but returns a version 1 checkpoint as it is stored."""
+    data = read_if_there(disk, f"{path}/{NAME}")
+    return None if data is None else decode(data)

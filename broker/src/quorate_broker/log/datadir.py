@@ -5,6 +5,7 @@
     raft/state.log                   terms and votes of all groups: `journal`
     appends/                         small writes that the segments may lack: `append_journal`
     groups/<topic-uuid>-<partition>/ segments, indexes and checkpoint of one replica: `log`
+    copied                           exists until a copied directory has all of its replicas again
     deleting/                        the folder of one replica, while its files are deleted
     retired/                         quarantined data: never used again, and never deleted
 
@@ -15,7 +16,8 @@ node.json has survived the loss.
 A copy of a directory, such as a restored backup, also gets a new incarnation, because it may lack
 recent votes and records. To detect a copy, node.json stores its own inode number and generation in
 the field `birthmark`. A copy of the file has different values. The file is recreated at every
-start.
+start. If the cluster cannot do without the copy, the broker keeps its incarnation, and each of its
+logs is marked as suspect instead (`recovery.distrust`).
 """
 
 from __future__ import annotations
@@ -35,7 +37,10 @@ from quorate_broker.log.batched_sync import TEMPORARY, replace_file
 from quorate_broker.log.disk import FULL, Disk, close_quietly, read_whole
 from quorate_broker.log.errors import DataDirError
 from quorate_broker.log.journal import StateJournal
+from quorate_broker.log.recovery import distrust
 from quorate_broker.log.recovery.quarantine import quarantine_log
+from quorate_broker.log.segments.files import opened
+from quorate_broker.log.suspicion import COPIED, Suspicion
 
 log = logging.getLogger(__name__)
 
@@ -52,6 +57,7 @@ copy."""
 _LOCK = "LOCK"
 _NODE = "node.json"
 _GROUPS = "groups"
+_COPIED = "copied"
 _RETIRED = "retired"
 _DELETING = "deleting"
 JOURNAL = "raft/state.log"
@@ -92,6 +98,8 @@ class DataDir:
         self.copied = copied
         """If the directory is a copy, this is the identity of the original. `node` is then a new
         identity that is not stored yet."""
+        self.may_lack_replicas = disk.exists(f"{path}/{_COPIED}")
+        """Whether the directory is a copy that may be older than some of the broker's replicas."""
         self._disk = disk
         self._lock = lock
 
@@ -139,8 +147,13 @@ class DataDir:
         """Replace node.json, durably. Node id and incarnation never change. Blocking.
 
         If the directory is a copy, the caller has two choices. Saving the original identity
-        (`self.copied`) keeps the data. Saving the new identity moves the data to retired/.
+        (`self.copied`) keeps the logs, and marks them as suspect. Saving the new identity moves the
+        data to retired/.
         """
+        if node == self.copied:
+            distrust.mark_logs(self._disk, _list_logs(self._disk, self.path), COPIED)
+            replace_file(self._disk, self.path, _COPIED, b"")
+            self.may_lack_replicas = True
         copied, self.copied = self.copied, None
         if copied is not None and node == copied:
             self.node = _write(self._disk, self.path, replace(node, resumed=True))
@@ -151,6 +164,11 @@ class DataDir:
         self.node = _write(self._disk, self.path, node)
         if copied is not None:  # without a journal, the node would appear to have lost its votes
             StateJournal.open(self._disk, self.journal_path).close()
+
+    def confirm_replicas(self) -> None:
+        """Record that every replica of this broker has a folder again. Blocking."""
+        self._disk.unlink(f"{self.path}/{_COPIED}")
+        self.may_lack_replicas = False
 
     def allow_append_journal(self) -> None:
         """Upgrade the format in node.json. Call this before creating the append journal.
@@ -287,9 +305,38 @@ def _replay_appends(disk: Disk, path: str, node: NodeFile) -> NodeFile:
         )
         node = replace(node, birthmark=_DAMAGED_JOURNAL)
         replace_file(disk, path, _NODE, _encode(node))
+    if contents.damage is not None or contents.invalid_end is not None:
+        distrust.mark_logs(disk, _list_logs(disk, path), Suspicion())
+    if contents.invalid_end is not None:
+        _keep_invalid_block(disk, path, *contents.invalid_end)
     replay.restore_segments(disk, contents, may_be_stale=_is_copy(disk, path, node))
     replay.remove_files(disk, contents.files)
     return node
+
+
+def _keep_invalid_block(disk: Disk, path: str, journal: str, position: int) -> None:
+    with opened(disk, journal) as handle:
+        content = disk.pread(handle, 2 * blocks.MAX_BLOCK_BYTES, position).rstrip(b"\0")
+    folder, name = f"{path}/{_RETIRED}", f"{posixpath.basename(journal)}.{position}{distrust.CUT}"
+    whereabouts = f"The block is kept in {folder}/{name}"
+    try:
+        disk.mkdirs(folder)
+        replace_file(disk, folder, name, content)
+    except OSError as error:
+        if error.errno not in FULL:
+            raise
+        whereabouts = "The disk is too full to keep the block"
+    log.warning(
+        "%s: truncating the last block, after position %d, which is a torn write or damaged. "
+        "Replicated partitions get any committed records from their leaders again. %s",
+        journal,
+        position,
+        whereabouts,
+    )
+
+
+def _list_logs(disk: Disk, path: str) -> list[str]:
+    return [f"{path}/{_GROUPS}/{name}" for name in disk.listdir(f"{path}/{_GROUPS}")]
 
 
 def _is_copy(disk: Disk, path: str, node: NodeFile) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from msgspec import structs
+from msgspec import UNSET, structs
 
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log import statefile
@@ -185,7 +185,9 @@ class Flusher:
 
     def _build_checkpoint(self) -> checkpoints.Checkpoint:
         known = checkpoints.from_layout(self._layout, self.extra_index, self.extra)
-        return structs.replace(known, recovering=False, pair=b"") if self._ends_recovery else known
+        if self._ends_recovery:
+            return structs.replace(known, recovering=False, pair=b"", suspicion=UNSET)
+        return known
 
     def _add_swaps(self, job: Job, known: checkpoints.Checkpoint) -> None:
         """Adds the pending swaps to the job. If retention has already deleted a swap's new segment,
@@ -215,7 +217,7 @@ class Flusher:
             return False
         if job.fills:
             self._layout.recovering = self._ends_recovery = False
-            self._layout.pair = b""
+            self._layout.pair, self._layout.suspicion = b"", None
         for write in job.writes:
             self._publish(write, cut)
         for index in job.indexes:

@@ -82,15 +82,17 @@ class Log(LogView):
         returns. Pass None if the group already exists. A new log then starts as `recovering`, which
         means that it must catch up with the leader before its replica votes.
         """
-        return run_steps(disk, cls.open_steps(disk, path, settings, wall_ms, founding))
+        return run_steps(
+            disk, cls.open_steps(disk, path, settings, wall_ms, recovery.Group(founding))
+        )
 
     @classmethod
     def open_steps(
-        cls, disk: Disk, path: str, settings: LogSettings, wall_ms: int, founding: bytes | None
+        cls, disk: Disk, path: str, settings: LogSettings, wall_ms: int, group: recovery.Group
     ) -> Steps[Log]:
         """Opens the log in steps, so that it can share syncs with other logs."""
         interval = settings.index_interval_bytes
-        found = yield from recovery.open_log(disk, path, interval, wall_ms, founding)
+        found = yield from recovery.open_log(disk, path, interval, wall_ms, group)
         return cls(disk, path, settings, found)
 
     @property

@@ -27,6 +27,7 @@ from quorate_broker.log.segments.openfiles import OpenFiles
 from quorate_broker.log.segments.prefetch import Prefetch
 from quorate_broker.log.segments.reader import SegmentEntry
 from quorate_broker.log.segments.terms import TermTable
+from quorate_broker.log.suspicion import Suspicion
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader
 
@@ -164,9 +165,13 @@ class LogView:
 
     @property
     def recovering(self) -> bool:
-        """Whether acknowledged entries may be missing. The replica cannot lead until it has
-        replicated them again."""
+        """Whether acknowledged entries may be missing. `raft.trust` has the consequences."""
         return self._layout.recovering
+
+    @property
+    def suspicion(self) -> Suspicion | None:
+        """Set while a `recovering` log may lack only its end. None if the whole log was lost."""
+        return self._layout.suspicion
 
     @property
     def pair(self) -> bytes:

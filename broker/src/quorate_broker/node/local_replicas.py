@@ -76,6 +76,7 @@ class LocalReplicas:
             ReplicationThrottle(lambda: dynamic_config.current.leader_replication_throttled_rate),
             CacheBudget(lambda: dynamic_config.current.log_cache_bytes),
             GroupNames(lambda: self._image.topics_by_id),
+            self._is_replaced,
         )
         self.manager = ReplicaManager(replica_resources, self)
         self.timeline = Timeline(clock.wall_ms, METADATA_GROUP)
@@ -93,6 +94,11 @@ class LocalReplicas:
         )
         self.events = PartitionEvents(clock, peers.me.node_id, self.manager.event_log, peers.alive)
         self.slow_disk = SlowDisk(resources.timer, self.manager.names)
+
+    def _is_replaced(self, peer: Peer) -> bool:
+        """Whether a disk was retired, or its broker is connected with another disk."""
+        connected = self._resources.peers.incarnation(peer.node_id)
+        return peer.incarnation in self._image.retired or connected not in (None, peer.incarnation)
 
     def subscribe(self, subscriber: Subscriber) -> None:
         self._subscribers.append(subscriber)

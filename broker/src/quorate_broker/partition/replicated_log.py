@@ -12,7 +12,7 @@ from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.read_ahead import ReadAhead
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Buffer
-from quorate_broker.raft.ports import Slice
+from quorate_broker.raft.ports import Slice, Suspicion
 from quorate_broker.wire.batch import BatchHeader, InternalKind
 
 _NO_TIME = -1
@@ -66,6 +66,10 @@ class ReplicatedLog:
     @property
     def recovering(self) -> bool:
         return self._log.recovering
+
+    @property
+    def suspicion(self) -> Suspicion | None:
+        return self._log.suspicion
 
     @property
     def pair(self) -> bytes:

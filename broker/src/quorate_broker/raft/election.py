@@ -16,7 +16,7 @@
   though, because its log may lack the newest membership.
 - A replica that has lost its log is *recovering* until it has caught up again. It may lack entries
   that it once acknowledged, so it neither starts elections nor votes (Protocol-Aware Recovery,
-  FAST'18).
+  FAST'18). `trust` has the rules for a replica that may have lost only the end of its log.
 - A group of two voters needs both votes to elect a leader. As an exception, a recovering voter may
   therefore vote for the other voter (its *partner*). This is safe because the partner has every
   committed entry: in such a group, each commit needs both disks. This includes the membership
@@ -36,7 +36,7 @@ from __future__ import annotations
 
 from crc32c import crc32c
 
-from quorate_broker.raft import leading, quorum
+from quorate_broker.raft import leading, quorum, trust
 from quorate_broker.raft.messages import (
     HardState,
     Peer,
@@ -93,12 +93,12 @@ def start_pre_vote(state: State) -> None:
     state.quiesced = False
     state.become(Role.PRE_CANDIDATE)
     state.leader = None
-    state.votes = {state.me: True}
+    state.votes = {}
     state.restart_timer()
     question = PreVote(state.term + 1, state.log.last_index, state.log.last_term)
     for peer in state.other_voters:
         state.send(peer, question)
-    if quorum.joint_vote_result(state.voter_sets, state.votes) is quorum.Outcome.WON:
+    if trust.record_own_vote(state) is quorum.Outcome.WON:
         start_election(state)
 
 
@@ -117,7 +117,7 @@ def start_election(state: State, transfer: bool = False) -> None:
 def count_own_vote(state: State) -> None:
     if state.role is Role.CANDIDATE and state.durable.covers(state.hard):
         assert state.hard.vote == state.me
-        _count_vote(state, state.me, granted=True)
+        _conclude(state, trust.record_own_vote(state))
 
 
 def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
@@ -126,7 +126,8 @@ def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
         and not _has_leader(state)
         and _is_electable(state, sender, message)
     )
-    state.send(sender, PreVoteReply(state.term, message.term, granted))
+    doubt = trust.find_doubt(state, message, granted)
+    state.send(sender, PreVoteReply(state.term, message.term, granted and not doubt, doubt))
     if granted and state.role is Role.PRE_CANDIDATE and _precedes(state, sender, message):
         state.follow(state.term, None)
 
@@ -159,8 +160,7 @@ def on_pre_vote_reply(state: State, sender: Peer, message: PreVoteReply) -> None
         return
     if state.role is not Role.PRE_CANDIDATE or message.asked != state.term + 1:
         return
-    state.votes[sender] = message.granted
-    if quorum.joint_vote_result(state.voter_sets, state.votes) is quorum.Outcome.WON:
+    if trust.record_vote(state, sender, message.granted, message.doubt) is quorum.Outcome.WON:
         start_election(state)
 
 
@@ -178,14 +178,15 @@ def on_vote(state: State, sender: Peer, message: Vote) -> None:
     if granted:
         state.hard = HardState(state.term, sender)
         state.restart_timer()
-    state.send(sender, VoteReply(state.term, granted))
+    doubt = trust.find_doubt(state, message, granted)
+    state.send(sender, VoteReply(state.term, granted and not doubt, doubt))
 
 
 def on_vote_reply(state: State, sender: Peer, message: VoteReply) -> None:
     if message.term > state.term:
         state.follow(message.term, None)
     elif message.term == state.term and state.role is Role.CANDIDATE:
-        _count_vote(state, sender, message.granted)
+        _conclude(state, trust.record_vote(state, sender, message.granted, message.doubt))
 
 
 def on_timeout_now(state: State, sender: Peer, message: TimeoutNow) -> None:
@@ -195,10 +196,10 @@ def on_timeout_now(state: State, sender: Peer, message: TimeoutNow) -> None:
         start_election(state, transfer=True)
 
 
-def _count_vote(state: State, voter: Peer, granted: bool) -> None:
-    state.votes[voter] = granted
-    outcome = quorum.joint_vote_result(state.voter_sets, state.votes)
+def _conclude(state: State, outcome: quorum.Outcome) -> None:
     if outcome is quorum.Outcome.WON:
+        if state.log.recovering:  # the voters have confirmed that this suspect log lacks nothing
+            state.log.finish_recovery()
         leading.become_leader(state)
     elif outcome is quorum.Outcome.LOST:
         state.follow(state.term, None)
@@ -213,7 +214,7 @@ def _has_leader(state: State) -> bool:
 
 def _is_electable(state: State, candidate: Peer, message: PreVote | Vote) -> bool:
     """Whether the candidate has every entry that this member may have helped to commit."""
-    if state.log.recovering:
+    if state.has_lost_log:
         if candidate != state.surviving_voter:
             return False
         if candidate == state.partner:

@@ -26,10 +26,11 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate_broker.raft import quiescence, quorum, shared_heartbeats, snapshots
+from quorate_broker.raft import quiescence, quorum, shared_heartbeats, snapshots, trust
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.membership import Membership
 from quorate_broker.raft.messages import (
+    LOST_VOTES,
     Append,
     AppendReply,
     Buffer,
@@ -266,7 +267,7 @@ def _send_heartbeat(
     follower.sent_commit = commit = min(follower.match, state.commit_index)
     if not quiesce:
         follower.quiesced = False
-    if follower.nonce:
+    if follower.nonce and follower.confirm_after_ms is None:
         recovering = (follower.nonce, state.log.last_index)
         state.send(peer, Heartbeat(state.term, commit, at_ms, quiesce, *recovering))
     else:
@@ -288,6 +289,8 @@ def on_append_reply(state: State, sender: Peer, message: AppendReply) -> None:
             follower.start_replicating()
         return
     follower.last_reply_ms = state.now_ms
+    if _has_shrunk(follower, message):
+        follower.forget_log(message.rejected)
     if (
         follower.mode is Mode.SNAPSHOT
         or message.rejected <= follower.match
@@ -295,6 +298,12 @@ def on_append_reply(state: State, sender: Peer, message: AppendReply) -> None:
     ):
         return  # a stale reply: the logs match by now, or another probe was sent since
     follower.start_probing(max(_find_common_end(state.log, message), follower.match) + 1)
+
+
+def _has_shrunk(follower: Progress, rejection: AppendReply) -> bool:
+    """Whether the follower lacks an entry that it has acknowledged. If the rejection is merely
+    late, the leader sends some entries twice."""
+    return follower.mode is Mode.PROBE and rejection.rejected == follower.match == follower.next - 1
 
 
 def _find_common_end(log: RaftLog, message: AppendReply) -> int:
@@ -362,9 +371,26 @@ def _follower(
     if message.term < state.term or state.leading is None:
         return None
     follower = state.leading.followers.get(sender)
-    if follower is not None:
-        follower.update_nonce(message.nonce, state.log.last_index)
-    return follower
+    if follower is None:
+        return None
+    if message.nonce != follower.nonce and message.nonce & LOST_VOTES:
+        follower.confirm_after_ms = state.leading.heartbeat_round_ms
+    follower.update_nonce(message.nonce, state.log.last_index)
+    if follower.confirm_after_ms is not None and isinstance(message, HeartbeatReply):
+        follower.acked_heartbeat_ms = max(follower.acked_heartbeat_ms, message.at_ms)
+        _confirm_leadership(state, state.leading, follower)
+    return follower if follower.confirm_after_ms is None else None
+
+
+def _confirm_leadership(state: State, leading: LeaderState, waiting: Progress) -> None:
+    """Accepts a follower that has lost its votes, or asks the voters that have not answered."""
+    assert waiting.confirm_after_ms is not None
+    silent = trust.list_unconfirmed(state, leading, waiting.confirm_after_ms)
+    if not silent:
+        waiting.confirm_after_ms = None
+    for peer in silent:
+        if leading.followers[peer].confirm_after_ms is None:  # or each reply would cause another
+            _send_heartbeat(state, peer, leading.followers[peer], quiesce=False)
 
 
 def _record_reply(state: State, follower: Progress, message: AppendReply | HeartbeatReply) -> None:

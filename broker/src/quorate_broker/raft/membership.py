@@ -77,6 +77,11 @@ def decode(content: bytes) -> Membership:
     return members
 
 
+def is_replicated(content: bytes) -> bool:
+    """Whether an encoded membership has several voters."""
+    return len(frozenset().union(*decode(content).voter_sets)) > 1
+
+
 def _check(members: Membership) -> None:
     for peers in (members.voters, members.outgoing, members.learners):
         assert list(peers) == sorted(set(peers)), "members must be sorted and unique"

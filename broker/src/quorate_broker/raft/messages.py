@@ -20,6 +20,7 @@ can work together. The older version ignores fields that it does not know.
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import Annotated, TypeAlias
 
 import msgspec
@@ -37,6 +38,8 @@ Nonce = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 A replica that is new or has lost its log sends a nonce until it has caught up. All other replicas
 send 0.
 """
+LOST_VOTES = 1 << 60
+"""This bit is set in the nonce of a replica whose stored term and vote may be outdated."""
 
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
@@ -68,6 +71,15 @@ class HardState(msgspec.Struct, frozen=True):
         return other.vote is None or self.vote == other.vote
 
 
+class Doubt(IntEnum):
+    """Why a vote does not count fully (`trust`). A reply with a doubt never has `granted` set, so
+    older versions take it for a refusal."""
+
+    NONE = 0
+    SUSPECT = 1
+    LOST = 2
+
+
 class PreVote(msgspec.Struct, frozen=True, array_like=True, tag=1):
     """Asks whether the receiver would vote for the sender in `term` (the sender's term plus 1)."""
 
@@ -82,6 +94,7 @@ class PreVoteReply(msgspec.Struct, frozen=True, array_like=True, tag=2):
     term: Term
     asked: Term
     granted: bool
+    doubt: Doubt = Doubt.NONE
 
 
 class Vote(msgspec.Struct, frozen=True, array_like=True, tag=3):
@@ -100,6 +113,7 @@ class Vote(msgspec.Struct, frozen=True, array_like=True, tag=3):
 class VoteReply(msgspec.Struct, frozen=True, array_like=True, tag=4):
     term: Term
     granted: bool
+    doubt: Doubt = Doubt.NONE
 
 
 class Append(msgspec.Struct, frozen=True, array_like=True, tag=5):

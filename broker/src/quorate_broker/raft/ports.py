@@ -32,6 +32,15 @@ class Slice(Protocol):
         ...
 
 
+class Suspicion(Protocol):
+    """What a suspect log may have lost. See `trust`."""
+
+    @property
+    def former_end(self) -> tuple[int, int] | None: ...
+    @property
+    def has_lost_votes(self) -> bool: ...
+
+
 class RaftLog(Protocol):
     """The log as Raft sees it. Changes take effect in memory immediately, and reach the disk later.
     `synced_index` is the last index that is on disk."""
@@ -54,6 +63,11 @@ class RaftLog(Protocol):
     @property
     def recovering(self) -> bool:
         """Whether this log may lack entries that its replica has acknowledged."""
+        ...
+
+    @property
+    def suspicion(self) -> Suspicion | None:
+        """Set while a `recovering` log may lack only its end. None if the whole log was lost."""
         ...
 
     @property

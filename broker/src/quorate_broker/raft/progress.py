@@ -15,6 +15,7 @@ The transitions are:
 A follower has the log on disk up to `match`, and in memory up to `received`. An append stays in the
 in-flight window until the follower has it on disk. A follower that has lost its log is
 *recovering*, and marks its replies with a random `nonce`. The leader treats it like a new follower.
+It does the same if a follower rejects a probe at `match`, which shows that its log has shrunk.
 """
 
 from __future__ import annotations
@@ -50,6 +51,7 @@ class Progress:
     __slots__ = (
         "acked_heartbeat_ms",
         "caught_up_ms",
+        "confirm_after_ms",
         "full",
         "has_snapshot",
         "inflight",
@@ -101,6 +103,9 @@ class Progress:
         self.mark = (last_index, now_ms)
         self.nonce = 0
         """The nonce in the last reply of a recovering follower, or 0."""
+        self.confirm_after_ms: int | None = None
+        """Set while the leader ignores a follower that has lost its votes, until the voters have
+        answered a heartbeat that was sent after this time (`trust`)."""
 
     def update_nonce(self, nonce: int, last_index: int) -> None:
         """Applies a reply's nonce. A new nonce other than 0 means the follower lost its log."""
@@ -108,10 +113,14 @@ class Progress:
             return
         self.nonce = nonce
         if nonce:
-            self.match = self.received = self.sent_commit = -1
-            self.caught_up_ms = NEVER_MS
-            self.has_snapshot = False
-            self.start_probing(last_index + 1)
+            self.forget_log(last_index)
+
+    def forget_log(self, last_index: int) -> None:
+        """Discards the acknowledgements of a follower whose log has become shorter."""
+        self.match = self.received = self.sent_commit = -1
+        self.caught_up_ms = NEVER_MS
+        self.has_snapshot = False
+        self.start_probing(last_index + 1)
 
     def may_send(self, settings: RaftSettings) -> bool:
         if self.mode is not Mode.REPLICATE:

@@ -15,6 +15,7 @@ the term and vote that it depends on (the *hard state*) are on disk.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum
 
@@ -23,7 +24,7 @@ from quorate_broker.raft.contacts import Sharing
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.membership import Membership, VoterSets
-from quorate_broker.raft.messages import HardState, Message, Peer
+from quorate_broker.raft.messages import LOST_VOTES, Doubt, HardState, Message, Peer
 from quorate_broker.raft.ports import RaftLog, RandomSource
 from quorate_broker.raft.progress import NEVER_MS
 from quorate_broker.raft.settings import RaftSettings
@@ -55,6 +56,8 @@ class GroupMember:
     throttle: ReplicationThrottle = field(default_factory=ReplicationThrottle, compare=False)
     """The throttle that all groups of a broker share. Only leaders use it."""
     health: BrokerHealth = field(default_factory=BrokerHealth, compare=False)
+    is_replaced: Callable[[Peer], bool] = field(default=lambda _: False, compare=False)
+    """Returns whether a member's disk is known to be gone."""
 
 
 @dataclass(slots=True)
@@ -93,6 +96,7 @@ class State:
         self.me = member.me
         self.throttle = member.throttle
         self.health = member.health
+        self.is_replaced = member.is_replaced
         self.log = log
         self.settings = settings
         self.random = random
@@ -118,6 +122,8 @@ class State:
         self._members_content: bytes | None = None
         self.read_members()
         self._nonce = random.randint(1, 2**53) if log.recovering else 0
+        if log.suspicion is not None and log.suspicion.has_lost_votes:
+            self._nonce |= LOST_VOTES
         self.surviving_voter = (
             self._other_of(membership.decode(log.pair).voter_sets) if log.recovering else None
         )
@@ -131,7 +137,8 @@ class State:
         """When to start an election if no broker is overloaded; None until the first tick."""
         self.leader_contact_ms = NEVER_MS
         """When the leader's last message arrived. Votes are then refused for `election_min_ms`."""
-        self.votes: dict[Peer, bool] = {}
+        self.votes: dict[Peer, Doubt | None] = {}
+        """The answers to this member's election or pre-vote. None is a refusal."""
         self.quiesced = False
         """Whether this follower expects no heartbeats because the group is idle (`quiescence`)."""
 
@@ -175,13 +182,18 @@ class State:
         return self.members.voters != () or self.log.last_index > -1
 
     @property
+    def has_lost_log(self) -> bool:
+        """Whether the log is new or was quarantined, and has not caught up yet."""
+        return self.log.recovering and self.log.suspicion is None
+
+    @property
     def may_campaign(self) -> bool:
-        """Whether this member may start an election. It must be a voter with an intact log.
+        """Whether this member may start an election. It must be a voter that has its log.
 
         A removed voter may campaign too, until it knows that its removal is committed. Until then,
         it may be the only member that can win an election (Ongaro's dissertation, 4.2.2).
         """
-        if self.log.recovering:
+        if self.has_lost_log:
             return False
         return self.is_voter or self.members_index > self.commit_index
 
@@ -189,7 +201,7 @@ class State:
     def partner(self) -> Peer | None:
         """The other voter if the group has exactly two voters, otherwise None. See `election`."""
         other = self._other_of(self.voter_sets)
-        if not self.log.recovering:
+        if not self.has_lost_log:
             return other
         return (
             self.surviving_voter

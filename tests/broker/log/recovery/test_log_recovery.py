@@ -452,6 +452,7 @@ def test_a_hole_inside_one_unsynced_write_is_a_torn_tail(
     bench: Bench, sectors: tuple[int, ...]
 ) -> None:
     wanted = holed(bench, *sectors)
+    bench.is_replicated = True
     log = bench.open()
     assert log.corrupt is None
     assert log.recovery.torn_bytes > 0
@@ -619,6 +620,7 @@ def test_torn_writes_of_a_power_cut_do_not_count_as_corruption_and_lose_no_synce
     bench = new_bench(LogSettings(20_000, 500, dice.choice([0, 4_000, 30_000]), cache_bytes=0))
     bench.disk = SectoredDisk(dice)
     bench.disk.hole_rate = 1.0
+    bench.is_replicated = True
     bench.open()
     synced: list[bytes] = []
     for _ in range(6):

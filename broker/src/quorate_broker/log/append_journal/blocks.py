@@ -27,6 +27,7 @@ _SEGMENT_NAME = re.compile(r"[\w-]+/\d{20}\.log")
 _BLOCK = struct.Struct(">IIQQ")
 _RECORD = struct.Struct(">HIQ")
 _TOKEN_AT = 8
+_ALIGNMENTS = (1, 512, 1024, 2048, 4096)
 
 
 class Record(NamedTuple):
@@ -75,6 +76,24 @@ def find_blocks(content: bytes, token: int) -> Iterator[Block]:
         else:
             yield block
             position = block.end
+
+
+def has_invalid_end(content: bytes, token: int, end: int, sequence: int | None) -> bool:
+    """Whether the remains of a block follow `end`, where the file's valid blocks end.
+
+    Old blocks of a reused file have other tokens and lower sequence numbers. A block is recognized
+    by its token, or, if the token is damaged, by its checksum or the expected `sequence` number.
+    """
+    mark = token.to_bytes(8)
+    if content.find(mark, end) >= 0:
+        return True
+    for position in sorted({-(-end // alignment) * alignment for alignment in _ALIGNMENTS}):
+        block = bytearray(content[position : position + MAX_BLOCK_BYTES])
+        if len(block) >= _BLOCK.size:
+            block[_TOKEN_AT : _TOKEN_AT + len(mark)] = mark
+            if _BLOCK.unpack_from(block)[3] == sequence or _parse_block(memoryview(block), 0):
+                return True
+    return False
 
 
 def _parse_block(content: memoryview, position: int) -> Block | None:

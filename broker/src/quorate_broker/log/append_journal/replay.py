@@ -1,8 +1,8 @@
 """Replays the append journal, the partitions' shared write-ahead log, after a crash.
 
 The broker replays the journal before it opens any log, so `recovery` finds every acknowledged batch
-in its segment. Each block was synced before the next one was written. An invalid last block is
-therefore a torn write that was never acknowledged, and a gap before a valid block is corruption.
+in its segment. Each block was synced before the next one was written. A gap before a valid block is
+therefore corruption. An invalid last block is a torn write, or damage to acknowledged records.
 """
 
 from __future__ import annotations
@@ -29,6 +29,8 @@ class Contents:
     """The records to replay, by the path of their segment."""
     damage: str | None = None
     """A description of the damage, or None. After damage, any log may lack acknowledged records."""
+    invalid_end: tuple[str, int] | None = None
+    """The file and position at which an invalid last block follows, or None."""
 
 
 def read_journal(disk: Disk, root: str) -> Contents:
@@ -39,7 +41,10 @@ def read_journal(disk: Disk, root: str) -> Contents:
         if (token := blocks.parse_token(name)) is None:
             continue
         path = f"{folder}/{name}"
-        for block in _read_blocks(disk, path, token):
+        found, invalid_at = _read_blocks(disk, path, token, expected)
+        if invalid_at is not None:
+            contents.invalid_end = (path, invalid_at)
+        for block in found:
             is_first = not contents.files and block.position == 0
             if not is_first and block.sequence != expected:
                 contents.damage = f"{path}: a block is missing before position {block.position}"
@@ -57,9 +62,11 @@ def _add_record(contents: Contents, path: str, record: Record) -> None:
         contents.segments.pop(path, None)
 
 
-def _read_blocks(disk: Disk, path: str, token: int) -> list[Block]:
-    """Reads the blocks of a file. The end is read twice, because a faulty read of the last block
-    would look like a torn write."""
+def _read_blocks(
+    disk: Disk, path: str, token: int, expected: int | None
+) -> tuple[list[Block], int | None]:
+    """Returns the blocks of a file, and their end if an invalid block follows. The end is read
+    twice, because a faulty read of the last block would look like a torn write."""
     with opened(disk, path) as handle:
         content = disk.pread(handle, disk.size(handle), 0)
         found = list(blocks.find_blocks(content, token))
@@ -69,7 +76,8 @@ def _read_blocks(disk: Disk, path: str, token: int) -> list[Block]:
             raise OSError(
                 errno.EIO, f"the disk returned different data in two reads after byte {end}", path
             )
-    return found
+    sequence = found[-1].sequence + 1 if found else expected
+    return found, end if blocks.has_invalid_end(content, token, end, sequence) else None
 
 
 def restore_segments(disk: Disk, contents: Contents, may_be_stale: bool) -> None:

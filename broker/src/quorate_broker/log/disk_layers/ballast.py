@@ -42,7 +42,7 @@ _STEPS = 128
 _BLOCK = 4096
 """The disk block size. A write of at most one block gets space for as long as any ballast is
 left, because essential Raft entries, such as a new log start offset, are this small."""
-_RESERVED_HALVES = {".log": 1, ".copy": 2, ".cleaned": 2}
+_RESERVED_HALVES = {".log": 1, ".cut": 1, ".copy": 2, ".cleaned": 2}
 """The part of the ballast that a write must leave unused, by file suffix. The value 1 means half of
 the ballast, and 2 means all of it. Segments may use one half. Temporary files of recovery and
 compaction may not use the ballast at all."""

@@ -3,12 +3,10 @@
 1. The checkpoint records what was synced. The segments that it lists must exist and have at least
    the recorded size.
 2. From the checkpoint on, entries are scanned as long as they are complete and contiguous.
-3. If the scan stops at invalid bytes, the data after them decides what happens. If no valid batch
-   follows, a crash interrupted the last write (a torn write), and the rest is truncated. If a valid
-   batch follows, synced data has changed, so the log is marked as corrupt and left untouched.
-   However, the newest segment is not corrupt if its invalid bytes include an all-zero sector. Disks
-   write sectors in any order, so a crash can leave an unwritten sector before a valid batch. This
-   case also counts as a torn write.
+3. If the scan stops at invalid bytes, they are a write that a crash interrupted (a torn write), or
+   damage to acknowledged entries. If a valid batch follows, the log is corrupt and is left
+   untouched (`_may_cut` has the exceptions). Otherwise the two causes look the same, so the bytes
+   are moved to a separate file, and a replicated log is marked as suspect (`distrust`).
 4. The tail is copied to a new segment file and synced, and the old file is truncated at the
    checkpoint. Syncing the old file would not be enough: after a failed sync, the page cache can
    hold data that the kernel will never write. If the tail is large, or there is no space for a
@@ -26,6 +24,8 @@ Next: `jobs`.
 from __future__ import annotations
 
 import errno
+import logging
+from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from enum import StrEnum
@@ -37,7 +37,9 @@ from quorate_broker.log import statefile
 from quorate_broker.log.batched_sync import Steps, replace_file_steps
 from quorate_broker.log.disk import FULL, Disk, Unsynced
 from quorate_broker.log.errors import CorruptLogError
+from quorate_broker.log.recovery import distrust
 from quorate_broker.log.recovery.scan import (
+    SegmentTail,
     data_end,
     inspect_rest,
     is_invalid_on_disk,
@@ -54,7 +56,10 @@ from quorate_broker.log.segments.files import (
 from quorate_broker.log.segments.index import BatchLocation
 from quorate_broker.log.segments.layout import Layout, Segment, segment_name
 from quorate_broker.log.segments.reader import follow
+from quorate_broker.log.suspicion import COPIED, Suspicion
 from quorate_broker.wire.batch import HEADER_SIZE
+
+log = logging.getLogger(__name__)
 
 _STEP = 1 << 20
 MAX_COPY_BYTES = 64 << 10
@@ -70,6 +75,19 @@ class RecoveryEvent(StrEnum):
     HOLE_CUT = "hole cut"
     PARTS_JOINED = "parts joined"
     KEPT_IN_PLACE = "tail kept in its place"
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """What recovery needs to know about the log's Raft group."""
+
+    founding: bytes | None
+    """The initial membership of a new group. If it is None, a new log is marked as recovering and
+    must catch up with the leader."""
+    is_replicated: Callable[[bytes], bool] = lambda _: False
+    """Returns whether a membership has other voters, which can repair this log."""
+    is_copy: bool = False
+    """Whether the data directory is a copy, which may be older than this replica."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +126,7 @@ class _Source:
     end: int = 0
     data_end: int | None = None  # the file has only zeros after this position
     segment: Segment | None = None  # the segment that received its valid entries
+    rest: SegmentTail | None = None  # the invalid bytes after `end`, if there are any
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,14 +139,10 @@ class _Copy:
 
 
 def open_log(
-    disk: Disk, path: str, index_interval: int, wall_ms: int, founding: bytes | None
+    disk: Disk, path: str, index_interval: int, wall_ms: int, group: Group
 ) -> Steps[Recovered]:
-    """Recover the log in folder `path`, or create one there. Blocking; raises OSError.
-
-    `founding` is the initial membership of a new Raft group. If it is None, a new log is marked as
-    recovering and must catch up with the leader.
-    """
-    recovery = _Recovery(disk, path, index_interval, founding)
+    """Recover the log in folder `path`, or create one there. Blocking; raises OSError."""
+    recovery = _Recovery(disk, path, index_interval, group)
     corrupt = None
     try:
         try:
@@ -135,7 +150,7 @@ def open_log(
         except OSError as error:
             if error.errno not in FULL:
                 raise
-            recovery = _Recovery(disk, path, index_interval, founding, is_full=True)
+            recovery = _Recovery(disk, path, index_interval, group, is_full=True)
             yield from recovery.run()
     except CorruptLogError as error:
         corrupt = f"{path}: {error}"
@@ -157,7 +172,7 @@ class _Recovery:
         disk: Disk,
         path: str,
         index_interval: int,
-        founding: bytes | None,
+        group: Group,
         is_full: bool = False,
     ) -> None:
         self.disk = disk
@@ -165,7 +180,7 @@ class _Recovery:
         """Whether the disk has no space for copies."""
         self.is_in_place = is_full
         """Whether the tail is read back from the disk instead of being copied."""
-        self.founding = founding
+        self.group = group
         self.path = path
         self.names: list[str] = []
         """The names of the files in the folder when the recovery started."""
@@ -180,7 +195,7 @@ class _Recovery:
 
     def run(self) -> Steps[None]:
         self.names = self._listed()
-        self.known = known = checkpoints.load(self.disk, self.path, self.founding)
+        self.known = known = checkpoints.load(self.disk, self.path, self.group.founding)
         if known is None:
             if any(name.endswith(".log") or name == statefile.NAME for name in self.names):
                 raise CorruptLogError("there is data but no checkpoint")
@@ -204,6 +219,7 @@ class _Recovery:
                 self.is_in_place = yield from self._drop_pages(sources)
             for number, source in enumerate(sources):
                 self._scan(source, sources[number + 1 :])
+            yield from self._prepare_cuts(sources)
             if self.is_in_place:
                 yield from self._settle_in_place(sources)
             else:
@@ -220,10 +236,10 @@ class _Recovery:
 
     def _begin(self) -> Steps[None]:
         """Write a new log's first checkpoint, before any segment exists."""
-        self.layout.control = ControlState((-1, self.founding or b""))
-        self.layout.recovering = self.founding is None
+        self.layout.control = ControlState((-1, self.group.founding or b""))
+        self.layout.recovering = self.group.founding is None
         self.known = checkpoints.from_layout(self.layout, -1, b"")
-        yield from self._write(self.known)
+        yield from self._suspect(COPIED) if self.group.is_copy else self._write(self.known)
 
     def _finish_job(self, known: checkpoints.Checkpoint) -> Steps[checkpoints.Checkpoint]:
         """Complete the file deletions and renames that the checkpoint lists as unfinished."""
@@ -297,8 +313,8 @@ class _Recovery:
         rest = inspect_rest(self.disk, handle, source.end, end, layout.next_offset)
         if rest.torn_bytes:
             self._confirm_invalid(source)
-        is_torn = rest.valid_at is None or (rest.is_hole and in_line and not later)
-        if not is_torn:
+            source.rest = rest
+        if rest.valid_at is not None and not (in_line and not later and self._may_cut(rest)):
             raise CorruptLogError(
                 f"{segment_name(source.base_offset)}: bad bytes at {source.end}, but a valid "
                 f"batch after them at {rest.valid_at}"
@@ -307,6 +323,20 @@ class _Recovery:
             self.events.add(RecoveryEvent.HOLE_CUT)
         self.tail_bytes += source.end - source.begin
         self.torn_bytes += rest.torn_bytes
+
+    def _may_cut(self, rest: SegmentTail) -> bool:
+        """Whether the newest segment may be cut, although a valid batch follows the invalid bytes.
+
+        Disks write sectors in any order, so a torn write can have a hole. Zeros within a batch
+        prove nothing, though, because a record may contain them. Such a log is cut only if other
+        replicas can decide whether the entries were committed.
+        """
+        return rest.is_hole or (rest.may_be_hole and self._is_replicated)
+
+    @property
+    def _is_replicated(self) -> bool:
+        _, members = self.layout.control.membership_at(self.layout.next_index - 1)
+        return self.group.is_replicated(members)
 
     def _confirm_invalid(self, source: _Source) -> None:
         """Reads the invalid bytes again, so that a faulty read does not truncate valid data."""
@@ -350,6 +380,59 @@ class _Recovery:
         segment.handle = source.handle
         load_or_rebuild_index(self.disk, self.path, segment, self.layout)
         segment.handle = None
+
+    # ------------------------------------------------------------- cutting off invalid bytes
+
+    def _prepare_cuts(self, sources: list[_Source]) -> Steps[None]:
+        """Marks the log as suspect and saves the invalid bytes, before anything is truncated."""
+        for source in sources:
+            if source.rest is None:
+                continue
+            consequence = "If the disk damaged them, acknowledged records may be missing"
+            if self._is_replicated:
+                yield from self._suspect(Suspicion(self._find_former_end(source.rest)))
+                consequence = "The replica gets any committed records from its leader again"
+            name = f"{self.path}/{segment_name(source.base_offset)}"
+            whereabouts = yield from self._keep(name, source, source.rest)
+            log.warning(
+                "%s: truncating %d bytes at position %d (offset %d), which are a torn write or "
+                "damaged. %s. %s",
+                name,
+                source.rest.torn_bytes,
+                source.end,
+                self.layout.next_offset,
+                consequence,
+                whereabouts,
+            )
+
+    def _find_former_end(self, rest: SegmentTail) -> tuple[int, int] | None:
+        """Returns the term and last index of the only invalid batch. No CRC confirms its header, so
+        each of the two values must agree with a second source."""
+        header, term = rest.only_batch, self.layout.terms.last
+        if header is None or header.is_internal or header.leader_epoch != term:
+            return None
+        if header.count != header.last_offset_delta + 1:
+            return None
+        return term, self.layout.next_index + header.last_offset_delta
+
+    def _suspect(self, suspicion: Suspicion) -> Steps[None]:
+        assert self.known is not None
+        self.known = distrust.add_suspicion(self.known, suspicion)
+        self.layout.recovering, self.layout.suspicion = True, self.known.suspicion or None
+        return self._write(self.known)
+
+    def _keep(self, name: str, source: _Source, rest: SegmentTail) -> Steps[str]:
+        """Saves the invalid bytes, and returns a sentence that says where they are."""
+        end = source.end + rest.torn_bytes
+        try:
+            kept = yield from distrust.keep_bytes(self.disk, name, source.handle, source.end, end)
+        except OSError as error:
+            # A full disk tears writes, and the log must open before retention can free any space.
+            is_only_copy = rest.valid_at is not None and not self._is_replicated
+            if error.errno not in FULL or is_only_copy:
+                raise
+            return "The disk is too full to keep the bytes"
+        return f"The bytes are kept in {kept}"
 
     # ------------------------------------------------------------------ making it durable
 

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from crc32c import crc32c
+
 from quorate_broker.log.disk import Disk
 from quorate_broker.log.segments.index import BatchLocation
 from quorate_broker.log.segments.reader import SegmentEntry, explain_invalid_entry, follow
@@ -22,6 +24,8 @@ SECTOR = 512
 """The unit that a disk writes atomically."""
 _NOTHING = bytes(SECTOR)
 _MAGIC_AT = 16
+_CHECKED_FROM = 21
+"""The position in a batch at which the bytes that its CRC covers begin."""
 _MAGIC_BYTE = bytes([batch.MAGIC])
 
 
@@ -34,7 +38,12 @@ class SegmentTail:
     valid_at: int | None
     """The position of the first valid batch after the invalid bytes, or None."""
     is_hole: bool = False
-    """Whether some of the bytes before the batch at `valid_at` never reached the disk."""
+    """Whether the first invalid header never reached the disk. Producers cannot cause this,
+    because no header consists of zeros."""
+    may_be_hole: bool = False
+    """Whether a sector before `valid_at` has only zeros. It is unwritten, or part of a record."""
+    only_batch: BatchHeader | None = None
+    """The header of the invalid batch, if all invalid bytes belong to that one batch."""
 
 
 def data_end(disk: Disk, handle: int, begin: int) -> int:
@@ -135,30 +144,73 @@ def inspect_rest(disk: Disk, handle: int, begin: int, end: int, least_offset: in
     A batch is valid if its CRC matches and it begins at or after `least_offset`. Older batches are
     leftovers from before a truncation.
     """
-    last_byte = begin
+    last_byte, valid_at = begin, None
+    invalid = _read_invalid_headers(disk, handle, begin, least_offset)
     at = begin
     while at < end and (data_at := disk.next_data(handle, at)) is not None:
         # Start one header early, because a header's leading zeros may lie inside the hole. Also
         # read one header beyond the step, so that a header on the boundary is not missed.
         window = min(max(at, data_at - HEADER_SIZE), end)
         chunk = disk.pread(handle, min(_STEP, end - window) + HEADER_SIZE, window)
-        content = 0 if chunk == bytes(len(chunk)) else len(chunk.rstrip(b"\0"))
-        if content:
-            last_byte = max(last_byte, window + content)
-            for found_at in _candidate_positions(chunk):
-                if _valid_at(disk, handle, window + found_at, least_offset):
-                    is_hole = _has_hole(disk, handle, begin, window + found_at, least_offset)
-                    return SegmentTail(last_byte - begin, window + found_at, is_hole)
+        if chunk != bytes(len(chunk)):
+            last_byte = max(last_byte, window + len(chunk.rstrip(b"\0")))
+            valid = (
+                position
+                for position, header in _find_headers(chunk, window, least_offset)
+                if not _is_record_content(disk, handle, invalid, position, header)
+                and _has_valid_crc(disk, handle, position, header)
+            )
+            valid_at = next(valid, None) if valid_at is None else valid_at
         at = window + min(_STEP, len(chunk))
-    return SegmentTail(last_byte - begin, None)
+    first = invalid.get(begin)
+    if valid_at is None:
+        is_alone = first is not None and last_byte <= begin + first.size
+        return SegmentTail(last_byte - begin, None, only_batch=first if is_alone else None)
+    return SegmentTail(
+        last_byte - begin,
+        valid_at,
+        is_hole=_has_hole(disk, handle, begin, _find_header_end(begin, valid_at), least_offset),
+        may_be_hole=_has_hole(disk, handle, begin, valid_at, least_offset),
+    )
+
+
+def _find_header_end(begin: int, limit: int) -> int:
+    """Returns the end of the sector that has the last byte of the header at `begin`."""
+    return min(limit, -(-(begin + HEADER_SIZE) // SECTOR) * SECTOR)
+
+
+def _read_invalid_headers(
+    disk: Disk, handle: int, position: int, offset: int
+) -> dict[int, BatchHeader]:
+    """Returns the consecutive batches that continue the log but fail their CRC, by position."""
+    found = {}
+    while header := _header(memoryview(disk.pread(handle, HEADER_SIZE, position)), 0):
+        if header.base_offset != offset or _has_valid_crc(disk, handle, position, header):
+            break
+        found[position] = header
+        position, offset = position + header.size, header.next_offset
+    return found
+
+
+def _is_record_content(
+    disk: Disk, handle: int, invalid: dict[int, BatchHeader], position: int, header: BatchHeader
+) -> bool:
+    """Whether the header at `position` is part of a record in one of the `invalid` batches.
+
+    A real batch seems to lie inside its predecessor if the predecessor's length is damaged. The
+    predecessor's CRC then matches the bytes up to `position`.
+    """
+    for begin, outer in invalid.items():
+        if begin <= position < begin + outer.size:
+            checked = begin + _CHECKED_FROM
+            if header.base_offset != outer.next_offset or position < begin + HEADER_SIZE:
+                return True
+            return crc32c(disk.pread(handle, position - checked, checked)) != outer.crc
+    return False
 
 
 def _has_hole(disk: Disk, handle: int, begin: int, end: int, next_offset: int) -> bool:
-    """Whether a sector between two positions is still all zeros, so a write never reached it.
-
-    Unwritten space in a segment always reads as zeros. Corruption, in contrast, changes some bytes
-    but is unlikely to zero a whole sector.
-    """
+    """Whether a sector between two positions has only zeros, as unwritten space does."""
     # A batch header can itself begin with zeros. Build the expected start of the next batch (its
     # offset and a non-zero length), so that those zeros are not mistaken for a hole.
     written = next_offset.to_bytes(8, "big") + b"\0\0\0\1" + bytes(SECTOR)
@@ -176,18 +228,17 @@ def _has_hole(disk: Disk, handle: int, begin: int, end: int, next_offset: int) -
     return False
 
 
-def _candidate_positions(chunk: bytes) -> Iterator[int]:
-    """Yields the positions where a header may begin, judging by the magic byte."""
-    at = chunk.find(_MAGIC_BYTE, _MAGIC_AT)
+def _find_headers(chunk: bytes, begin: int, least_offset: int) -> Iterator[tuple[int, BatchHeader]]:
+    """Yields whatever looks like a header, with its position. The chunk was read at `begin`."""
+    view, at = memoryview(chunk), chunk.find(_MAGIC_BYTE, _MAGIC_AT)
     while at >= 0:
-        yield at - _MAGIC_AT
+        header = _header(view, at - _MAGIC_AT)
+        if header is not None and header.base_offset >= least_offset:
+            yield begin + at - _MAGIC_AT, header
         at = chunk.find(_MAGIC_BYTE, at + 1)
 
 
-def _valid_at(disk: Disk, handle: int, position: int, least_offset: int) -> bool:
-    header = _header(memoryview(disk.pread(handle, HEADER_SIZE, position)), 0)
-    if header is None or header.base_offset < least_offset:
-        return False
+def _has_valid_crc(disk: Disk, handle: int, position: int, header: BatchHeader) -> bool:
     if position + header.size > disk.size(handle):
         return False
     return batch.verify_crc(disk.pread(handle, header.size, position), header)

@@ -21,6 +21,7 @@ from quorate_broker.log.segments.control_state import ControlState
 from quorate_broker.log.segments.index import NO_TIME, BatchLocation, IndexTail, SparseIndex
 from quorate_broker.log.segments.offset_translator import OffsetTranslator
 from quorate_broker.log.segments.terms import TermTable
+from quorate_broker.log.suspicion import Suspicion
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import HEADER_SIZE, BatchHeader
 
@@ -117,6 +118,7 @@ class Layout:
         self.segments: list[Segment] = []
         self.recovering = False
         """Whether the log may lack entries that this replica once acknowledged."""
+        self.suspicion: Suspicion | None = None
         self.pair = b""
         """The group's encoded membership, if the group has two voters and this replica has lost its
         log. It is kept while the log is `recovering`. See `recovery.quarantine`."""

@@ -122,8 +122,9 @@ class Formation:
         copied = self._datadir.copied
         assert copied is not None
         log.warning(
-            "%s is a copy of the data directory of broker %d, and is used as it is, since %s; "
-            "records that the broker has acknowledged since the copy was made may be missing",
+            "%s is a copy of the data directory of broker %d, and is used, since %s; records "
+            "that the broker has acknowledged since the copy was made may be missing. Each replica "
+            "waits for the other replicas of its partition before it helps to elect a leader",
             self._datadir.path,
             copied.node_id,
             why,

@@ -11,7 +11,7 @@ voter when it has caught up. There are two special cases:
   connections, and the broker moves its files to retired/ (see `main`).
 - A broker starts from a copy of its disk, such as a restored snapshot. The broker normally joins as
   if the disk were empty. The broker keeps the copied data only if some partitions would otherwise
-  be unavailable.
+  be unavailable. Each of its replicas is then suspect until it has caught up (`raft.trust`).
 
 Read next: `cluster.members`, which decides on admission.
 """

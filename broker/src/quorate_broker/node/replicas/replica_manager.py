@@ -29,6 +29,7 @@ from quorate_broker.log.disk import Disk
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.jobs import Job
 from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.log.recovery.recovery import Group
 from quorate_broker.log.segments.prefetch import Prefetch
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.events.event_log import EventLog, Kind
@@ -86,6 +87,7 @@ class ReplicaResources:
     throttle: ReplicationThrottle = field(default_factory=ReplicationThrottle)
     cache_budget: CacheBudget | None = None
     names: GroupNames = field(default_factory=GroupNames)
+    is_replaced: Callable[[Peer], bool] = lambda _: False
 
 
 class ReplicaListener(Protocol):
@@ -134,6 +136,7 @@ class ReplicaSpec:
     raft: RaftSettings
     is_internal: bool = False
     """Whether the partition belongs to an internal topic."""
+    has_other_voters: bool = False
 
 
 class ReplicaManager:
@@ -261,7 +264,10 @@ class ReplicaManager:
         if wanted.founders is not None:
             founding = membership.of(map(_peer, wanted.founders)).encode()
         now_ms = parts.clock.wall_ms()
-        opened = yield from Log.open_steps(parts.disk, path, wanted.log, now_ms, founding)
+        facts = Group(founding, membership.is_replicated, parts.datadir.may_lack_replicas)
+        opened = yield from Log.open_steps(parts.disk, path, wanted.log, now_ms, facts)
+        if wanted.has_other_voters and _is_copy_of_sole_voter(opened, parts.me):
+            opened.corrupt = f"{path} is a copy from before the partition had other replicas"
         group = group_name(wanted.topic_id, wanted.index)
         try:
             return self._build_replica(group, wanted, opened)
@@ -281,7 +287,7 @@ class ReplicaManager:
         """
         parts = self._parts
         opened.cache_budget = parts.cache_budget
-        member = GroupMember(group, parts.me, parts.throttle, self.health)
+        member = GroupMember(group, parts.me, parts.throttle, self.health, parts.is_replaced)
         replica = Replica(member, opened, parts.disks.hard_state(group), wanted.raft, parts.random)
         if group != METADATA_GROUP:
             replica.checkpoints.count_logs = self._partitions.__len__
@@ -451,6 +457,12 @@ class ReplicaManager:
     def partition_failed(self, partition: Partition, error: Exception) -> None:
         self.event_log.report(Kind.OFFLINE, partition.group, f"replica offline: {error}")
         self._listener.partition_failed(partition, error)
+
+
+def _is_copy_of_sole_voter(opened: Log, me: Peer) -> bool:
+    """Whether a copied log would elect its replica without asking any other replica."""
+    is_copy = opened.suspicion is not None and opened.suspicion.has_lost_votes
+    return is_copy and membership.decode(opened.membership[1]).voter_sets == (frozenset({me}),)
 
 
 def _peer(member: Member) -> Peer:

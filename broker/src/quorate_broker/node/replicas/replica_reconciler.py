@@ -127,6 +127,7 @@ class ReplicaReconciler:
             await self._open_missing()
             self._abort_interrupted_transactions()
             if is_caught_up:
+                await self._confirm_replicas()
                 self._all_tried.set()
             if self._parts.controller.caught_up:
                 await self._remove_deleted_topics()
@@ -171,7 +172,15 @@ class ReplicaReconciler:
                 tasks.create_task(self._open_batch(gate, missing[first : first + size]))
 
     def _may_open(self, key: tuple[uuid.UUID, int]) -> bool:
-        return self._is_current or key in self._unknown or self._parts.controller.is_surveyed
+        is_stored = key in self._unknown and not self._datadir.may_lack_replicas
+        return self._is_current or is_stored or self._parts.controller.is_surveyed
+
+    async def _confirm_replicas(self) -> None:
+        """Lets a copied data directory trust new logs again, once it has all of its former ones."""
+        is_complete = not (self._again or self._parts.controller.image.deleted_topics)
+        if self._datadir.may_lack_replicas and is_complete:
+            with contextlib.suppress(OSError):  # the next pass tries again
+                await self._disks.call(self._datadir.confirm_replicas)
 
     async def _open_batch(
         self, gate: asyncio.Semaphore, some: list[tuple[Topic, PartitionInfo]]
@@ -211,6 +220,7 @@ class ReplicaReconciler:
             topic_log(settings, topic.effective_config(settings)),
             topic_raft(settings),
             topic.internal,
+            has_other_voters=info.voters != (self._me,),
         )
 
     def _founders(self, topic: Topic, info: PartitionInfo) -> tuple[Member, ...] | None:

@@ -15,6 +15,7 @@ from quorate_broker.log.recovery.recovery import RecoveryReport
 from quorate_broker.log.remote_log import UNUSED
 from quorate_broker.log.segments import control_state
 from quorate_broker.log.segments.layout import Prefix
+from quorate_broker.log.suspicion import Suspicion
 from quorate_broker.raft.messages import Buffer
 from quorate_broker.wire import batch, compacted
 from quorate_broker.wire.batch import BatchHeader, InternalEntry, InternalKind
@@ -71,6 +72,7 @@ class MemoryLog:
     recovering: bool = False
     has_urgent_entry: bool = False
     pair: bytes = b""
+    suspicion: Suspicion | None = None
     recovery: RecoveryReport = field(default_factory=RecoveryReport)
     start_offset: int = 0
     clean_to: int = 0
@@ -141,7 +143,7 @@ class MemoryLog:
     # ---------------------------------------------------------------------------------- changes
 
     def finish_recovery(self) -> None:
-        self.recovering, self.pair = False, b""
+        self.recovering, self.pair, self.suspicion = False, b"", None
 
     def append(self, buf: Buffer) -> None:
         header = batch.parse_header(buf)
@@ -320,6 +322,7 @@ class MemoryLog:
             founding=self.founding,
             recovering=self.recovering,
             pair=self.pair,
+            suspicion=self.suspicion,
             start_offset=self.start_offset,
             state=self.state,
             base=self.base,

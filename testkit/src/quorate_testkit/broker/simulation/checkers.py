@@ -120,14 +120,15 @@ class Checkers:
     def said(self, me: Peer, to: Peer, message: Message, log: Log) -> None:
         """Checks an outgoing vote, which must never change. A replica that lost its log must not
         vote, except in a group of two voters, where the other voter has every committed entry."""
+        is_lost = log.recovering and log.suspicion is None
         if isinstance(message, Vote):
             voted = self._votes.setdefault((me, message.term), me)
             must(voted == me, f"E: {me} stands in term {message.term}, voted {voted}")
-            must(not log.recovering, f"J: {me} stands in term {message.term}, but it is recovering")
+            must(not is_lost, f"J: {me} stands in term {message.term}, but it is recovering")
         elif isinstance(message, VoteReply) and message.granted:
             voted = self._votes.setdefault((me, message.term), to)
             must(voted == to, f"E: {me} votes {to} in term {message.term}, voted {voted}")
-            may_vote = not log.recovering or to in membership.decode(log.pair).voters
+            may_vote = not is_lost or to in membership.decode(log.pair).voters
             must(may_vote, f"J: {me} votes {to} in term {message.term}, but it is recovering")
 
     def appended(self, node: int, entry: Known) -> None:

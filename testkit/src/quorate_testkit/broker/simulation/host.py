@@ -12,11 +12,13 @@ import errno
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log.append_journal import replay
 from quorate_broker.log.append_journal.journal import AppendJournal
+from quorate_broker.log.batched_sync import run_steps
 from quorate_broker.log.disk import Disk
 from quorate_broker.log.errors import CorruptLogError, JournalError
 from quorate_broker.log.journal import StateJournal
 from quorate_broker.log.log import LogSettings
 from quorate_broker.log.recovery.quarantine import quarantine_log
+from quorate_broker.log.recovery.recovery import Group
 from quorate_broker.log.segments.layout import segment_name
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Message, Peer
@@ -166,8 +168,8 @@ class Host:
         journal = StateJournal.open(disk, JOURNAL_PATH)
         disk.mkdirs(LOG_PATH)
         now_ms = self.clock.wall_ms()
-        founding = self._founding(journal)
-        log = ObservedLog.open(disk, LOG_PATH, sizes, now_ms, founding=founding)
+        group = Group(self._founding(journal), membership.is_replicated)
+        log = run_steps(disk, ObservedLog.open_steps(disk, LOG_PATH, sizes, now_ms, group))
         while log.corrupt is not None:  # repeats if the new log is misread too
             self.check_reported_corruption(log.corrupt)
             self._set_aside()
@@ -243,7 +245,8 @@ class Host:
         must(hard.term >= self.durable_term, f"E: node {self.node} lost its term")
         disk.cut_power_after = None
         disk.fault = None
-        if log.recovering:
+        world.seen["suspect log"] += log.suspicion is not None
+        if log.recovering and log.suspicion is None:
             self._is_recovering = True
             world.seen["recovering"] += 1
         if not self.is_rotten:

@@ -83,7 +83,7 @@ class Process:
             checkpoint_ms=options.checkpoint_ms,
             eager_commit=options.eager_commit,
         )
-        seat = GroupMember(GROUP, host.peer)
+        seat = GroupMember(GROUP, host.peer, is_replaced=world.is_replaced)
         self.replica = Replica(seat, log, hard, settings, world.dice)
         # Brokers learn of the setting at different times, and older versions never do.
         if options.flush_ms >= 0 and world.dice.random() < 0.9:

@@ -45,6 +45,9 @@ class World:
     def host_of(self, peer: Peer) -> Host:
         return self.hosts[peer.node_id - 1]
 
+    def is_replaced(self, peer: Peer) -> bool:
+        return self.host_of(peer).peer != peer
+
     def may_spoil(self, host: Host) -> bool:
         """Whether data of this host may be corrupted: never the last intact copy (fault atlas).
 

@@ -161,7 +161,7 @@ class Watch:
             return
         voted = self._votes.setdefault((me, group, message.term), choice)
         must(voted == choice, f"E: {me} votes {choice} in {group}/{message.term}, voted {voted}")
-        if log is not None and log.recovering:
+        if log is not None and log.recovering and log.suspicion is None:
             may_vote = choice != me and choice in membership.decode(log.pair).voters
             must(
                 may_vote, f"J: {me} votes {choice} in {group}/{message.term}, but it is recovering"
