@@ -1,11 +1,14 @@
 """`make bench`: Quorate beside Apache Kafka. `make bench-commits`: two versions of Quorate.
 
-    compare.py                        all measurements, about an hour, and the page of the docs
+    compare.py                        all measurements, about two hours, and the page of the docs
     compare.py --quick                the same with tiny loads: shows that everything runs
     compare.py --load NAME            only this everyday load; some are not in the default run
     compare.py --base REV [--head REV]    two commits; without --head, REV and the working tree
     compare.py --pure-python          the native extension beside its reference in Python
     compare.py --page FILE            write the page again from results, without measuring
+    compare.py --kind restarts [--system NAME] [--partitions N] [--event NAME]
+                                      restarts under load, also beside the previous release
+    compare.py --publish FILE         add results of --kind restarts to the page
 
 An interrupted run goes on where it was if it is started again on the same commit. Read next:
 `comparison/cases.py`.
@@ -29,6 +32,7 @@ from collections.abc import Sequence
 from comparison import cases, charts, load_programs, page, results, runs, systems
 from comparison.cases import Scope
 from comparison.everyday import loads
+from comparison.restarts import events, report, series, timeline
 from comparison.results import Header, Results
 from quorate_broker import native
 from quorate_testbed import debian, image_python, paths
@@ -39,7 +43,7 @@ from quorate_testkit.broker import repository
 from quorate_testkit.broker.kafka import kafka_jars
 
 DOCS = paths.REPOSITORY / "docs" / "reference"
-QUORATE, KAFKA = "quorate", "kafka"
+QUORATE, PREVIOUS, KAFKA = report.SYSTEMS
 NATIVE, PYTHON = "native", "python"
 
 
@@ -55,14 +59,28 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--page", metavar="FILE", type=pathlib.Path)
     parser.add_argument("--docs", type=pathlib.Path, default=DOCS, help="the folder of the page")
     parser.add_argument("--results", type=pathlib.Path, help="the file of the measurements")
-    parser.add_argument("--system", choices=(QUORATE, KAFKA), help="this one alone")
+    parser.add_argument("--system", choices=report.SYSTEMS, help="this one alone")
     parser.add_argument("--client", choices=cases.FULL.clients, help="this one alone")
     parser.add_argument("--brokers", type=int, choices=cases.PARTITIONS, help="this number alone")
-    parser.add_argument("--kind", choices=cases.FULL.kinds, help="these figures alone")
+    parser.add_argument(
+        "--kind", choices=(*cases.FULL.kinds, cases.RESTARTS), help="these figures alone"
+    )
     parser.add_argument("--load", choices=loads.LOADS, action="append", help="may be repeated")
     parser.add_argument("--rounds", type=int)
     parser.add_argument("--megabytes", type=int, help="written or read in each round")
+    restarts = parser.add_argument_group("restarts")
+    restarts.add_argument("--partitions", type=int, nargs="+", action="extend", help="in total")
+    restarts.add_argument("--event", choices=events.EVENTS, nargs="+", action="extend")
+    restarts.add_argument("--limit", type=int, default=series.LIMIT_S, help="seconds to recover")
+    restarts.add_argument("--publish", metavar="FILE", type=pathlib.Path, nargs="+")
     chosen = parser.parse_args(arguments)
+    if chosen.kind != cases.RESTARTS:
+        if chosen.partitions or chosen.event or chosen.system == PREVIOUS:
+            parser.error("--partitions, --event and --system previous need --kind restarts")
+    elif chosen.pure_python or chosen.quick or chosen.load:
+        parser.error("--kind restarts cannot be combined with --pure-python, --quick or --load")
+    if any(count <= 0 or count % timeline.TOPICS for count in chosen.partitions or ()):
+        parser.error(f"--partitions must be a positive multiple of {timeline.TOPICS}")
     if chosen.pure_python and native.PROBLEM:
         parser.error(f"--pure-python needs the extension to compare with: {native.PROBLEM}")
     if chosen.head and not chosen.base:
@@ -103,6 +121,14 @@ def prepare_commit(revision: str, folder: pathlib.Path) -> pathlib.Path:
     if sources is not None:
         shutil.copy(native_build.build(sources=sources), source)
     return source
+
+
+def prepare_working_tree(folder: pathlib.Path) -> pathlib.Path:
+    """Copies the broker, so that a restarted broker does not load edits made during the run."""
+    shutil.copytree(systems.HERE, folder)
+    if not native.PROBLEM:
+        shutil.copy(native_build.build(), folder)
+    return folder
 
 
 def create_all(chosen: argparse.Namespace, folder: pathlib.Path) -> dict[str, runs.Create]:
@@ -164,8 +190,8 @@ def measure(chosen: argparse.Namespace) -> Results:
     if cases.JAVA in header.scope.clients or KAFKA in header.versions:
         debian.install(debian.JAVA)
     debian.install(debian.C_COMPILER)
-    if not chosen.quick:  # measure with the same Python as in the released image
-        os.environ.setdefault("QUORATE_TEST_PYTHON", str(image_python.of_brokers()))
+    if not chosen.quick:
+        use_python_of_image()
     with tempfile.TemporaryDirectory(prefix="quorate-bench-") as made:
         folder = pathlib.Path(made)
         create = create_all(chosen, folder)
@@ -176,20 +202,73 @@ def measure(chosen: argparse.Namespace) -> Results:
     return found
 
 
+def use_python_of_image() -> None:
+    """Makes brokers run as in the released image: on its Python, and from compiled bytecode."""
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    if "QUORATE_TEST_PYTHON" not in os.environ:
+        os.environ["QUORATE_TEST_PYTHON"] = str(image_python.of_brokers())
+
+
+def measure_restarts(chosen: argparse.Namespace, file: pathlib.Path | None) -> Results:
+    debian.install(debian.JAVA)
+    use_python_of_image()
+    revisions = {QUORATE: chosen.head, PREVIOUS: chosen.base or repository.RELEASED}
+    versions: dict[str, str] = {}
+    create: dict[str, runs.Create] = {}
+    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as made:
+        for name in [chosen.system] if chosen.system else report.SYSTEMS:
+            if name == KAFKA:
+                versions[name], create[name] = kafka_jars.version(), systems.Kafka
+                continue
+            revision, folder = revisions[name], pathlib.Path(made, name)
+            versions[name] = repository.resolve(revision) if revision else repository.commit()
+            source = prepare_commit(revision, folder) if revision else prepare_working_tree(folder)
+            create[name] = functools.partial(systems.Quorate, source=source)
+        scope = Scope(rounds=chosen.rounds or 1, kinds=(cases.RESTARTS,))
+        header = Header(versions, scope, describe_machine())
+        file = file or default_file(header)
+        found = results.open_or_create(file, header)
+        print(f"results: {file}, with {len(found.samples)} measurements so far", flush=True)
+        sizes = chosen.partitions or timeline.PARTITIONS
+        names = list(dict.fromkeys(chosen.event or events.EVENTS))
+        series.Series(found, file, sizes, names, chosen.limit).measure_all(create)
+    print_tables(report.charts(found), found)
+    print(*report.caveats(found), sep="\n")
+    return found
+
+
+def print_tables(made: Sequence[charts.Chart], found: Results) -> None:
+    for chart in made:
+        print(f"\n{chart.title}\n{page.table(chart, tuple(found.header.versions))}")
+
+
+def compare(chosen: argparse.Namespace) -> None:
+    found = results.load(chosen.page) if chosen.page else measure(chosen)
+    if cases.RESTARTS in found.header.scope.kinds:
+        raise ValueError(f"{chosen.page} has only results of restarts; use --publish")
+    print_tables(charts.charts(found), found)
+    any_client = dataclasses.replace(found.header.scope, clients=cases.FULL.clients)
+    is_whole = any_client == cases.FULL and set(found.header.versions) == {QUORATE, KAFKA}
+    if chosen.page or is_whole:
+        print(f"\nwritten: {page.write(found, chosen.docs)}")
+    if is_whole and not chosen.page and cases.JAVA in found.header.scope.clients:
+        page.publish_restarts(measure_restarts(chosen, None), chosen.docs)
+
+
 def main(arguments: Sequence[str] | None = None) -> None:
     chosen = options(arguments)
     # Exit normally on SIGTERM, so that the brokers are stopped too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
     try:
-        found = results.load(chosen.page) if chosen.page else measure(chosen)
+        if chosen.publish:
+            for file in chosen.publish:
+                print(f"written: {page.publish_restarts(results.load(file), chosen.docs)}")
+        elif chosen.kind == cases.RESTARTS:
+            measure_restarts(chosen, chosen.results)
+        else:
+            compare(chosen)
     except (ValueError, BedError, CommandError) as error:
         sys.exit(str(error))
-    for chart in charts.charts(found):
-        print(f"\n{chart.title}\n{page.table(chart, tuple(found.header.versions))}")
-    any_client = dataclasses.replace(found.header.scope, clients=cases.FULL.clients)
-    is_whole = any_client == cases.FULL and set(found.header.versions) == {QUORATE, KAFKA}
-    if chosen.page or is_whole:
-        print(f"\nwritten: {page.write(found, chosen.docs)}")
 
 
 if __name__ == "__main__":

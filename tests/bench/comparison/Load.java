@@ -43,15 +43,22 @@ class Load {
                     case "steady" -> steady(order);
                     case "open" -> (everyday = new Everyday(order)).open(order);
                     case "offer" -> everyday.offer(order);
+                    case "continue" -> new Continuous(everyday, order).start();
+                    case "progress" -> everyday.continuous.progress();
+                    case "count" -> everyday.continuous.count(order);
                     case "close" -> everyday.close();
                     default -> throw new IllegalArgumentException(words[0]);
                 };
             } catch (Exception error) {
-                String text = error.toString().replaceAll("[^ -~]|[\"\\\\]", " ");
-                result = "{\"error\": \"" + text + "\"}";
+                result = "{\"error\": \"" + printable(error) + "\"}";
             }
             System.out.println(result);
         }
+    }
+
+    /** Describes an error with characters that need no escaping in JSON. */
+    static String printable(Exception error) {
+        return error.toString().replaceAll("[^ -~]|[\"\\\\]", " ");
     }
 
     private static String produce(Map<String, String> order) throws Exception {

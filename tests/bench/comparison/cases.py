@@ -15,6 +15,8 @@ from comparison.everyday import loads as everyday
 
 EVERYDAY, HIGHEST_RATE = "everyday", "highest-rate"
 START, PRODUCE, FETCH, LATENCY, FAILOVER = "start", "produce", "fetch", "latency", "failover"
+RESTARTS = "restarts"
+"""The kind of the cases in `restarts/`, which have their own clusters and results file."""
 JAVA, LIBRDKAFKA = "java", "librdkafka"
 SOCKETS = "sockets"
 """The client that simulates thousands of producers. It is part of librdkafka's load program."""
@@ -32,6 +34,8 @@ class Case:
     client: str = ""
     batch_kib: int = 0
     load: str = ""
+    partitions: int = 0
+    event: str = ""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

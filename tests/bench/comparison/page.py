@@ -10,6 +10,7 @@ from comparison import charts, results, svg
 from comparison.cases import JAVA, LIBRDKAFKA, PARTITIONS
 from comparison.charts import Chart
 from comparison.everyday import loads
+from comparison.restarts import report
 from comparison.results import Results, Spread
 
 PAGE = "benchmarks.md"
@@ -65,7 +66,7 @@ END = "<!-- make bench rewrites everything above this line and keeps everything 
 """Separates the generated part of the page from the results of other programs."""
 
 
-def page(found: Results) -> str:
+def page(found: Results, restarts: Results | None = None) -> str:
     """Returns the page as Markdown."""
     header = found.header
     kafka = header.versions.get("kafka")
@@ -92,7 +93,30 @@ def page(found: Results) -> str:
             parts += [textwrap.fill(note, WIDTH), ""]
         parts += [f"![{chart.title}]({FOLDER}/{chart.name}.svg)", ""]
         parts += [table(chart, tuple(header.versions)), ""]
-    return "\n".join(parts)
+    return "\n".join(parts + (_restarts(restarts) if restarts else []))
+
+
+def _restarts(found: Results) -> list[str]:
+    parts = ["## Restarts", ""]
+    for paragraph in report.INTRODUCTION:
+        filled = paragraph.format(machine=found.header.machine, folder=FOLDER)
+        parts += [textwrap.fill(filled, WIDTH), ""]
+    if caveats := report.caveats(found):
+        parts += [*(f"- {sentence}" for sentence in caveats), ""]
+    for chart in report.charts(found):
+        parts += [f"## {chart.title}", "", table(chart, tuple(found.header.versions)), ""]
+    return parts
+
+
+def published_restarts(folder: pathlib.Path) -> Results | None:
+    file = folder / FOLDER / report.FILE
+    return results.load(file) if file.exists() else None
+
+
+def publish_restarts(new: Results, folder: pathlib.Path) -> pathlib.Path:
+    """Adds results of restart cases to the page in `folder`, and keeps its other results."""
+    results.save(folder / FOLDER / report.FILE, report.merge(published_restarts(folder), new))
+    return _write_text(results.load(folder / FOLDER / "results.json"), folder)
 
 
 def _everyday_loads(found: Results) -> list[str]:
@@ -141,7 +165,11 @@ def write(found: Results, folder: pathlib.Path) -> pathlib.Path:
     for chart in charts.charts(found):
         (beside / f"{chart.name}.svg").write_text(svg.draw(chart, tuple(found.header.versions)))
     results.save(beside / "results.json", found)
+    return _write_text(found, folder)
+
+
+def _write_text(found: Results, folder: pathlib.Path) -> pathlib.Path:
     file = folder / PAGE
     _, end, rest = (file.read_text() if file.exists() else "").partition(END)
-    file.write_text(page(found) + (f"\n{end}{rest}" if end else ""))
+    file.write_text(page(found, published_restarts(folder)) + (f"\n{end}{rest}" if end else ""))
     return file

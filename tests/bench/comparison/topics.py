@@ -50,6 +50,21 @@ class Topics:
         leader: int = self._partitions(name)[0].leader
         return leader
 
+    def all_partitions(self, names: Sequence[str]) -> list[Any]:
+        """Returns the metadata of these topics' partitions, or nothing if any topic is missing."""
+        try:
+            topics = self._admin.list_topics(timeout=5).topics
+        except confluent_kafka.KafkaException:
+            return []
+        if not all(name in topics and topics[name].partitions for name in names):
+            return []
+        return [one for name in names for one in topics[name].partitions.values()]
+
+    def elect_preferred_leaders(self) -> bool:
+        """Returns whether any partition needed an election."""
+        electing = self._admin.elect_leaders(confluent_kafka.ElectionType.PREFERRED)
+        return bool(electing.exception(PATIENCE_S) or electing.result())
+
     def wait_in_sync(self, name: str, partitions: int) -> None:
         def is_in_sync() -> bool:
             found = self._partitions(name)

@@ -12,6 +12,8 @@ import subprocess
 PREVIOUS = "3fad5ddfdc09"
 """The previous version. Brokers of both versions must be able to form a cluster together, and to
 use each other's disks during a rolling upgrade. Updated with each release."""
+RELEASED = "a8ec7ac2"
+"""The latest release. Restarts under load are compared with it, and upgrades start from it."""
 SABOTAGED = "quorate_testkit.broker.sabotaged"
 """Runs a broker with faults in its disk and clock."""
 PREVIOUS_SABOTAGED = "quorate_broker.testing.sabotaged"

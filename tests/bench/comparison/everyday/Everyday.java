@@ -44,10 +44,11 @@ class Everyday {
     private final boolean hasKeys;
     private final byte[] value;
     private final Random random = new Random();
-    private final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
+    final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
     private final List<Member> members = new ArrayList<>();
     private final Set<TopicPartition> probed = ConcurrentHashMap.newKeySet();
     private volatile Window window = new Window(PROBE, 0, 1, new long[0], new AtomicInteger());
+    volatile Continuous continuous;
     private volatile Exception failure;
     private final Callback delivered = (place, error) -> failure = error == null ? failure : error;
 
@@ -117,9 +118,7 @@ class Everyday {
             for (long left; (left = now.due(i) - System.nanoTime()) > 0; ) {
                 LockSupport.parkNanos(Math.max(left, SHORTEST_SLEEP_NS));
             }
-            byte[] key = hasKeys ? ByteBuffer.allocate(8).putLong(random.nextLong()).array() : null;
-            byte[] numbered = ByteBuffer.wrap(value.clone()).putInt(now.number).putInt(i).array();
-            var record = new ProducerRecord<>(topics.get(random.nextInt(topics.size())), key, numbered);
+            var record = numbered(now.number, i);
             producers.get(random.nextInt(producers.size())).send(record, delivered);
         }
         long deadline = System.nanoTime() + PATIENCE_NS;
@@ -134,6 +133,12 @@ class Everyday {
         Arrays.sort(sorted);
         return String.format(
                 Locale.ROOT, "{\"p50_ms\": %.3f, \"p99_ms\": %.3f}", percentile(sorted, 0.5), percentile(sorted, 0.99));
+    }
+
+    ProducerRecord<byte[], byte[]> numbered(int windowNumber, int index) {
+        byte[] key = hasKeys ? ByteBuffer.allocate(8).putLong(random.nextLong()).array() : null;
+        byte[] numbered = ByteBuffer.wrap(value.clone()).putInt(windowNumber).putInt(index).array();
+        return new ProducerRecord<>(topics.get(random.nextInt(topics.size())), key, numbered);
     }
 
     private static double percentile(long[] sorted, double share) {
@@ -169,6 +174,9 @@ class Everyday {
                 // `close` has ended the load.
             } catch (RuntimeException error) {
                 failure = error;
+                if (continuous != null) {
+                    continuous.consumerFailed(error);
+                }
             }
         }
 
@@ -178,6 +186,8 @@ class Everyday {
             Window now = window;
             if (number == PROBE) {
                 probed.add(new TopicPartition(record.topic(), record.partition()));
+            } else if (number == Continuous.WINDOW) {
+                continuous.received(index);
             } else if (number == now.number && now.latencies[index] == 0) {
                 now.latencies[index] = Math.max(1, System.nanoTime() - now.due(index));
                 now.received.incrementAndGet();
