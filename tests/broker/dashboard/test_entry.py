@@ -32,6 +32,7 @@ LINK = {"sec-fetch-site": "cross-site", "sec-fetch-dest": "document"}
         ("GET kafka.test:1/ui/", BROWSER, PAGE),
         ("GET [::1]:1/ui/", BROWSER, PAGE),
         ("GET localhost/", BROWSER, 307),
+        ("GET localhost/", {"user-agent": "Mozilla/5.0", "accept": "text/html"}, 307),
         ("GET localhost/ui/", LINK, PAGE),
         ("GET localhost/ui/", LINK | {"sec-fetch-dest": "iframe"}, REFUSED),
         ("POST localhost/v1/x", LINK, REFUSED),

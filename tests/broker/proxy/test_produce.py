@@ -353,3 +353,51 @@ def test_the_quota_counts_the_uncompressed_records() -> None:
     assert proxy.post(gzip.compress(b"x" * 50_000), TEXT, Content_Encoding="gzip").is_success
     answer = proxy.post({})
     assert (answer.status_code, answer.headers["Retry-After"]) == (429, "50")
+
+
+@pytest.mark.parametrize(
+    ("charset", "encoding", "word"),
+    [
+        ("utf-16le", "utf-16-le", "上海"),
+        ('"UTF-16BE"', "utf-16-be", "上海"),
+        ("utf-16", "utf-16-le", "Köln"),
+        ("utf-16", "utf-16-be", "Köln"),
+        ("utf-32", "utf-32-be", "Köln"),
+        ("ISO-8859-1", "latin-1", "Köln"),
+        ("ISO-8859-1", "utf-8-sig", "Köln"),
+        ("windows-1252", "cp1252", "5 €"),
+        ("Shift_JIS", "shift_jis", "表示"),
+        ("unknown", "ascii", "plain"),
+    ],
+)
+def test_text_in_the_declared_charset_is_stored_as_utf_8(
+    proxy: Proxy, charset: str, encoding: str, word: str
+) -> None:
+    for kind, path, text in (
+        (TEXT, "/records", f'"{word}"\r\n'),
+        (JSON, "/records", f'["{word}"]'),
+        (V2, "", f'{{"records": [{{"value": "{word}"}}]}}'),
+    ):
+        proxy.post(text.encode(encoding), f"{kind}; Charset={charset}", path)
+    assert proxy.values == [f'"{word}"'.encode()] * 3
+
+
+@pytest.mark.parametrize(
+    ("charset", "body", "status"),
+    [
+        ("utf-16le", b"a\0b", 400),
+        ("utf-16", "一月".encode("utf-16-le"), 400),
+        ("zlib", b"\xe9", 415),
+    ],
+)
+def test_text_that_cannot_be_converted_is_refused(
+    proxy: Proxy, charset: str, body: bytes, status: int
+) -> None:
+    answer = proxy.post(body, f"{TEXT};charset={charset}")
+    assert (answer.status_code, charset in answer.text, proxy.values) == (status, True, [])
+
+
+def test_a_charset_changes_neither_a_whole_body_nor_json_in_utf_8(proxy: Proxy) -> None:
+    proxy.post(b"\xe9", f"{TEXT}; charset=latin1", "/records?split=false")
+    proxy.post('"é"'.encode(), f"{JSON}; charset=latin1")
+    assert proxy.values == [b"\xe9", '"é"'.encode()]

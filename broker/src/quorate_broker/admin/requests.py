@@ -12,7 +12,7 @@ import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from quorate_broker.web import bodies, json_text
+from quorate_broker.web import bodies, charsets, json_text
 
 MAX_BODY_BYTES = 64 * 1024
 BODY_SECONDS = 10
@@ -49,7 +49,7 @@ async def decode_body(request: Request, kind: Any, max_bytes: int = MAX_BODY_BYT
     """Return the JSON body, decoded as the type `kind`."""
     body = await bodies.read(request, max_bytes, BODY_SECONDS)
     try:
-        text = json_text.to_utf8(body)
+        text = json_text.to_utf8(charsets.convert(body, request.headers.get("content-type", "")))
         found = json_text.decode(msgspec.json.Decoder(kind), text)
         if name := json_text.repeated_name(text):
             raise ValueError(f"{name} is given twice")

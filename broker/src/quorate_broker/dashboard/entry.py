@@ -39,12 +39,11 @@ class Entry:
 
     def _choose(self, scope: Scope) -> ASGIApp:
         path, headers = scope["path"], Headers(scope=scope)
-        is_browser = other_sites.is_browser(headers)
-        if is_browser or path.startswith(PREFIX):
+        if other_sites.is_browser(headers) or path.startswith(PREFIX):
             if other_sites.is_from_another_site(scope["method"], headers):
                 return error_response(403, "requests from other web sites are not accepted")
             if problem := other_sites.find_host_problem(headers, self._settings()):
                 return error_response(403, problem)
-        if path == "/ui" or (path == "/" and is_browser):
+        if path in ("/", "/ui"):
             return RedirectResponse("ui/")
         return self._dashboard() if path.startswith(PREFIX) else self._app

@@ -15,7 +15,7 @@ from starlette.types import Receive, Scope, Send
 
 from quorate_broker.registry.calls import MEDIA_TYPE, Backend, Call, Caller, Reply
 from quorate_broker.registry.errors import RegistryError
-from quorate_broker.web import authentication, bodies, other_sites
+from quorate_broker.web import authentication, bodies, charsets, other_sites
 
 log = logging.getLogger(__name__)
 
@@ -42,7 +42,8 @@ class App:
             if request.method in ("POST", "PUT"):
                 _check_body_headers(request)
                 await bodies.read_into(body, request, MAX_BODY_BYTES, BODY_SECONDS, self._hold)
-            reply = await self._backend.answer(caller_of(scope), _call_of(scope, bytes(body)))
+            text = charsets.convert(bytes(body), request.headers.get("content-type", ""))
+            reply = await self._backend.answer(caller_of(scope), _call_of(scope, text))
         except RegistryError as error:
             reply = Reply.refusing(error)
         except HTTPException as error:

@@ -25,7 +25,7 @@ from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access
 from quorate_broker.proxy.reading.sending import Output, Streamed
 from quorate_broker.proxy.reading.service import Reading
-from quorate_broker.web import bodies
+from quorate_broker.web import bodies, charsets, forwarded
 
 MAX_BODY_BYTES = 256 << 10
 MAX_CALL_BYTES = MAX_BODY_BYTES + (8 << 10)
@@ -57,7 +57,8 @@ class Consumers:
         if operation == "poll":
             call = _poll_of(request)
             return Streamed(functools.partial(self._poll, call, request.scope, access))
-        async with self._body(request, MAX_BODY_BYTES) as body:
+        async with self._body(request, MAX_BODY_BYTES) as received:
+            body = charsets.convert(received, request.headers.get("content-type", ""))
             if operation == "create":
                 created = await self._create(request, body, access)
                 return JSONResponse(created, media_type=media_type)
@@ -109,7 +110,7 @@ class Consumers:
             self.registry.remove(key)
             raise
         path = f"/consumers/{quote(key.group, safe='')}/instances/{quote(key.name, safe='')}"
-        return {"instance_id": key.name, "base_uri": _origin(request) + path}
+        return {"instance_id": key.name, "base_uri": forwarded.base_url(request) + path}
 
     async def _run(self, call: Call, scope: Scope, access: Access) -> Reply:
         key = Key(self._owner(scope), call.group, call.name)
@@ -161,10 +162,3 @@ def _poll_of(request: Request) -> Call:
         timeout_ms=shapes.count("timeout", request.query_params.get("timeout")),
         max_bytes=shapes.count("max_bytes", request.query_params.get("max_bytes")),
     )
-
-
-def _origin(request: Request) -> str:
-    """Return the address that the client has used, which may be that of an Ingress."""
-    scheme = request.headers.get("x-forwarded-proto", request.url.scheme)
-    host = request.headers.get("x-forwarded-host", request.url.netloc)
-    return f"{scheme.partition(',')[0].strip()}://{host.partition(',')[0].strip()}"

@@ -15,7 +15,7 @@ from quorate_broker.proxy.payload import Format, Refusal, bare_media_type
 from quorate_broker.proxy.port import ProxyRecord
 from quorate_broker.proxy.produce import cloud_events, json_values, otlp, v2_format
 from quorate_broker.proxy.produce.options import Options, Split
-from quorate_broker.web import json_text
+from quorate_broker.web import charsets, json_text
 
 Parser = Callable[[bytes], Iterator[ProxyRecord | None]]
 """Yields the records of a body, and None after work that has produced no record. Raises ValueError
@@ -86,6 +86,22 @@ def choose(headers: Mapping[str, str], options: Options) -> Parser:
         return functools.partial(cloud_events.binary, headers=headers)
     if options.split is Split.NEVER:
         return _whole
+    parse = _for_media_type(media_type, options)
+    return parse if parse is _whole else with_charset(parse, headers["content-type"])
+
+
+def with_charset(parse: Parser, content_type: str) -> Parser:
+    """Return a parser that first converts the body from the charset of `content_type`."""
+
+    def convert_and_parse(body: bytes) -> Iterator[ProxyRecord | None]:
+        if not body.startswith(_GZIP_MAGIC):  # the parser names the missing Content-Encoding
+            body = charsets.convert(body, content_type, is_json=parse is not _lines)
+        return parse(body)
+
+    return convert_and_parse
+
+
+def _for_media_type(media_type: str, options: Options) -> Parser:
     given = f"Content-Type is {media_type or 'missing'}"
     if options.split is Split.OTLP_LOGS:
         if media_type != "application/json":

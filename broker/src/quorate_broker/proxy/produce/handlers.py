@@ -76,6 +76,7 @@ class Handlers:
             conversion.parse if conversion else functools.partial(v2_format.records, form=form),
             options.Options(partition=partition),
         )
+        parse = formats.with_charset(parse, content_type)
         # Clients of Confluent's and Redpanda's proxies expect 200 after a partial failure.
         is_strict = partition is not None or payload.bare_media_type(content_type) != form
         errors = _errors_for_senders() if is_strict else contextlib.nullcontext()
