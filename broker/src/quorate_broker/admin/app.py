@@ -21,6 +21,7 @@ from starlette.responses import JSONResponse, Response
 
 from quorate_broker.admin import (
     access,
+    auditing,
     backups,
     brokers,
     cluster_config,
@@ -156,6 +157,7 @@ def build(
         [
             *authentication.middleware(sign_in, error_response),
             Middleware(access.Guard, authorizer=authorizer),
+            Middleware(auditing.RequestLog),
         ],
     )
     app.state.closing = handlers.closing

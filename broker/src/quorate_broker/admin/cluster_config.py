@@ -16,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from quorate_broker import config
-from quorate_broker.admin import requests, sent_values
+from quorate_broker.admin import auditing, requests, sent_values
 from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.admin.shapes import Json, plain
 from quorate_broker.admin.view import ClusterView, Overview
@@ -165,7 +165,7 @@ class _Handlers:
             }
             return JSONResponse(twice, status_code=400)
         put, drop = sent_values.read(sent, overview.settings, overview.defaults)
-        result = await self._view.controller(
+        result = await auditing.audited(self._view, request).controller(
             commands.ChangeSettings(
                 put=put,
                 drop=(*map(_name, asked.remove or ()), *drop),

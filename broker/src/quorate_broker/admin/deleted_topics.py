@@ -13,6 +13,7 @@ from typing import TypedDict
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
+from quorate_broker.admin import auditing
 from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.admin.shapes import format_time
 from quorate_broker.admin.view import ClusterView
@@ -47,7 +48,8 @@ def routes(view: ClusterView) -> list[Endpoint]:
         problem = topic_names.find_name_problem(name) if name else None
         if problem is not None:
             raise HTTPException(400, problem)
-        reply = await view.controller(commands.RestoreTopic(str(_topic_id(request)), name))
+        command = commands.RestoreTopic(str(_topic_id(request)), name)
+        reply = await auditing.audited(view, request).controller(command)
         restored = reply.results[0]
         assert restored.name is not None
         assert restored.topic_id is not None
@@ -58,7 +60,7 @@ def routes(view: ClusterView) -> list[Endpoint]:
         living = view.image.topics_by_id.get(topic_id)
         if living is not None:
             raise HTTPException(404, f"topic {living.name} is not deleted")
-        await view.controller(commands.PurgeTopics((str(topic_id),)))
+        await auditing.audited(view, request).controller(commands.PurgeTopics((str(topic_id),)))
 
     return [
         Endpoint(

@@ -19,9 +19,10 @@ import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from quorate_broker.admin import requests, responses
+from quorate_broker.admin import auditing, requests, responses
 from quorate_broker.admin.openapi import Endpoint, Integer
 from quorate_broker.admin.view import ClusterView
+from quorate_broker.api.audited import Audited
 from quorate_broker.api.error_messages import message_of
 from quorate_broker.api.topics import topic_names
 from quorate_broker.cluster import commands
@@ -105,13 +106,16 @@ def routes(view: ClusterView) -> list[Endpoint]:
     async def change(request: Request) -> TopicErrors:
         asked: TopicChanges = await requests.decode_body(request, TopicChanges, MAX_BODY_BYTES)
         _check_count(asked)
+        audited = auditing.audited(view, request)
         errors = [
-            *await _run(view, "delete", asked.delete, lambda one: str(one.id), _delete),
-            *await _run(view, "create", asked.create, _new_topic, _create),
+            *await _run(audited, "delete", asked.delete, lambda one: str(one.id), _delete),
+            *await _run(audited, "create", asked.create, _new_topic, _create),
             *await _run(
-                view, "add_partitions", asked.add_partitions, _more_partitions, _add_partitions
+                audited, "add_partitions", asked.add_partitions, _more_partitions, _add_partitions
             ),
-            *await _run(view, "alter_configs", asked.alter_configs, _config_change, _alter_configs),
+            *await _run(
+                audited, "alter_configs", asked.alter_configs, _config_change, _alter_configs
+            ),
         ]
         return {"errors": errors}
 
@@ -149,7 +153,7 @@ def _check_count(asked: TopicChanges) -> None:
 
 
 async def _run(
-    view: ClusterView,
+    audited: Audited,
     kind: str,
     asked: Sequence[C],
     prepare: Callable[[C], P],
@@ -166,11 +170,11 @@ async def _run(
     if not ready:
         return errors
     try:
-        reply = await view.controller(command(one for _, one in ready))
+        reply = await audited.controller(command(one for _, one in ready))
     except KafkaError as why:
         errors += [_error(kind, one.name, why) for one, _ in ready]
         return errors
-    topics = view.image.topics
+    topics = audited.metadata.image.topics
     for (one, _), result in zip(ready, reply.results, strict=True):
         code = ErrorCode(result.code)
         if code and not _is_done(one, code, topics.get(one.name)):

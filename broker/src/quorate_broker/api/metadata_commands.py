@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterable
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
-from quorate_broker.api.context import ControllerContext, PartitionContext
+from quorate_broker.api.context import PartitionContext
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.commands import TopicResult
 from quorate_broker.cluster.image import Topic
@@ -31,15 +31,21 @@ _LINES_PER_YIELD = 100
 R = TypeVar("R")
 
 
+class Controller(Protocol):
+    """A handler's context, or `audited.Audited` around it."""
+
+    async def controller(self, command: commands.Command[R]) -> R: ...
+
+
 async def topic_results(
-    context: ControllerContext, command: commands.Command[commands.TopicResults], timeout_ms: int
+    context: Controller, command: commands.Command[commands.TopicResults], timeout_ms: int
 ) -> tuple[TopicResult, ...]:
     """Return one result for each topic of `command`, in the same order. Raises KafkaError."""
     reply = await submit(context, command, timeout_ms)
     return reply.results
 
 
-async def submit(context: ControllerContext, command: commands.Command[R], timeout_ms: int) -> R:
+async def submit(context: Controller, command: commands.Command[R], timeout_ms: int) -> R:
     """The metadata leader's reply to `command`. Raises KafkaError."""
     try:
         async with asyncio.timeout(max(timeout_ms, _MIN_TIMEOUT_MS) / 1000):
@@ -51,7 +57,7 @@ async def submit(context: ControllerContext, command: commands.Command[R], timeo
 
 
 async def results_or_error(
-    context: ControllerContext,
+    context: Controller,
     command: commands.Command[commands.TopicResults],
     timeout_ms: int,
     count: int,

@@ -52,6 +52,7 @@ from quorate_broker.partition.partition import Partition
 from quorate_broker.quotas.quota_manager import QuotaManager
 from quorate_broker.quotas.rates import Windows
 from quorate_broker.raft.state_machine import StateMachine
+from quorate_broker.security.audit import CommitLog
 from quorate_broker.security.principal import Authorizer
 from quorate_broker.wire.transaction_marker import TransactionMarker
 
@@ -108,6 +109,7 @@ class NodeContext:
         self.share_states = ShareStates(parts, self)
         self.client_metrics = ClientMetrics(lambda: new_uuid(parts.random))
         self.recent_deletions = RecentDeletions()
+        self.commit_log = CommitLog()
         self.producer_connections = ProducerConnections()
         self.recent_brokers = RecentBrokers(parts.clock.monotonic_ms())
 

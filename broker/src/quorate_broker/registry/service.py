@@ -21,7 +21,7 @@ import msgspec
 from quorate_broker import config
 from quorate_broker.clock import Clock
 from quorate_broker.quotas.quota_manager import QuotaManager
-from quorate_broker.registry import legacy, routes
+from quorate_broker.registry import audit_lines, legacy, routes
 from quorate_broker.registry.calls import Call, Caller, Reply
 from quorate_broker.registry.entry import Statistics
 from quorate_broker.registry.errors import Code, RegistryError
@@ -33,6 +33,7 @@ from quorate_broker.registry.store import Position, SchemaLog, Store
 from quorate_broker.registry.throttling import Meter
 from quorate_broker.schemas.engine import SchemaEngine
 from quorate_broker.schemas.model import InvalidSchemaError, SchemaError
+from quorate_broker.security import audit
 from quorate_broker.security.principal import ANONYMOUS, Authorizer
 from quorate_broker.wire.records import Record
 
@@ -127,12 +128,16 @@ class Service:
             with meter.measuring():
                 return position, await operation(request)
 
+        client = request.permissions.client
         position, outcome = await decide()
         if isinstance(outcome, Change):
             async with self._writing:
-                outcome = await self._commit(position, outcome, decide)
+                with audit.attempting(client, audit_lines.describe(outcome.entries)):
+                    outcome = await self._commit(position, outcome, decide)
         if not isinstance(outcome, Change):
             return outcome
+        for line in audit_lines.describe(outcome.entries):
+            audit.log_change(client, line)
         if outcome.removes_ids:
             await asyncio.sleep(LEASE_EXPIRY_S)
         return outcome.result

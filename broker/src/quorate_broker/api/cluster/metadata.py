@@ -21,6 +21,7 @@ import uuid
 from collections.abc import Collection, Coroutine, Sequence
 
 from quorate_broker.api import metadata_commands
+from quorate_broker.api.audited import Audited
 from quorate_broker.api.cluster import brokers, elections
 from quorate_broker.api.cluster.context import BrokersContext, MetadataContext
 from quorate_broker.api.cluster.recent_brokers import is_librdkafka
@@ -139,7 +140,7 @@ async def _create_first(
             await context.transactions.ensure_topic()
         ours = [name for name in missing if name not in topic_names.INTERNAL_TOPICS]
         if ours:
-            refusals = await _create(context, ours)
+            refusals = await _create(Audited(context, call.client), ours)
     except KafkaError as error:
         # Probably there is no metadata leader at the moment: let the client retry.
         code = ErrorCode.LEADER_NOT_AVAILABLE if error.code.retriable else error.code
@@ -152,9 +153,9 @@ async def _create_first(
     )
 
 
-async def _create(context: MetadataContext, names: Sequence[str]) -> Refusals:
+async def _create(audited: Audited, names: Sequence[str]) -> Refusals:
     command = commands.CreateTopics(tuple(commands.NewTopic(name) for name in names))
-    reply = await context.controller(command)
+    reply = await audited.controller(command)
     return {
         result.name: ErrorCode(result.code)
         for result in reply.results

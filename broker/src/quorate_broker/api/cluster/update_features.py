@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 
+from quorate_broker.api.audited import Audited
 from quorate_broker.api.context import Call, ControllerContext
 from quorate_broker.api.failures import top_level
 from quorate_broker.cluster import commands, features
@@ -40,7 +41,8 @@ async def handle(
         for one in request.feature_updates
     )
     try:
-        await context.controller(commands.UpdateFeatures(updates, request.validate_only))
+        command = commands.UpdateFeatures(updates, request.validate_only)
+        await Audited(context, call.client).controller(command)
     except KafkaError as error:
         message = error.message
         if error.code is ErrorCode.INVALID_UPDATE_VERSION:

@@ -17,6 +17,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from quorate_broker.api import metadata_commands
+from quorate_broker.api.audited import Audited, describe_edit
 from quorate_broker.api.client_metrics import settings as client_metrics
 from quorate_broker.api.configs import broker_loggers, config_entries
 from quorate_broker.api.configs.context import ConfigContext
@@ -26,6 +27,7 @@ from quorate_broker.cluster import cluster_settings, commands, list_configs, top
 from quorate_broker.cluster.commands import ConfigChange
 from quorate_broker.config import SETTINGS, Scope, topic_settings
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.security import audit
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.wire.messages import alter_configs, incremental_alter_configs
 
@@ -141,13 +143,14 @@ async def _alter(
             elif asked.resource_type == config_entries.Resource.BROKER_LOGGER:
                 number = _check_broker(context, call, asked)
                 wanted = edit(asked.configs, lambda name: False)
-                _change_loggers(context, number, wanted, request.validate_only)
+                _change_loggers(context, call, number, wanted, request.validate_only)
             else:
                 _check_topic(context, call, asked)
                 wanted = edit(asked.configs, topic_settings.is_list)
                 changes[at] = _topic_change(context, asked.resource_name, wanted)
         except KafkaError as error:
             refused[at] = error
+    audited = Audited(context, call.client)
     for make, of_resources in (
         (commands.ChangeTopicConfigs, changes),
         (commands.ChangeGroupConfigs, of_groups),
@@ -155,13 +158,13 @@ async def _alter(
     ):
         if of_resources:
             command = make(tuple(of_resources.values()), request.validate_only)
-            refused |= await _submit(context, command, of_resources)
-    refused |= await _change_broker_settings(context, of_brokers)
+            refused |= await _submit(audited, command, of_resources)
+    refused |= await _change_broker_settings(audited, of_brokers)
     return [_result(asked, refused.get(at)) for at, asked in enumerate(request.resources)]
 
 
 async def _submit(
-    context: ConfigContext,
+    audited: Audited,
     command: commands.ChangeTopicConfigs
     | commands.ChangeGroupConfigs
     | commands.ChangeClientMetrics,
@@ -169,7 +172,7 @@ async def _submit(
 ) -> dict[int, KafkaError]:
     """Submit one command for several resources; return the errors by position in the request."""
     results = await metadata_commands.results_or_error(
-        context, command, _TIMEOUT_MS, len(positions)
+        audited, command, _TIMEOUT_MS, len(positions)
     )
     return {
         at: KafkaError(ErrorCode(result.code), result.message)
@@ -179,13 +182,13 @@ async def _submit(
 
 
 async def _change_broker_settings(
-    context: ConfigContext, changes: dict[int, commands.ChangeSettings]
+    audited: Audited, changes: dict[int, commands.ChangeSettings]
 ) -> dict[int, KafkaError]:
     """Change broker settings one resource at a time; return the errors by request position."""
     refused: dict[int, KafkaError] = {}
     for at, wanted in changes.items():
         try:
-            found = await metadata_commands.submit(context, wanted, _TIMEOUT_MS)
+            found = await metadata_commands.submit(audited, wanted, _TIMEOUT_MS)
         except KafkaError as error:
             # Kafka reports an unknown broker as INVALID_REQUEST instead of RESOURCE_NOT_FOUND.
             gone = error.code is ErrorCode.RESOURCE_NOT_FOUND
@@ -288,7 +291,9 @@ def _broker_change(
     )
 
 
-def _change_loggers(context: ConfigContext, number: int, edit: Edit, validate_only: bool) -> None:
+def _change_loggers(
+    context: ConfigContext, call: Call, number: int, edit: Edit, validate_only: bool
+) -> None:
     """Change the levels of this broker's loggers. Raises KafkaError."""
     if number != context.me:
         raise KafkaError(
@@ -302,6 +307,8 @@ def _change_loggers(context: ConfigContext, number: int, edit: Edit, validate_on
     broker_loggers.check(edit.put, edit.drop)
     if not validate_only:
         broker_loggers.change(edit.put, edit.drop)
+        change = ConfigChange("", dict(edit.put), edit.drop)
+        audit.log_change(call.client, describe_edit(f"the loggers of broker {number}", change))
 
 
 def _is_read_only(name: str) -> bool:

@@ -6,10 +6,14 @@ from typing import Protocol
 
 from quorate_broker.api.context import Context, PartitionContext, R, Transactions
 from quorate_broker.groups.commands import GroupCommand
+from quorate_broker.security.audit import CommitLog
 
 
 class GroupContext(Context, Protocol):
     """Extends the context with the group coordinators."""
+
+    @property
+    def commit_log(self) -> CommitLog: ...
 
     async def coordinate(self, group_id: str, command: GroupCommand[R]) -> R:
         """Run a command on this broker's coordinator for the group.

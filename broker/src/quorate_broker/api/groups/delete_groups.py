@@ -7,6 +7,7 @@ from quorate_broker.api.groups import coordination
 from quorate_broker.api.groups.context import GroupContext
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import commands
+from quorate_broker.security import audit
 from quorate_broker.security.principal import Operation
 from quorate_broker.wire.messages import delete_groups
 
@@ -38,8 +39,11 @@ def failed(
 async def _delete(context: GroupContext, call: Call, group_id: str) -> ErrorCode:
     if not coordination.allowed(context, call, Operation.DELETE, group_id):
         return ErrorCode.GROUP_AUTHORIZATION_FAILED
+    line = f"deleted group {group_id!r}"
     try:
-        await coordination.coordinate(context, group_id, commands.DeleteGroup(group_id))
+        with audit.attempting(call.client, [line]):
+            await coordination.coordinate(context, group_id, commands.DeleteGroup(group_id))
     except KafkaError as error:
         return error.code
+    audit.log_change(call.client, line)
     return ErrorCode.NONE

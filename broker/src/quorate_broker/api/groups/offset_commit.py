@@ -8,11 +8,11 @@ every partition. The handler of TxnOffsetCommit also uses this module's `commit`
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Protocol
 
 from quorate_broker.api.context import Call
-from quorate_broker.api.groups import coordination
+from quorate_broker.api.groups import audit_lines, coordination
 from quorate_broker.api.groups.context import GroupContext
 from quorate_broker.api.topics import lookup, topic_names
 from quorate_broker.cluster.image import Topic
@@ -51,7 +51,22 @@ async def handle(
         retention_ms=request.retention_time_ms,
         knows_unknown_group=call.version >= _UNKNOWN_GROUP_SINCE_VERSION,
     )
-    return _response(request, await commit(context, call, command, request.topics))
+    codes = await commit(context, call, command, request.topics)
+    if command.generation < 0 and any(ErrorCode.NONE in of_topic for of_topic in codes):
+        lines = audit_lines.of_commit(request.group_id, _list_committed(context, request, codes))
+        source = (call.connection, call.client_id, request.group_id)
+        context.commit_log.write(call.client, source, lines, context.clock.monotonic_ms())
+    return _response(request, codes)
+
+
+def _list_committed(
+    context: GroupContext, request: offset_commit.OffsetCommitRequest, codes: Codes
+) -> Iterator[tuple[str, int, int]]:
+    for wanted, of_topic in zip(request.topics, codes, strict=True):
+        topic = lookup.find_topic(context.image, wanted.name, wanted.topic_id)
+        for one, code in zip(wanted.partitions, of_topic, strict=True):
+            if topic is not None and not code:
+                yield topic.name, one.partition_index, one.committed_offset
 
 
 def failed(

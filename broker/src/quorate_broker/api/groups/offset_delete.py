@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from quorate_broker.api.context import Call
 from quorate_broker.api.failures import top_level
-from quorate_broker.api.groups import coordination
+from quorate_broker.api.groups import audit_lines, coordination
 from quorate_broker.api.groups.context import GroupContext
 from quorate_broker.api.topics import lookup
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import commands
+from quorate_broker.security import audit
 from quorate_broker.security.principal import Operation
 from quorate_broker.wire.messages import offset_delete
 
@@ -31,12 +32,16 @@ async def handle(
     }
     valid = tuple(where for where, code in codes.items() if code is ErrorCode.NONE)
     try:
-        replied = await coordination.coordinate(
-            context, request.group_id, commands.DeleteOffsets(request.group_id, valid)
-        )
+        with audit.attempting(call.client, audit_lines.of_deletion(request.group_id, valid)):
+            replied = await coordination.coordinate(
+                context, request.group_id, commands.DeleteOffsets(request.group_id, valid)
+            )
     except KafkaError as error:
         return offset_delete.OffsetDeleteResponse(error_code=error.code)
     codes |= zip(valid, replied, strict=True)
+    deleted = (where for where, code in codes.items() if not code)
+    for line in audit_lines.of_deletion(request.group_id, deleted):
+        audit.log_change(call.client, line)
     return _response(request, codes)
 
 

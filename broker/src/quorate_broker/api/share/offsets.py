@@ -8,10 +8,11 @@ all records before that offset. The offset can be changed only while the group h
 from __future__ import annotations
 
 import uuid
+from collections.abc import Iterable
 
 from quorate_broker.api.context import Call
 from quorate_broker.api.failures import top_level
-from quorate_broker.api.groups import coordination
+from quorate_broker.api.groups import audit_lines, coordination
 from quorate_broker.api.share.context import ShareContext
 from quorate_broker.api.topics import lookup
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -22,6 +23,7 @@ from quorate_broker.groups.share.commands import (
     MoveShareOffsets,
 )
 from quorate_broker.groups.share.deliveries import Deliveries
+from quorate_broker.security import audit
 from quorate_broker.security.principal import Operation
 from quorate_broker.wire.messages import share_group_offsets as messages
 from quorate_broker.wire.schema import ZERO_UUID
@@ -180,12 +182,17 @@ class Alter:
                 )
             )
         command = MoveShareOffsets(request.group_id, tuple(starts))
+        moves = ((name, index, offset) for name, index, _, offset in starts)
+        lines = list(audit_lines.of_commit(request.group_id, moves))
         try:
-            await _administer(context, call, Operation.READ, command)
+            with audit.attempting(call.client, lines):
+                await _administer(context, call, Operation.READ, command)
         except KafkaError as error:
             return messages.AlterShareGroupOffsetsResponse(
                 error_code=error.code, error_message=error.message
             )
+        for line in lines:
+            audit.log_change(call.client, line)
         return messages.AlterShareGroupOffsetsResponse(responses=responses)
 
 
@@ -205,11 +212,14 @@ class Delete:
         names = tuple(name for name, error in errors.items() if error is None)
         try:
             command = DeleteShareOffsets(request.group_id, names)
-            unknown = await _administer(context, call, Operation.DELETE, command)
+            with audit.attempting(call.client, _describe_deletion(request.group_id, names)):
+                unknown = await _administer(context, call, Operation.DELETE, command)
         except KafkaError as error:
             return messages.DeleteShareGroupOffsetsResponse(
                 error_code=error.code, error_message=error.message
             )
+        for line in _describe_deletion(request.group_id, sorted({*names} - {*unknown})):
+            audit.log_change(call.client, line)
         for name in unknown:
             text = "There is no offset information to delete."
             errors[name] = KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text)
@@ -224,6 +234,10 @@ class Delete:
                 for name, error in errors.items()
             ]
         )
+
+
+def _describe_deletion(group_id: str, topics: Iterable[str]) -> Iterable[str]:
+    return audit_lines.of_deletion(group_id, ((name, "all") for name in topics))
 
 
 async def _administer(

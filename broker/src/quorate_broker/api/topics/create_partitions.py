@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 
 from quorate_broker.api import metadata_commands
+from quorate_broker.api.audited import Audited
 from quorate_broker.api.context import Call
 from quorate_broker.api.topics import lookup
 from quorate_broker.api.topics.context import TopicContext
@@ -46,7 +47,7 @@ async def handle(
     if good:
         command = commands.CreatePartitions(tuple(good), request.validate_only)
         results = await metadata_commands.results_or_error(
-            context, command, request.timeout_ms, len(good)
+            Audited(context, call.client), command, request.timeout_ms, len(good)
         )
         for more, result in zip(good, results, strict=True):
             answers[more.name] = _answer(more.name, ErrorCode(result.code), result.message)

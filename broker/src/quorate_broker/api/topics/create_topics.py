@@ -13,6 +13,7 @@ import uuid
 from collections import Counter
 
 from quorate_broker.api import metadata_commands
+from quorate_broker.api.audited import Audited
 from quorate_broker.api.configs import config_entries
 from quorate_broker.api.context import Call
 from quorate_broker.api.topics import lookup, topic_names
@@ -50,7 +51,7 @@ async def handle(
     if good:
         command = commands.CreateTopics(tuple(good), request.validate_only)
         results = await metadata_commands.results_or_error(
-            context, command, request.timeout_ms, len(good)
+            Audited(context, call.client), command, request.timeout_ms, len(good)
         )
         for new, result in zip(good, results, strict=True):
             answers[new.name] = _answer(context, call, new, result)

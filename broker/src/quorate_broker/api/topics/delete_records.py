@@ -8,6 +8,7 @@ from __future__ import annotations
 from quorate_broker.api.context import Call, PartitionContext
 from quorate_broker.api.topics import lookup
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.security import audit
 from quorate_broker.security.principal import Operation
 from quorate_broker.wire.messages import delete_records as messages
 
@@ -68,7 +69,12 @@ async def _delete(
     offset = view.state.high_watermark if asked.offset == _HIGH_WATERMARK else asked.offset
     if not 0 <= offset <= view.state.high_watermark:
         raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
-    await view.move_start(offset)
+    line = f"trimmed partition {asked.partition_index} of topic {name!r} to offset {offset}"
+    is_change = offset > view.state.start_offset
+    with audit.attempting(call.client, [line] if is_change else []):
+        await view.move_start(offset)
+    if is_change:
+        audit.log_change(call.client, line)
     return max(offset, view.state.start_offset)
 
 

@@ -10,6 +10,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from quorate_broker.api import metadata_commands
+from quorate_broker.api.audited import Audited
 from quorate_broker.api.context import Call
 from quorate_broker.api.topics import lookup, topic_names
 from quorate_broker.api.topics.context import TopicContext
@@ -52,7 +53,7 @@ async def handle(
             shown = _name_for_client(context, call, one, error.code)
             answers[one] = _error(shown, error.code, error.message)
     if good:
-        answers |= await _delete(context, good, request.timeout_ms)
+        answers |= await _delete(Audited(context, call.client), good, request.timeout_ms)
     for one in good:
         if answers[one].error_code:
             quota.refund(one)
@@ -121,7 +122,7 @@ def _count_partitions(context: TopicContext, one: _TopicRef) -> int:
 
 
 async def _delete(
-    context: TopicContext, good: list[_TopicRef], timeout_ms: int
+    audited: Audited, good: list[_TopicRef], timeout_ms: int
 ) -> dict[_TopicRef, Answer]:
     by_name = [one for one in good if one.name is not None]
     by_id = [one for one in good if one.name is None]
@@ -129,7 +130,7 @@ async def _delete(
         tuple(one.name for one in by_name if one.name is not None),
         tuple(str(one.topic_id) for one in by_id),
     )
-    results = await metadata_commands.results_or_error(context, command, timeout_ms, len(good))
+    results = await metadata_commands.results_or_error(audited, command, timeout_ms, len(good))
     answers = {}
     for one, result in zip(by_name + by_id, results, strict=True):
         if result.code:

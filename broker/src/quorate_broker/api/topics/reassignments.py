@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 
 from quorate_broker.api import metadata_commands
+from quorate_broker.api.audited import Audited
 from quorate_broker.api.context import Call, ControllerContext
 from quorate_broker.api.failures import top_level
 from quorate_broker.cluster import commands
@@ -51,7 +52,7 @@ class Alter:
         )
         command = commands.ReassignPartitions(moves)
         results = await metadata_commands.results_or_error(
-            context, command, request.timeout_ms, len(moves)
+            Audited(context, call.client), command, request.timeout_ms, len(moves)
         )
         answers: dict[str, list[alter_messages.ReassignablePartitionResponse]] = defaultdict(list)
         for move, result in zip(moves, results, strict=True):

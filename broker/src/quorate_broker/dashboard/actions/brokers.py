@@ -11,6 +11,7 @@ from quorate_broker.cluster import commands, rebalancing
 from quorate_broker.cluster.topics import eligible_brokers
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.user import Int32, Name, User
+from quorate_broker.security import audit
 from quorate_broker.security.principal import Operation
 from quorate_broker.text import counted
 
@@ -37,6 +38,8 @@ async def set_maintenance(user: User, asked: Maintenance) -> Plan:
 
     async def carry_out() -> str:
         await view.controller(commands.MaintainBroker(node_id, asked.enable))
+        verb = "started" if asked.enable else "ended"
+        audit.log_change(user.client, f"{verb} the maintenance mode of broker {node_id}")
         await view.wait_until_applied(lambda image: (node_id in image.maintenance) == asked.enable)
         return f"Broker {node_id} has {'entered' if asked.enable else 'left'} maintenance mode."
 
@@ -71,6 +74,7 @@ async def transfer(user: User, asked: Transfer) -> Plan:
 
     async def carry_out() -> str:
         await user.view.transfer_leadership(found[0].group_id, asked.broker)
+        audit.log_change(user.client, f"made broker {asked.broker} the leader of {what}")
         return f"Broker {asked.broker} now leads {what}."
 
     effects = [
@@ -94,6 +98,7 @@ async def rebalance(user: User, asked: object) -> Plan:
 
     async def carry_out() -> str:
         await user.view.controller(commands.Rebalance())
+        audit.log_change(user.client, "started to rebalance the replicas")
         return "Rebalancing has started." if effects else "The cluster is already balanced."
 
     nothing = ["No replica will move, because no broker has fewer replicas than the average."]

@@ -10,6 +10,7 @@ import msgspec
 from starlette.exceptions import HTTPException
 
 from quorate_broker.admin.group_findings import span
+from quorate_broker.api.audited import Audited
 from quorate_broker.api.topics import topic_names
 from quorate_broker.cluster import commands, records
 from quorate_broker.dashboard.actions.plan import Plan
@@ -190,7 +191,8 @@ async def restore(user: User, asked: Restoration) -> Plan:
         raise HTTPException(409, f"topic {asked.name} already exists: choose another name")
 
     async def carry_out() -> str:
-        reply = await user.view.controller(commands.RestoreTopic(str(asked.id), asked.name))
+        command = commands.RestoreTopic(str(asked.id), asked.name)
+        reply = await Audited(user.view, user.client).controller(command)
         return f"Topic {reply.results[0].name} was restored."
 
     effect = (

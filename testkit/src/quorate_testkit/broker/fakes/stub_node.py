@@ -48,6 +48,7 @@ from quorate_broker.node.security.authentication import Authentication
 from quorate_broker.quotas.quota_manager import QuotaManager
 from quorate_broker.quotas.rates import Windows
 from quorate_broker.raft.state_machine import ProducerIdAndEpoch
+from quorate_broker.security.audit import CommitLog
 from quorate_broker.security.principal import AllowAll, Authorizer
 from quorate_broker.wire import batch
 from quorate_broker.wire.apis import BY_REQUEST
@@ -346,6 +347,7 @@ class StubNode:
         self.share_states = KeptShareStates()
         self.client_metrics = ClientMetrics(_topic_ids())
         self.recent_deletions = RecentDeletions()
+        self.commit_log = CommitLog()
         self.producer_connections = ProducerConnections()
         self.recent_brokers = RecentBrokers(self.clock.now_ms)
         self.transactions: Transactions = NoTransactions()
