@@ -201,6 +201,8 @@ def test_features_are_active_available_or_not() -> None:
         "share_groups": "unavailable",
         "append_journal": "unavailable",
         "tiered_storage": "unavailable",
+        "store_owner": "unavailable",
+        "topic_restore": "unavailable",
     }
     view.known = 2
     assert get("/v1/features", view)["features"][1]["state"] == "unavailable"

@@ -9,6 +9,7 @@ import re
 
 from quorate_broker.admin import flanking_app, metrics
 from quorate_broker.admin.view import (
+    BackupReport,
     ConsumerGroupCounters,
     Counters,
     DataPathReport,
@@ -37,6 +38,7 @@ COUNTED = Counters(
     requests=1,
     registry=Statistics(),
     data_path=DataPathReport(1, 1, 1, 1, 1),
+    backup=BackupReport(1, 1),
     tiered_storage=TieredStorageReport(True, {"orders": 1}, 1, 1, 1, 1, 1, 1, 1, {"upload": 1}),
     quotas=QuotaReport(
         {"producer_byte_rate": 2.5}, (UsageReport("producer_byte_rate", "ann", "", 70.0, 20.0),)

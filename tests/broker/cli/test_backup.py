@@ -78,12 +78,12 @@ def test_a_deletion_removes_exactly_what_no_other_backup_needs(quorate, store, w
     orphan.write_text("of a failed backup")
     (store / "data/notes.txt").write_text("of the user")
     assert "Add --yes" in quorate(f"backup delete first {where}", 1)
-    assert quorate.json(f"backup delete first --yes {where}")["removed_objects"] == 2
-    assert not orphan.exists()
+    assert "keeps 1 object (18 B) of no backup" in quorate(f"backup delete first --yes {where}")
+    assert orphan.exists()
     assert names(quorate, where) == ["second"]
     assert "second is intact" in quorate("backup verify --store cluster/store")
     assert "has no backup first" in quorate(f"backup delete first --yes {where}", 1)
-    quorate(f"backup delete second --yes {where}")
+    quorate(f"backup delete second --yes --keep-unknown 0s {where}")
     assert files(store) == {"data/notes.txt"}
     assert "there is no backup" in quorate(f"backup list --max-age 1h {where}", 1)
 
@@ -105,9 +105,10 @@ def test_no_records_are_deleted_while_another_backup_is_unreadable(quorate, stor
     (contents if part == "contents" else store / "manifests/second.json").write_text("{")
     before = files(store)
     assert part in quorate("backup verify --store cluster/store", 1)
-    assert "repair or delete the backup second" in quorate("backup delete first --yes")
-    assert before - files(store) == {"manifests/first.json"}
+    assert "repair or delete the backup second" in quorate("backup delete first --yes", 1)
+    assert before == files(store)
     quorate("backup delete second --yes")
+    quorate("backup delete first --yes --keep-unknown 0s")
     assert files(store) == set()
 
 
@@ -127,6 +128,9 @@ def test_retention_keeps_the_newest_and_all_named_backups(quorate, store):
 def test_mistakes_are_explained(quorate, store):
     for line, message in {
         "create first": "exists already",
+        "restore orders": "the topic orders exists",
+        "restore orders --as a/b": "a/b",
+        "restore ordres": "no topic ordres",
         "create a/b": "not a valid name",
         "create --keep 1 --no-wait": "cannot be combined",
         "list --store mistyped": "does not exist",

@@ -1,4 +1,4 @@
-"""Starts backups, and reports the progress of backups and of a restore.
+"""Starts backups and restores of topics, and reports the progress of backups and restores.
 
 The client chooses the name of a backup, so it can repeat its request after a lost response.
 Read next: `node.backups.service`.
@@ -8,13 +8,24 @@ from __future__ import annotations
 
 from typing import Literal, Protocol, TypedDict
 
+from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
 from quorate_broker.admin import requests
 from quorate_broker.admin.openapi import Endpoint, Query
+from quorate_broker.api.topics import topic_names
+
+MAX_REQUEST_ID = 64
 
 
-class Backup(TypedDict):
+class _NewerFields(TypedDict, total=False):
+    """A backup that an older broker is taking lacks these fields."""
+
+    cluster_name: str
+    verified: bool
+
+
+class Backup(_NewerFields):
     """`cut_at` is the moment that the backup restores. `error` is the reason for a failure, or for
     a delay of a running backup. `uploaded_bytes` excludes the records of earlier backups."""
 
@@ -31,8 +42,18 @@ class Backup(TypedDict):
     uploaded_bytes: int
 
 
+class Candidate(TypedDict):
+    backup: str
+    cluster_id: str
+    cluster_name: str
+    cut_at: str
+    topics: int
+    size_bytes: int
+
+
 class Restore(TypedDict):
-    """The restore of one broker's replicas. While `error` is not empty, the broker keeps trying."""
+    """The restore of one broker's replicas. While `error` is not empty, the broker keeps trying.
+    With a `reason`, an administrator has to choose one of the `candidates`."""
 
     state: Literal["none", "preparing", "downloading", "waiting", "completed"]
     backup: str
@@ -40,16 +61,73 @@ class Restore(TypedDict):
     total_bytes: int
     restored_bytes: int
     error: str
+    warning: str
+    reason: Literal["", "ambiguous", "stale"]
+    candidates: list[Candidate]
+
+
+class Expiring(TypedDict):
+    topic: str
+    records: int
+    bytes: int
+
+
+class RetentionHold(TypedDict):
+    retention_held_until: str | None
+    expiring: list[Expiring]
+
+
+class RestoreStatus(Restore, RetentionHold):
+    """The restore of one broker's replicas. `expiring` is what retention will delete at the end of
+    its hold, in the partitions that this broker leads."""
+
+
+class TopicRestore(TypedDict):
+    """The restore of one topic. It is completed when all partitions have leaders. While `error` is
+    not empty, the brokers keep trying. The bytes are those of all replicas."""
+
+    name: str
+    state: Literal["running", "completed"]
+    error: str
+    backup: str
+    cut_at: str
+    total_bytes: int
+    restored_bytes: int
+    retention_held_until: str
+    expiring_records: int
 
 
 def no_restore() -> Restore:
-    return Restore(state="none", backup="", cut_at=None, total_bytes=0, restored_bytes=0, error="")
+    return Restore(
+        state="none",
+        backup="",
+        cut_at=None,
+        total_bytes=0,
+        restored_bytes=0,
+        error="",
+        warning="",
+        reason="",
+        candidates=[],
+    )
+
+
+class TopicRestores(Protocol):
+    """The restores of single topics. Both methods raise KafkaError."""
+
+    async def start(self, name: str, old_name: str, backup: str, request_id: str) -> TopicRestore:
+        """Create the topic `name` from the topic `old_name` in a backup."""
+        ...
+
+    async def describe(self, name: str) -> TopicRestore: ...
 
 
 class Backups(Protocol):
-    """The backups of the cluster. Both methods raise KafkaError."""
+    """The backups of the cluster. All methods raise KafkaError."""
 
-    async def start(self, name: str, is_full: bool) -> Backup:
+    @property
+    def topics(self) -> TopicRestores: ...
+
+    async def start(self, name: str, is_full: bool, verifies: bool = False) -> Backup:
         """Start a backup, unless a backup with this name is running or completed."""
         ...
 
@@ -61,6 +139,8 @@ class View(Protocol):
 
     restore: Restore
 
+    def report_retention_hold(self) -> RetentionHold: ...
+
     def require_backups(self) -> Backups:
         """Return the backups. Raises KafkaError if the broker has no store, or is not ready."""
         ...
@@ -69,22 +149,56 @@ class View(Protocol):
 def routes(view: View) -> list[Endpoint]:
     async def start_backup(request: Request) -> Backup:
         is_full = requests.flag(request, "full", False)
-        return await view.require_backups().start(request.path_params["name"], is_full)
+        verifies = requests.flag(request, "verify", False)
+        return await view.require_backups().start(request.path_params["name"], is_full, verifies)
 
     async def describe_backup(request: Request) -> Backup:
         return await view.require_backups().describe(request.path_params["name"])
 
-    async def describe_restore(request: Request) -> Restore:
-        return view.restore
+    async def describe_restore(request: Request) -> RestoreStatus:
+        return {**view.restore, **view.report_retention_hold()}
+
+    async def restore_topic(request: Request) -> TopicRestore:
+        name, query = request.path_params["name"], request.query_params
+        if problem := topic_names.find_name_problem(name):
+            raise HTTPException(400, problem)
+        if len(request_id := query.get("request_id", "")) > MAX_REQUEST_ID:
+            raise HTTPException(400, f"request_id must have at most {MAX_REQUEST_ID} characters")
+        old_name, backup = query.get("topic") or name, query.get("backup", "")
+        return await view.require_backups().topics.start(name, old_name, backup, request_id)
+
+    async def describe_topic_restore(request: Request) -> TopicRestore:
+        return await view.require_backups().topics.describe(request.path_params["name"])
 
     return [
         Endpoint(
             "PUT /v1/backups/{name}",
             start_backup,
             "Start a backup",
-            query=[Query("full", bool, "Upload all records, and reuse no earlier backup.")],
+            query=[
+                Query("full", bool, "Upload all records, and reuse no earlier backup."),
+                Query("verify", bool, "Read all objects back, and replace damaged ones."),
+            ],
             status=202,
         ),
         Endpoint("GET /v1/backups/{name}", describe_backup, "Get the state of a backup"),
         Endpoint("GET /v1/restore", describe_restore, "Get the progress of this broker's restore"),
+        Endpoint(
+            "PUT /v1/restore/topics/{name}",
+            restore_topic,
+            "Create a topic from a backup",
+            query=[
+                Query("topic", str, "The topic's name in the backup, if it differs."),
+                Query("backup", str, "By default, the cluster's newest backup with this topic."),
+                Query(
+                    "request_id", str, "A unique text, which makes it safe to repeat the request."
+                ),
+            ],
+            status=202,
+        ),
+        Endpoint(
+            "GET /v1/restore/topics/{name}",
+            describe_topic_restore,
+            "Get the progress of a topic's restore",
+        ),
     ]

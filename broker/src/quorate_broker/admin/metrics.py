@@ -17,6 +17,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from quorate_broker.admin import client_metrics, security, shapes
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
+    BackupReport,
     ClusterView,
     ConsumerGroupCounters,
     Counters,
@@ -125,6 +126,8 @@ class _SnapshotCollector:
             yield from _data_path(snapshot.counters.data_path)
         if snapshot.counters.tiered_storage is not None:
             yield from _tiered_storage(snapshot.counters.tiered_storage)
+        if snapshot.counters.backup is not None:
+            yield from _backup(snapshot.counters.backup)
         yield from _certificates(snapshot.tls)
         if snapshot.counters.quotas is not None:
             yield from _quotas(snapshot.counters.quotas)
@@ -360,6 +363,13 @@ def _data_path(report: DataPathReport) -> Iterator[Metric]:
     yield counter("quorate_native_produced_bytes", doc, report.produced_bytes)
     doc = "Bytes of records that the native data path has sent to consumers"
     yield counter("quorate_native_fetched_bytes", doc, report.fetched_bytes)
+
+
+def _backup(report: BackupReport) -> Iterator[Metric]:
+    doc = "Time of the cluster's newest complete backup, or 0 if none is known"
+    yield gauge("quorate_backup_last_success_timestamp_seconds", doc, report.timestamp_seconds)
+    doc = "Age of the cluster's newest complete backup, or +Inf if none is known"
+    yield gauge("quorate_backup_age_seconds", doc, report.age_seconds)
 
 
 def _tiered_storage(report: TieredStorageReport) -> Iterator[Metric]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import random
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, TypedDict
@@ -15,14 +16,18 @@ from typing import TYPE_CHECKING, TypedDict
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from quorate_broker.admin.openapi import Endpoint
+from quorate_broker.admin import requests
+from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.admin.shapes import format_time
 from quorate_broker.admin.view import ClusterView
+from quorate_broker.clock import SystemClock
 
 if TYPE_CHECKING:
     from quorate_broker.backup.formats import Manifest
     from quorate_broker.backup.reading import Listing
     from quorate_broker.object_store.store import ObjectStore, StoredObject
+
+log = logging.getLogger(__name__)
 
 LIST_TIMEOUT_S = 9
 """The time limit of a listing, which is shorter than the operator's timeout. A repeated request
@@ -32,6 +37,9 @@ continues with the manifests that have not been read yet."""
 class StoredBackup(TypedDict):
     name: str
     cluster_id: str
+    cluster_name: str
+    ancestors: list[str]
+    verified: bool
     cut_at: str
     completed_at: str
     topics: int
@@ -50,6 +58,8 @@ class DeletedBackup(TypedDict):
     removed_objects: int
     removed_bytes: int
     warning: str
+    unknown_objects: int
+    unknown_bytes: int
 
 
 def routes(view: ClusterView) -> list[Endpoint]:
@@ -59,14 +69,18 @@ def routes(view: ClusterView) -> list[Endpoint]:
         return await stored.list_all()
 
     async def delete_backup(request: Request) -> DeletedBackup:
-        return await stored.delete(request.path_params["name"])
+        keep_ms = requests.integer(request, "keep_unknown_ms", 7 * 86_400_000)
+        if keep_ms < 0:
+            raise HTTPException(400, f"keep_unknown_ms must be at least 0, not {keep_ms}")
+        return await stored.delete(request.path_params["name"], keep_ms)
 
     return [
         Endpoint("GET /v1/backups", list_backups, "List the stored backups, oldest first"),
         Endpoint(
             "DELETE /v1/backups/{name}",
             delete_backup,
-            "Delete a backup, and all objects that no other backup needs",
+            "Delete a backup, and those of its objects that no other backup needs",
+            query=[Query("keep_unknown_ms", int, "How long objects of no backup are kept.")],
         ),
     ]
 
@@ -89,7 +103,7 @@ class StoredBackups:
                 listing = await reading.list_manifests(store, self._manifests)
         return describe(self._view.settings.object_store_url, listing)
 
-    async def delete(self, name: str) -> DeletedBackup:
+    async def delete(self, name: str, keep_unknown_ms: int) -> DeletedBackup:
         with self._store() as store:
             from quorate_broker.backup import catalog, formats
 
@@ -98,11 +112,20 @@ class StoredBackups:
             if self._deleting.locked():
                 raise HTTPException(409, "a deletion is still running: try again later")
             async with self._deleting:
-                done = await catalog.delete(store, name, random.SystemRandom())
+                source, wall_ms = random.SystemRandom(), SystemClock().wall_ms
+                done = await catalog.delete(store, name, source, wall_ms, keep_unknown_ms)
+        if done.unknown_objects:
+            log.warning(
+                "The store has %d objects (%d bytes) of no backup, which are kept for now",
+                done.unknown_objects,
+                done.unknown_bytes,
+            )
         return {
             "removed_objects": done.removed_objects,
             "removed_bytes": done.removed_bytes,
             "warning": done.warning,
+            "unknown_objects": done.unknown_objects,
+            "unknown_bytes": done.unknown_bytes,
         }
 
     @contextlib.contextmanager
@@ -111,6 +134,7 @@ class StoredBackups:
         if location is None:
             raise HTTPException(400, "this broker has no object store: set object.store.url")
         from quorate_broker.backup.formats import BackupError
+        from quorate_broker.backup.leases import StoreBusyError
         from quorate_broker.object_store import opening, store
 
         self._opened = self._opened or opening.open_store(location, random.SystemRandom())
@@ -122,7 +146,8 @@ class StoredBackups:
         except store.StoreError as error:
             raise HTTPException(503, str(error)) from None
         except BackupError as error:
-            raise HTTPException(409, str(error)) from None
+            status = 409 if isinstance(error, StoreBusyError) else 400
+            raise HTTPException(status, str(error)) from None
 
 
 def describe(url: str, listing: Listing) -> BackupList:
@@ -134,6 +159,9 @@ def describe(url: str, listing: Listing) -> BackupList:
             {
                 "name": one.name,
                 "cluster_id": one.cluster_id,
+                "cluster_name": one.cluster_name,
+                "ancestors": [ancestor.cluster_id for ancestor in one.ancestors],
+                "verified": one.verified,
                 "cut_at": format_time(one.cut_ms),
                 "completed_at": format_time(one.completed_ms),
                 "topics": one.topics,

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Mapping, Sequence
-from typing import Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 import msgspec
 
@@ -305,6 +305,13 @@ class ConsumerGroupCounters:
     rebalances: Mapping[Reason, int]
 
 
+class BackupReport(NamedTuple):
+    """The cluster's newest complete backup. Without one, the time is 0 and the age is infinite."""
+
+    timestamp_seconds: float
+    age_seconds: float
+
+
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
 class Counters:
     """The counters and gauges of this broker process."""
@@ -328,6 +335,7 @@ class Counters:
     quotas: QuotaReport | None = None
     data_path: DataPathReport | None = None
     tiered_storage: TieredStorageReport | None = None
+    backup: BackupReport | None = None
     transactions: TransactionReport | None = None
     groups: ConsumerGroupCounters | None = None
     registry: Statistics | None = None

@@ -1,22 +1,32 @@
 """Verifies and deletes the backups in a store. Neither needs a cluster.
 
-Backups share objects, so a deletion removes the manifest, and then every data object that no other
-backup needs. This also removes what failed backups and interrupted deletions have left behind.
+Backups share objects. A deletion removes the manifest, and then those objects of the backup that no
+other backup needs. The `contents` objects show what other backups need, even if the store omits
+their manifests. Objects that belong to no backup are reported, and removed only after a waiting
+time (`unknown_objects`). Anything unreadable stops the deletion.
+
 All functions may raise StoreError and BackupError.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import random
 import re
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TypeVar
 
-from quorate_broker.backup import formats, leases, reading
+from quorate_broker.backup import formats, leases, reading, unknown_objects
 from quorate_broker.backup.formats import BackupError, DamagedObjectError, Extent, Manifest
-from quorate_broker.object_store.store import ObjectStore, StoredObject, StoreError, walk
+from quorate_broker.object_store.store import (
+    ObjectNotFoundError,
+    ObjectStore,
+    StoredObject,
+    StoreError,
+    walk,
+)
 
 CONCURRENT_REQUESTS = 4
 _DATA_KEY = re.compile(rf"{formats.DATA}[^/]+/[^/]+/(contents|[^/]+\.batches)")
@@ -32,6 +42,9 @@ class Deletion:
     removed_objects: int = 0
     removed_bytes: int = 0
     warning: str = ""
+    unknown_objects: int = 0
+    """The objects that belong to no backup, and are still kept."""
+    unknown_bytes: int = 0
 
 
 def name_of(manifest_key: str) -> str:
@@ -47,6 +60,17 @@ async def verify(
         contents = await reading.read_contents(store, manifest)
     except DamagedObjectError as error:
         return {error.key: str(error)}
+    return await verify_extents(store, contents.extents(), report, CONCURRENT_REQUESTS)
+
+
+async def verify_extents(
+    store: ObjectStore,
+    extents: Iterable[Extent],
+    report: Callable[[int], object],
+    concurrency: int,
+    in_thread: Callable[[Callable[[], None]], Awaitable[None]] = asyncio.to_thread,
+) -> dict[str, str]:
+    """Like `verify`, for these extents."""
     problems: dict[str, str] = {}
     checked = 0
 
@@ -55,53 +79,132 @@ async def verify(
         try:
             if extent.key not in problems:
                 data = await reading.fetch_extent(store, extent)
-                await asyncio.to_thread(formats.check_extent, extent, data)
+                await in_thread(lambda: formats.check_extent(extent, data))
         except DamagedObjectError as error:
             problems[error.key] = str(error)
         checked += extent.size
         report(checked)
 
-    await _for_each(contents.extents(), check)
+    await _for_each(extents, check, concurrency)
     return dict(sorted(problems.items()))
 
 
-async def delete(store: ObjectStore, name: str, source: random.Random) -> Deletion:
+async def delete(
+    store: ObjectStore,
+    name: str,
+    source: random.Random,
+    wall_ms: Callable[[], int],
+    keep_unknown_ms: int = unknown_objects.KEEP_MS,
+) -> Deletion:
     """Delete a backup if it exists. Raises StoreBusyError while a backup or a restore runs."""
-    done = Deletion()
-    async with leases.hold(store, leases.Kind.DELETION, source) as lease:
+    async with leases.hold(store, leases.Kind.DELETION, source, wall_ms) as lease:
+        sweep = _Sweep(store, lease, name, keep_unknown_ms)
+        is_readable = await sweep.load()
+        try:
+            await sweep.find_needed()
+        except (BackupError, ObjectNotFoundError) as error:
+            if is_readable:  # otherwise, two unreadable backups could never be deleted
+                raise BackupError(f"the backup {name} is kept, because {error}") from error
         lease.check()
         await store.delete(formats.manifest_key(name))
         try:
-            needed = await _find_needed(store)
-        except BackupError as error:
+            if not lease.is_written:
+                # A backup that starts after this check cannot find the deleted manifest, so it
+                # reuses only the objects of the remaining backups.
+                await leases.check_no_conflict(store, leases.Kind.DELETION, lease.began_ms)
+            await sweep.find_needed()
+        except (BackupError, ObjectNotFoundError) as error:
             return Deletion(warning=f"no space was freed, because {error}")
-
-        async def remove(one: StoredObject) -> None:
-            lease.check()
-            await store.delete(one.key)
-            done.removed_objects += 1
-            done.removed_bytes += one.size
-
-        unneeded = [one async for one in walk(store, formats.DATA) if one.key not in needed]
-        await _for_each((one for one in unneeded if _DATA_KEY.fullmatch(one.key)), remove)
-    return done
+        return await sweep.remove()
 
 
-async def _find_needed(store: ObjectStore) -> set[str]:
-    """Return the keys that the stored backups need. Raises BackupError if one is unreadable."""
-    listing = await reading.list_manifests(store)
-    for key, problem in listing.unreadable.items():
-        raise BackupError(f"{problem}; repair or delete the backup {name_of(key)}")
-    needed: set[str] = set()
-    for manifest in listing.manifests:
+class _Sweep:
+    """Finds and removes the data objects that one deletion releases."""
+
+    def __init__(
+        self, store: ObjectStore, lease: leases.Lease, name: str, keep_unknown_ms: int
+    ) -> None:
+        self._store = store
+        self._lease = lease
+        self._name = name
+        self._keep_unknown_ms = keep_unknown_ms
+        self._manifests: dict[StoredObject, Manifest] = {}
+        self._sizes: dict[str, int] = {}
+        self._noticed_ms: dict[str, int] = {}
+        self._released: set[str] = set()
+        self._needed: set[str] = set()
+        self._doubtful: set[str] = set()
+        """The objects of backups whose `contents` exist, but whose manifests were not found."""
+
+    async def load(self) -> bool:
+        """List the data objects, and return whether the backup to delete is readable."""
+        store = self._store
+        listed = walk(store, formats.DATA)
+        self._sizes = {one.key: one.size async for one in listed if _DATA_KEY.fullmatch(one.key)}
+        self._noticed_ms = await unknown_objects.load(store)
+        with contextlib.suppress(BackupError):
+            if manifest := await reading.read_manifest(store, self._name):
+                contents = await reading.read_contents(store, manifest)
+                self._released = formats.needed_keys(manifest, contents)
+        return bool(self._released)
+
+    async def find_needed(self) -> None:
+        """Read the other backups that have not been read yet. Raises if one is unreadable."""
+        listing = await reading.list_manifests(self._store, self._manifests)
+        for key, problem in listing.unreadable.items():
+            if name_of(key) != self._name:
+                raise BackupError(f"{problem}; repair or delete the backup {name_of(key)}")
+        for one in listing.manifests:
+            if one.name != self._name and one.contents_key not in self._needed:
+                await self._read_needed(one)
+        for key in sorted(self._sizes.keys() - self._needed - self._released - self._doubtful):
+            if key.endswith("/contents") and not self._has_expired(key):
+                await self._read_doubtful(key)
+
+    async def _read_needed(self, manifest: Manifest) -> None:
         try:
-            needed |= formats.needed_keys(manifest, await reading.read_contents(store, manifest))
+            contents = await reading.read_contents(self._store, manifest)
         except DamagedObjectError as error:
             raise BackupError(f"{error}; repair or delete the backup {manifest.name}") from error
-    return needed
+        self._needed |= formats.needed_keys(manifest, contents)
+
+    async def _read_doubtful(self, key: str) -> None:
+        with contextlib.suppress(DamagedObjectError):  # nothing can be restored from it
+            contents = formats.parse_contents(key, await self._store.get(key))
+            self._doubtful |= {key, *(extent.key for extent in contents.extents())}
+
+    def _has_expired(self, key: str) -> bool:
+        now_ms = self._lease.began_ms
+        return max(0, now_ms - self._noticed_ms.get(key, now_ms)) >= self._keep_unknown_ms
+
+    async def remove(self) -> Deletion:
+        async def remove_one(key: str) -> None:
+            self._lease.check()
+            await self._store.delete(key)
+
+        unneeded = self._sizes.keys() - self._needed
+        due = {
+            key
+            for key in unneeded - self._doubtful
+            if key in self._released or self._has_expired(key)
+        }
+        await _for_each(sorted(due), remove_one, CONCURRENT_REQUESTS)
+        kept = {
+            key: self._noticed_ms.get(key, self._lease.began_ms) for key in sorted(unneeded - due)
+        }
+        if kept != self._noticed_ms:
+            await unknown_objects.save(self._store, kept)
+        return Deletion(
+            removed_objects=len(due),
+            removed_bytes=sum(self._sizes[key] for key in due),
+            unknown_objects=len(kept),
+            unknown_bytes=sum(self._sizes[key] for key in kept),
+        )
 
 
-async def _for_each(items: Iterable[_T], handle: Callable[[_T], Awaitable[None]]) -> None:
+async def _for_each(
+    items: Iterable[_T], handle: Callable[[_T], Awaitable[None]], concurrency: int
+) -> None:
     """Handle a few items at a time, and raise the first error."""
     remaining = iter(items)
 
@@ -111,7 +214,7 @@ async def _for_each(items: Iterable[_T], handle: Callable[[_T], Awaitable[None]]
 
     try:
         async with asyncio.TaskGroup() as group:
-            for _ in range(CONCURRENT_REQUESTS):
+            for _ in range(concurrency):
                 group.create_task(work())
     except* (StoreError, BackupError) as errors:
         raise errors.exceptions[0] from None

@@ -4,6 +4,7 @@
     data/CLUSTER/RUN/contents          the cluster metadata, and the extents of every partition
     data/CLUSTER/RUN/NUMBER.batches    record batches of one or more partitions, unchanged
     leases/KIND-RANDOM                 see `leases`
+    unknown-backup-objects.json        see `unknown_objects`
 
 An *extent* is a byte range of a data object that holds consecutive batches of one partition. Each
 backup lists all its extents, including those that earlier backups have uploaded, so deleting one
@@ -24,6 +25,7 @@ from typing import Annotated
 
 import msgspec
 
+from quorate_broker.cluster.genesis import Ancestor
 from quorate_broker.wire import batch
 
 FORMAT = 1
@@ -34,6 +36,7 @@ NAME_RULE = (
     "1 to 190 letters, digits, dots, hyphens and underscores, beginning with a letter or a digit"
 )
 MAX_MANIFEST_BYTES = 64 << 10
+MAX_ANCESTORS = 100
 
 _Count = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 
@@ -76,6 +79,10 @@ class PartitionContents(msgspec.Struct, frozen=True):
     extents: tuple[Extent, ...] = ()
     local_start_offset: _Count = 0
     """The records before this offset were only in tiered storage. The extents include them."""
+
+    @property
+    def size(self) -> int:
+        return sum(extent.size for extent in self.extents)
 
     @property
     def is_complete(self) -> bool:
@@ -122,6 +129,11 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     """The size of the records that no earlier backup had stored."""
     contents_key: str
     contents_sha256: str
+    cluster_name: str = ""
+    ancestors: tuple[Ancestor, ...] = ()
+    """The clusters from which this cluster was restored, the parent first."""
+    verified: bool = False
+    """Whether all objects were read back before this manifest was written."""
 
 
 class _ManifestFile(msgspec.Struct, frozen=True):
@@ -180,8 +192,12 @@ def encode_contents(contents: Contents) -> bytes:
 
 def decode_contents(manifest: Manifest, data: bytes) -> Contents:
     """Verify and decode the contents of a backup. Raises DamagedObjectError."""
-    key = manifest.contents_key
-    _compare(key, data, manifest.contents_sha256)
+    _compare(manifest.contents_key, data, manifest.contents_sha256)
+    return parse_contents(manifest.contents_key, data)
+
+
+def parse_contents(key: str, data: bytes) -> Contents:
+    """Decode contents without a manifest. Raises DamagedObjectError."""
     try:
         contents = _contents_decoder.decode(data)
     except _UNREADABLE as error:
@@ -221,6 +237,10 @@ def needed_keys(manifest: Manifest, contents: Contents) -> set[str]:
     return {manifest.contents_key, *(extent.key for extent in contents.extents())}
 
 
+def age_order(manifest: Manifest) -> tuple[int, str]:
+    return manifest.cut_ms, manifest.name
+
+
 def newest(
     manifests: Iterable[Manifest], before_ms: int | None = None, cluster_id: str = ""
 ) -> Manifest | None:
@@ -230,4 +250,4 @@ def newest(
         for one in manifests
         if (before_ms is None or one.cut_ms <= before_ms) and cluster_id in ("", one.cluster_id)
     )
-    return max(matching, key=lambda one: (one.cut_ms, one.name), default=None)
+    return max(matching, key=age_order, default=None)

@@ -1,6 +1,8 @@
 """Reads the manifests and contents of backups from a store, and verifies them.
 
-All functions may raise StoreError. Read next: `leases`.
+A store, or a gateway in front of it, sometimes omits an object that exists. So a manifest counts as
+absent only if two answers say so. All functions may raise StoreError.
+Read next: `leases`.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from quorate_broker.backup.formats import (
 from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore, StoredObject, walk
 
 MAX_BACKUPS = 10_000
+LISTINGS = 2
 
 
 class Listing(NamedTuple):
@@ -29,7 +32,8 @@ class Listing(NamedTuple):
 
 async def read_manifest(store: ObjectStore, name: str) -> Manifest | None:
     """Read the manifest of a backup, or return None if there is none. Raises BackupError."""
-    return await _read_manifest(store, formats.manifest_key(name))
+    key = formats.manifest_key(name)
+    return await _read_manifest(store, key) or await _read_manifest(store, key)
 
 
 async def _read_manifest(store: ObjectStore, key: str) -> Manifest | None:
@@ -46,25 +50,35 @@ async def list_manifests(
     """Read the manifests of all clusters. Raises BackupError if there are too many.
 
     A caller that lists repeatedly passes the same `cache`, so that each manifest is read once."""
-    found = Listing([], {})
     cache = {} if cache is None else cache
-    deleted = set(cache)
+    readable: dict[str, StoredObject] = {}
+    errors: dict[str, BackupError] = {}
+    for _ in range(LISTINGS):
+        missing = []  # a manifest that the next listing lacks too has just been deleted
+        for one in await _list_keys(store):
+            try:
+                if (manifest := cache.get(one) or await _read_manifest(store, one.key)) is None:
+                    missing.append(one.key)
+                else:
+                    cache[one], readable[one.key] = manifest, one
+            except BackupError as error:
+                errors[one.key] = error
+    errors |= {key: DamagedObjectError(key, "is listed, but cannot be read") for key in missing}
+    for one in cache.keys() - readable.values():
+        del cache[one]
+    unreadable = {key: error for key, error in errors.items() if key not in readable}
+    return Listing(sorted(cache.values(), key=formats.age_order), unreadable)
+
+
+async def _list_keys(store: ObjectStore) -> list[StoredObject]:
+    found: list[StoredObject] = []
     async for one in walk(store, formats.MANIFESTS):
-        if len(found.manifests) + len(found.unreadable) >= MAX_BACKUPS:
+        if len(found) >= MAX_BACKUPS:
             raise BackupError(
                 f"the store has more than {MAX_BACKUPS} backups: delete the objects of old backups "
                 f"below {formats.MANIFESTS}"
             )
-        try:
-            if (manifest := cache.get(one) or await _read_manifest(store, one.key)) is not None:
-                cache[one] = manifest
-                deleted.discard(one)
-                found.manifests.append(manifest)
-        except BackupError as error:
-            found.unreadable[one.key] = error
-    for one in deleted:
-        del cache[one]
-    found.manifests.sort(key=lambda one: (one.cut_ms, one.name))
+        found.append(one)
     return found
 
 
@@ -76,36 +90,13 @@ async def read_contents(store: ObjectStore, manifest: Manifest) -> Contents:
         raise DamagedObjectError(error.key, "is missing") from error
 
 
-async def fetch_extent(store: ObjectStore, extent: Extent) -> bytes:
+async def fetch_extent(store: ObjectStore, extent: Extent) -> bytes | memoryview:
     """Download an extent without verifying it. Raises DamagedObjectError.
 
     The caller must verify the bytes with `formats.check_extent`. That check is slow, so it should
     run in a thread.
     """
     try:
-        return bytes(await store.get_range(extent.key, extent.position, extent.size))
+        return await store.get_range(extent.key, extent.position, extent.size)
     except ObjectNotFoundError as error:
         raise DamagedObjectError(error.key, "is missing") from error
-
-
-async def choose(store: ObjectStore, name: str, before_ms: int | None, cluster_id: str) -> Manifest:
-    """Return the named backup, or else the newest one that matches. Raises BackupError."""
-    if name:
-        named = await read_manifest(store, name)
-        if named is None:
-            raise BackupError(f"the store has no backup {name}: correct restore.backup")
-        return named
-    listing = await list_manifests(store)
-    if listing.unreadable:
-        raise BackupError(
-            f"the newest backup is unknown, because {next(iter(listing.unreadable.values()))}. "
-            "Choose a backup with restore.backup"
-        )
-    found = formats.newest(listing.manifests, before_ms, cluster_id)
-    if found is None:
-        raise BackupError(
-            "no backup in the store matches restore.before and restore.cluster.id"
-            if listing.manifests
-            else "the store has no backups: check restore.store.url"
-        )
-    return found

@@ -21,6 +21,7 @@ SKIPPED_PRODUCER_IDS = 1_000_000_000
 """The number of producer ids that the new cluster skips. The old cluster may have assigned more ids
 after the backup, and those producers may still be running."""
 _MAX_NAMED = 10
+_HOUR_MS = 3_600_000
 
 
 def read(contents: Contents, topics: Collection[str], known_level: int) -> snapshot.State:
@@ -53,10 +54,12 @@ def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot
         factor = min(factor, len(genesis.voters))
         rows = placement.place(genesis.voters, count, factor, placed, dict(plan.racks))
         partitions = tuple(snapshot.StoredPartition(row) for row in rows)
-        topics.append(msgspec.structs.replace(topic, partitions=partitions))
+        topics.append(msgspec.structs.replace(topic, partitions=partitions, source=None))
         placed += count
     has_settings = old.feature_level >= records.SETTINGS
-    settings = _fit(old.settings.get(0, {}), len(genesis.voters)) | dict(plan.settings)
+    settings = _fit(old.settings.get(0, {}), len(genesis.voters))
+    settings.pop("restore.retention.hold.ms", None)  # it may have ended an earlier restore's hold
+    settings |= dict(plan.settings)
     return msgspec.structs.replace(
         old,
         cluster_id=genesis.cluster_id,
@@ -77,6 +80,16 @@ def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot
         # brokers create the bootstrap users.
         decoy_key=b"" if plan.has_bootstrap_users else old.decoy_key,
     )
+
+
+def hold_retention(state: snapshot.State, plan: RestorePlan, now_ms: int) -> snapshot.State:
+    """Record when the topics were restored.
+
+    Only whole hours of the restore count, so the founders nearly always record the same time. If
+    they do not, the hold ends an hour earlier on some of them."""
+    at_ms = plan.wall_ms + max(0, now_ms - plan.wall_ms) // _HOUR_MS * _HOUR_MS
+    topics = tuple(msgspec.structs.replace(one, restored_ms=at_ms) for one in state.topics)
+    return msgspec.structs.replace(state, topics=topics)
 
 
 def _chosen(state: snapshot.State, names: Collection[str]) -> list[snapshot.StoredTopic]:

@@ -11,7 +11,13 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate_broker.cluster.records import CredentialRecord, CredentialSet, Endpoint, Member
+from quorate_broker.cluster.records import (
+    CredentialRecord,
+    CredentialSet,
+    Endpoint,
+    Member,
+    TopicSource,
+)
 from quorate_broker.raft.state_machine import MachineCommand, Reply_co
 from quorate_broker.security.acls import Acl, AclFilter
 
@@ -219,6 +225,7 @@ class NewTopic(msgspec.Struct, frozen=True):
     assignments: dict[int, tuple[int, ...]] | None = None
     config: dict[str, str] = {}
     internal: bool = False
+    source: TopicSource | None = None
 
 
 class CreateTopics(msgspec.Struct, Command[TopicResults], frozen=True, tag="create-topics"):

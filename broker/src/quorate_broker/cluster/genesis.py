@@ -51,6 +51,15 @@ class Phase(enum.StrEnum):
     COPIED = "copied"
 
 
+class Ancestor(msgspec.Struct, frozen=True):
+    """A cluster whose backup of the time `cut_ms` was restored."""
+
+    cluster_id: str
+    cut_ms: int
+    is_partial: bool
+    """Whether only some topics were restored."""
+
+
 class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The backup that a cluster starts from, and all inputs on which its founders must agree."""
 
@@ -67,6 +76,10 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     has_bootstrap_users: bool
     has_object_store: bool = False
     """Whether the old records of tiered topics are restored into the store instead of to disks."""
+    uploads_all: bool = False
+    """Whether their newer records go there too, because the disks are small."""
+    ancestors: tuple[Ancestor, ...] = ()
+    warning: str = ""
 
 
 class Genesis(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -38,6 +38,9 @@ class Topic:
     internal: bool
     request: str = ""
     """The id of the request that created the topic or last added partitions to it."""
+    source: records.TopicSource | None = None
+    restored_ms: int = 0
+    """When the topic was restored from a backup, alone or with its cluster. Otherwise 0."""
     _resolved: tuple[Settings, TopicConfig] | None = dataclasses.field(
         default=None, init=False, repr=False, compare=False
     )
@@ -490,7 +493,16 @@ def _to_record(broker: BrokerRegistration) -> records.BrokerRegistered:
 def _new_topic(record: records.TopicCreated) -> Topic:
     partitions = partition_assignment.new_partitions(record.partitions, 0)
     topic_id = uuid.UUID(record.topic_id)
-    return Topic(record.name, topic_id, partitions, record.config, record.internal, record.request)
+    return Topic(
+        record.name,
+        topic_id,
+        partitions,
+        record.config,
+        record.internal,
+        record.request,
+        record.source,
+        record.source.wall_ms if record.source else 0,
+    )
 
 
 def _to_stored(topic: Topic) -> snapshot.StoredTopic:
@@ -506,6 +518,8 @@ def _to_stored(topic: Topic) -> snapshot.StoredTopic:
         dict(topic.config),
         topic.internal,
         topic.request,
+        topic.source,
+        topic.restored_ms,
     )
 
 
@@ -521,4 +535,6 @@ def _from_stored(stored: snapshot.StoredTopic) -> Topic:
         stored.config,
         stored.internal,
         stored.request,
+        stored.source,
+        stored.restored_ms,
     )

@@ -19,7 +19,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 7   deleted topics that can be restored, subscriptions to clients' metrics, share groups
     level 8   brokers sync small writes in an append journal, which older versions cannot read
     level 9   tiered storage
-    level 10  the object store has an identity and an owner
+    level 10  the object store has an identity and an owner; topics are restored from backups
 
 Read next: `image`.
 """
@@ -60,6 +60,8 @@ TIERED_STORAGE = 9
 """The first level with tiered topics, whose logs have entries that older brokers reject."""
 STORE_OWNER = 10
 """The first level at which the metadata records the identity and the owner of the object store."""
+TOPIC_RESTORE = 10
+"""The first level at which a topic can be created from a backup."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -73,6 +75,7 @@ FEATURES = {
     "append_journal": APPEND_JOURNAL,
     "tiered_storage": TIERED_STORAGE,
     "store_owner": STORE_OWNER,
+    "topic_restore": TOPIC_RESTORE,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 
@@ -143,6 +146,23 @@ class BrokerRegistered(msgspec.Struct, frozen=True, tag="broker-registered"):
     """The highest feature level that this broker supports."""
 
 
+class TopicSource(msgspec.Struct, frozen=True, kw_only=True):
+    """The backup from which the first replicas of a topic's first `partitions` are built.
+
+    The fields are those of `genesis.RestorePlan`. `topic_id` is the id in the backup."""
+
+    backup: str
+    contents_sha256: str
+    cut_ms: int
+    wall_ms: int
+    has_object_store: bool
+    uploads_all: bool
+    topic_id: str
+    partitions: int
+    total_bytes: int
+    request_id: str
+
+
 class TopicCreated(msgspec.Struct, frozen=True, tag="topic-created"):
     """A topic with all its partitions; the first replica of each is the preferred leader."""
 
@@ -152,6 +172,7 @@ class TopicCreated(msgspec.Struct, frozen=True, tag="topic-created"):
     config: dict[str, str]
     internal: bool
     request: str = ""
+    source: TopicSource | None = None
 
 
 class PartitionsAdded(msgspec.Struct, frozen=True, tag="partitions-added"):

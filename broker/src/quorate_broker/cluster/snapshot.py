@@ -13,6 +13,7 @@ from quorate_broker.cluster.records import (
     ClientQuotasChanged,
     CredentialSet,
     Member,
+    TopicSource,
 )
 from quorate_broker.security.acls import Acl
 
@@ -38,6 +39,8 @@ class StoredTopic(msgspec.Struct, frozen=True):
     config: dict[str, str]
     internal: bool
     request: str = ""
+    source: TopicSource | None = None
+    restored_ms: int = 0
 
 
 class StoredDeletedTopic(msgspec.Struct, frozen=True):

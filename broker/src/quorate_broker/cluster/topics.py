@@ -138,7 +138,7 @@ class Topics:
             rows = self._place_replicas(new.partitions, new.replication_factor, start)
         topic_id = str(self._new_topic_id())
         return records.TopicCreated(
-            topic_id, new.name, rows, dict(new.config), new.internal, request
+            topic_id, new.name, rows, dict(new.config), new.internal, request, new.source
         )
 
     def _place_replicas(

@@ -75,7 +75,7 @@ def _open_remote_reader(resources: BrokerResources) -> RemoteReader | None:
     from quorate_broker.tiering.reading.reader import RemoteReader
 
     store = functools.partial(environment.open_store, settings.object_store, environment.random)
-    return RemoteReader(store, environment.clock, settings.remote_log_reader_cache_bytes)
+    return RemoteReader(store, environment.clock, resources.memory.reader_cache_bytes(settings))
 
 
 class Broker:
@@ -94,6 +94,7 @@ class Broker:
         )
         resources.view.attach_dns(broker._dns)
         resources.view.attach_backups(broker.backups.load)
+        resources.view.report_backup = broker.backups.last.report
         if broker.registry.is_enabled:
             resources.view.attach_registry(broker.registry.statistics)
         return broker
@@ -132,11 +133,12 @@ class Broker:
             controller,
             disks,
             produce_gate=disk_space.produce_gate,
+            memory=resources.memory,
             remote_reader=_open_remote_reader(resources),
         )
         self.context = NodeContext(parts, resources.authorizer)
         self.users = Users(self.context, source)
-        self.backups = BackupLoader(parts, self.context.transactions, environment.open_store)
+        self.backups = BackupLoader(resources, parts, self.context.transactions, disk_space)
         self.schema_topic = SchemaTopic(parts, resources.authorizer)
         self.registry = Loader(
             lambda: parts.settings, self.schema_topic.make_service, environment.make_schema_engine

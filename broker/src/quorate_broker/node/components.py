@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import uuid
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -14,6 +15,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import Peers
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.maintenance.drop_report import DropReport
+from quorate_broker.node.memory import MemoryBudget
 from quorate_broker.node.metadata.controller import Controller
 from quorate_broker.node.replicas.leaders import Leaders
 from quorate_broker.node.replicas.replica_manager import ReplicaManager
@@ -39,8 +41,12 @@ class BrokerComponents:
     quota_manager: QuotaManager = field(default_factory=QuotaManager)
     drop_report: DropReport = field(default_factory=DropReport)
     produce_gate: ProduceGate = field(default_factory=ProduceGate)
-    pinned_logs: set[str] = field(default_factory=set)
-    """The Raft groups whose logs a backup is reading. Retention and compaction wait for it."""
+    memory: MemoryBudget = field(default_factory=MemoryBudget)
+    pinned_logs: dict[str, Callable[[int], Awaitable[None]]] = field(default_factory=dict)
+    """The Raft groups whose logs a backup is reading. Retention and compaction wait for it.
+    DeleteRecords calls the group's function, which saves the records before an offset."""
+    unrestored: set[tuple[uuid.UUID, int]] = field(default_factory=set)
+    """The replicas that are being built from a backup, and must be neither opened nor deleted."""
     stalled_uploads: set[str] = field(default_factory=set)
     """The Raft groups that this broker leads, and whose uploads to tiered storage fail."""
     remote_reader: RemoteReader | None = None

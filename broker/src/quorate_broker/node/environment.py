@@ -23,6 +23,7 @@ from quorate_broker.net.peers.mesh import Mesh
 from quorate_broker.net.peers.peer_tls import PeerTls
 from quorate_broker.net.peers.peers import Handler, Peers
 from quorate_broker.net.rate_limited_log import RateLimitedLog
+from quorate_broker.node import memory
 from quorate_broker.node.workers import ThreadWorkers, Workers
 from quorate_broker.raft.messages import Peer
 from quorate_broker.registry.entry import make_worker
@@ -88,6 +89,8 @@ class Environment:
     """None if the broker runs without the native data path."""
     open_store: OpenStore = open_configured_store
     make_schema_engine: Callable[[], SchemaEngine] = make_worker
+    memory_limit_bytes: int = 0
+    """The memory limit of the process, or 0."""
 
 
 def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | None:
@@ -130,5 +133,6 @@ def system_environment(
         peers=connect_peers,
         resolves=_resolves_by_dns,
         ballast_bytes=BALLAST_BYTES,
+        memory_limit_bytes=memory.read_limit(),
         native=_make_native_environment(clock, disk) if is_native else None,
     )

@@ -59,6 +59,7 @@ class LocalReplicas:
     """Owns the replica manager, and implements its `ReplicaListener`."""
 
     def __init__(self, resources: BrokerResources) -> None:
+        memory = resources.memory
         self._resources = resources
         self._subscribers: list[Subscriber] = []
         dynamic_config, environment = resources.dynamic_config, resources.environment
@@ -74,7 +75,7 @@ class LocalReplicas:
             clock,
             environment.random,
             ReplicationThrottle(lambda: dynamic_config.current.leader_replication_throttled_rate),
-            CacheBudget(lambda: dynamic_config.current.log_cache_bytes),
+            CacheBudget(lambda: memory.log_cache_bytes(dynamic_config.current)),
             GroupNames(lambda: self._image.topics_by_id),
             self._is_replaced,
         )

@@ -121,7 +121,7 @@ class Produced(msgspec.Struct, frozen=True):
     base_offset: int
 
 
-def _refuse_restore() -> bytes:
+async def _refuse_restore() -> bytes:
     raise KafkaError(ErrorCode.INVALID_REQUEST, "restore.store.url is not set: set it on all seeds")
 
 
@@ -137,7 +137,7 @@ class PeerRequests:
         self._formation = forming
         self.backups: BackupLoader | None = None
         self.schema_topic: SchemaTopic | None = None
-        self.serve_restore: Callable[[], bytes] = _refuse_restore
+        self.serve_restore: Callable[[], Awaitable[bytes]] = _refuse_restore
         self._parts: BrokerComponents | None = None
         self._context: BrokerContext | None = None
         self._flanking_nodes: flanking_nodes.FlankingNodes | None = None
@@ -160,7 +160,7 @@ class PeerRequests:
         if method == formation.METHOD:
             return msgspec.msgpack.encode(self._formation.state)
         if method == backups.RESTORE_METHOD:
-            return self.serve_restore()
+            return await self.serve_restore()
         return await self._serve_as_member(method, body, bulk)
 
     async def _serve_as_member(self, method: str, body: bytes, bulk: memoryview) -> bytes:

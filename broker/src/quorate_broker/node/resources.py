@@ -13,6 +13,7 @@ from quorate_broker.log.disk_layers.sync_timer import SyncTimer
 from quorate_broker.net.peers.peers import Peers
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.environment import Environment
+from quorate_broker.node.memory import MemoryBudget
 from quorate_broker.node.view import NodeView
 from quorate_broker.security.principal import Authorizer
 
@@ -40,3 +41,7 @@ class BrokerResources:
     def settings(self) -> config.Settings:
         """The startup settings. Use them only for values that never change, such as the node id."""
         return self.dynamic_config.file
+
+    @property
+    def memory(self) -> MemoryBudget:
+        return MemoryBudget(self.settings.memory_limit_bytes or self.environment.memory_limit_bytes)

@@ -18,13 +18,14 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from quorate_broker import config
-from quorate_broker.admin.backups import Backups, no_restore
+from quorate_broker.admin.backups import Backups, RetentionHold, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
 from quorate_broker.admin.tiered_storage import Usage
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
+    BackupReport,
     BrokerInfo,
     ConsumerGroupCounters,
     Counters,
@@ -51,6 +52,7 @@ from quorate_broker.node.consumer_lag import group_explanation, topic_lag
 from quorate_broker.node.context import NodeContext
 from quorate_broker.node.coordinators import open_transactions
 from quorate_broker.node.dns_readiness import DnsReadiness
+from quorate_broker.node.maintenance import retention_hold
 from quorate_broker.node.maintenance.dropped_records import DROP_OLDEST
 from quorate_broker.node.membership import (
     decommission_status,
@@ -103,6 +105,7 @@ class NodeView:
         self.serving = False
         self.servers: list[Server] = []
         self.restore = no_restore()
+        self.report_backup: Callable[[], BackupReport | None] = lambda: None
         self._dns: DnsReadiness | None = None
         self._registry: Statistics | None = None
         self._load_backups: Callable[[], Backups] | None = None
@@ -212,6 +215,7 @@ class NodeView:
             quotas=None if parts is None else parts.quota_manager.report(now_ms),
             data_path=None if parts is None else _report_data_path(parts.replica_manager),
             tiered_storage=self.report_tiering(),
+            backup=self.report_backup(),
             transactions=None if self._context is None else self._context.transactions.report(),
             groups=self._group_counters(),
             registry=self._registry,
@@ -287,6 +291,9 @@ class NodeView:
     async def controller(self, command: commands.Command[R]) -> R:
         parts = self._require_parts()
         return await parts.controller.command(command, parts.peers)
+
+    def report_retention_hold(self) -> RetentionHold:
+        return retention_hold.report(self._parts)
 
     def require_backups(self) -> Backups:
         if self._load_backups is None or not self.serving:

@@ -131,6 +131,7 @@ FEATURE_DESCRIPTIONS = {
     "client_metrics": "Clients can push their metrics to the brokers (KIP-714).",
     "tiered_storage": "Topics can use tiered storage.",
     "store_owner": "Brokers recognize the cluster's object store and its owner.",
+    "topic_restore": "A topic can be restored from a backup into a running cluster.",
     "append_journal": "Small writes to different partitions share one disk sync, by using the "
     "[append journal](../design/data-path.md#append-journal).",
     "share_groups": "[Share groups](../guides/share-groups.md) are available.",

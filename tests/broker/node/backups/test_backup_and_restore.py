@@ -85,7 +85,7 @@ async def test_records_that_compaction_has_removed_do_not_return(site: Site) -> 
 
 
 @on_site
-async def test_retention_waits_for_a_backup_but_delete_records_does_not(site: Site) -> None:
+async def test_retention_waits_for_a_backup_and_a_lost_record_ends_the_attempt(site: Site) -> None:
     async with site.serving(1, "log.retention.check.interval.ms=1000"):
         partition = await site.create("t", retention_ms="3000")
         await site.write(partition, b"a")
@@ -157,7 +157,7 @@ async def test_a_backup_fails_if_uploads_hang_or_vanish_and_can_be_repeated(site
             await site.backups().start("nightly", False)
             failed = await site.finished("nightly")
             assert (failed["state"], words in failed["error"]) == ("failed", True)
-            assert (site.store.objects, site.broker.parts.pinned_logs) == ({}, set())
+            assert (site.store.objects, site.broker.parts.pinned_logs) == ({}, {})
         site.patch.setattr(site.store, "put", put)
         await site.back_up("nightly")
 
@@ -183,14 +183,15 @@ async def test_a_restore_takes_the_chosen_topics_of_the_chosen_time(site: Site) 
         context = site.broker.context
         assert consume(await site.leader("t")) == [b"a"]
         assert set(context.image.topics) == {"t", cut.OFFSETS_TOPIC}
-        topic = dataclasses.replace(context.image.topics["t"], partitions=())
+        topic = dataclasses.replace(context.image.topics["t"], partitions=(), restored_ms=0)
         assert topic == dataclasses.replace(old.topics["t"], partitions=())
         assert (context.settings.num_partitions, context.settings.log_retention_ms) == (2, -1)
         assert await context.coordinate("g", OffsetFetch("g", None)) == offsets[:1]
         with pytest.raises(KafkaError, match=f"of the cluster {old.cluster_id}"):
             await site.backups().start("late", False)
         await site.back_up("successor")
-    async with site.serving(1, RESTORE, f"restore.cluster.id={old.cluster_id}"):
+    chosen = (f"restore.cluster.id={old.cluster_id}", "restore.skip.newer=successor")
+    async with site.serving(1, RESTORE, *chosen):
         assert consume(await site.leader("t")) == [b"a", b"b"]
 
 
@@ -253,6 +254,8 @@ async def test_bootstrap_users_get_the_passwords_of_the_new_cluster(site: Site) 
         (["restore.backup=a"], "needs restore.store.url"),
         ([RESTORE, "restore.backup=a", "restore.cluster.id=c"], "cannot be combined"),
         ([RESTORE, "restore.before=2026-03-01T12:00:00"], "must be a time such as"),
+        ([RESTORE, "restore.backup=a", "restore.if.exists=true"], "cannot be combined"),
+        ([f"cluster.name={'x' * 321}"], "at most 320"),
         ([RESTORE, "restore.before=yesterday"], "not 'yesterday'"),
     ],
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 
-from quorate_broker.backup import cut, extents
+from quorate_broker.backup import cut, extents, leases
 from quorate_broker.node.backups.tiered_restore import TieredRestore
 from quorate_broker.object_store.store import StoreError
 from quorate_broker.tiering import tree
@@ -104,6 +104,7 @@ async def test_another_replica_continues_where_the_first_one_has_stopped(site: S
         topic = await TieredTopic.create(site, replicas=3)
         committed = await topic.write_transactions()
         await site.back_up("b")
+    site.patch.setattr(leases, "WRITE_INTERVAL_S", 0)
     copy, copied, resumes = TieredRestore._copy, [], asyncio.Event()
 
     async def copy_and_hang_once(restore, number, remote):

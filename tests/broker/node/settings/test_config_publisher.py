@@ -478,6 +478,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "log.cleaner.max.compaction.lag.ms": of_cleaner("max_compaction_lag_ms", "5"),
     "storage.full.policy": full_policy,
     "storage.min.free.bytes": free_bytes,
+    "restore.retention.hold.ms": looked_up("5"),
     "topic.delete.retention.ms": looked_up("5"),
     "log.scrub.interval.ms": scrub_interval,
     "log.scrub.max.bytes.per.second": looked_up("4096"),

@@ -72,7 +72,8 @@ async def _delete(
     line = f"trimmed partition {asked.partition_index} of topic {name!r} to offset {offset}"
     is_change = offset > view.state.start_offset
     with audit.attempting(call.client, [line] if is_change else []):
-        await view.move_start(offset)
+        await context.before_purge(topic.id, asked.partition_index, offset)
+    await view.move_start(offset)
     if is_change:
         audit.log_change(call.client, line)
     return max(offset, view.state.start_offset)

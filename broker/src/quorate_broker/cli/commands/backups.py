@@ -10,12 +10,13 @@ import random
 import re
 import secrets
 import time
+import urllib.parse
 from argparse import Namespace
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from quorate_broker.admin import stored_backups
-from quorate_broker.backup import catalog, formats, reading
+from quorate_broker.backup import catalog, formats, reading, unknown_objects
 from quorate_broker.cli import output
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
@@ -23,6 +24,7 @@ from quorate_broker.clock import SystemClock
 from quorate_broker.config.store_location import StoreLocation
 from quorate_broker.object_store.opening import open_store
 from quorate_broker.object_store.store import ObjectStore, StoreError
+from quorate_broker.text import counted
 
 POLL_S = 0.25
 _GENERATED_NAME = re.compile(r"backup-[0-9]{8}-[0-9]{6}-[0-9a-f]{4}")
@@ -37,7 +39,8 @@ def create(session: Session, chosen: Namespace) -> None:
     path = _path(name)
     if chosen.name and name in _names(_list_in_cluster(session)):
         raise CommandError(f"the backup {name} exists already: choose another name, or delete it")
-    backup = session.admin.call("PUT", f"{path}?full=true" if chosen.full else path)
+    flags = "&".join(f"{one}=true" for one in ("full", "verify") if getattr(chosen, one))
+    backup = session.admin.call("PUT", f"{path}?{flags}" if flags else path)
     if chosen.no_wait:
         output.show(chosen, backup, [f"Started backup {name}."])
         return
@@ -50,6 +53,8 @@ def create(session: Session, chosen: Namespace) -> None:
         raise CommandError(f"the backup {name} has failed: {backup['error']}")
     size, uploaded = output.size(backup["size_bytes"]), output.size(backup["uploaded_bytes"])
     output.show(chosen, backup, [f"Created backup {name}: {size}, of which {uploaded} are new."])
+    if chosen.verify and not backup.get("verified"):
+        raise CommandError("this broker's version cannot verify: use `quorate backup verify`")
     if chosen.keep:
         _delete_older(session, backup, chosen.keep - 1)
 
@@ -64,6 +69,42 @@ def _delete_older(session: Session, new: Json, keep: int) -> None:
         output.note(_describe_deletion(name, session.admin.call("DELETE", _path(name))))
 
 
+def restore(session: Session, chosen: Namespace) -> None:
+    name = chosen.new_name or chosen.topic
+    path = f"/v1/restore/topics/{urllib.parse.quote(name, safe='')}"
+    backup = _checked(chosen.backup) if chosen.backup else ""
+    query = {"topic": chosen.topic, "backup": backup, "request_id": secrets.token_hex(8)}
+    found = session.admin.call("PUT", f"{path}?{urllib.parse.urlencode(query)}")
+    what = f"topic {name} from backup {found['backup']} of {found['cut_at']}"
+    if chosen.no_wait:
+        output.show(chosen, found, [f"Started to restore {what}."])
+        return
+    failed_polls = 0
+    with output.progress() as report:
+        while found["state"] == "running":
+            failed_polls = failed_polls + 1 if found["error"] else 0
+            if failed_polls * POLL_S > chosen.timeout:
+                raise CommandError(
+                    f"the restore of {what} is stuck: {found['error']}. The brokers keep trying "
+                    "until you delete the topic"
+                )
+            before = found["restored_bytes"]
+            report(
+                found["error"]
+                or f"restored {output.size(before)} of {output.size(found['total_bytes'])}"
+            )
+            time.sleep(POLL_S)
+            found = session.admin.call("GET", path)
+            if found["restored_bytes"] > before:
+                failed_polls = 0
+    output.show(chosen, found, [f"Restored {what}."])
+    if found["expiring_records"]:
+        output.note(
+            f"Retention will delete {counted(found['expiring_records'], 'record')} at "
+            f"{found['retention_held_until']}. To keep them, raise the topic's retention."
+        )
+
+
 def list_all(session: Session, chosen: Namespace) -> None:
     found = _list(session, chosen)
     rows = [
@@ -75,6 +116,7 @@ def list_all(session: Session, chosen: Namespace) -> None:
             "size": output.size(one["size_bytes"]),
             "new": output.size(one["uploaded_bytes"]),
             "cluster_id": one["cluster_id"],
+            "cluster_name": one.get("cluster_name", ""),
         }
         for one in found["backups"]
     ]
@@ -130,17 +172,26 @@ def delete(session: Session, chosen: Namespace) -> None:
         raise CommandError(f"{found['store']} has no backup {name}: see `quorate backup list`")
     output.confirm(chosen, f"Delete backup {name} from {found['store']} permanently?")
     if chosen.store:
-        source = random.SystemRandom()
-        done = dataclasses.asdict(_in_store(chosen, lambda one: catalog.delete(one, name, source)))
+        source, wall_ms = random.SystemRandom(), SystemClock().wall_ms
+        keep_ms = unknown_objects.KEEP_MS if chosen.keep_unknown is None else chosen.keep_unknown
+        deletion = _in_store(
+            chosen, lambda one: catalog.delete(one, name, source, wall_ms, keep_ms)
+        )
+        done = dataclasses.asdict(deletion)
     else:
-        done = session.admin.call("DELETE", _path(name))
+        query = "" if chosen.keep_unknown is None else f"?keep_unknown_ms={chosen.keep_unknown}"
+        done = session.admin.call("DELETE", _path(name) + query)
     output.show(chosen, done, [_describe_deletion(name, done)])
 
 
 def _describe_deletion(name: str, done: Json) -> str:
     if done["warning"]:
         return f"Deleted backup {name}, but {done['warning']}."
-    return f"Deleted backup {name}, which freed {output.size(done['removed_bytes'])}."
+    text = f"Deleted backup {name}, which freed {output.size(done['removed_bytes'])}."
+    if count := done.get("unknown_objects"):
+        size = output.size(done["unknown_bytes"])
+        text += f" The store keeps {counted(count, 'object')} ({size}) of no backup for now."
+    return text
 
 
 def _list(session: Session, chosen: Namespace) -> Json:

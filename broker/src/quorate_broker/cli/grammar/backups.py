@@ -26,7 +26,7 @@ _STORE_ACCESS = (
 
 
 FAMILIES = {
-    "backup": "List, create, verify and delete backups.",
+    "backup": "List, create, verify and delete backups, and restore topics.",
 }
 COMMANDS = {
     "backup list": Command(
@@ -48,12 +48,28 @@ COMMANDS = {
         "before-upgrade",
         Option("name", "NAME", "Name of the backup (default: generated from the time).", nargs="?"),
         Option("--full", "", "Upload all records, even if an earlier backup has them."),
+        Option("--verify", "", "Read all objects back, and upload damaged ones again."),
         Option(
             "--keep",
             "N",
             "Then delete all but the newest N backups of this cluster that have generated names.",
             type=values.number(1, 10_000),
         ),
+        NO_WAIT,
+    ),
+    "backup restore": Command(
+        "quorate_broker.cli.commands.backups:restore",
+        "Restore one topic from a backup into the running cluster.",
+        "orders --as orders-restored",
+        Option("topic", "TOPIC", "Name of the topic in the backup.", type=values.name),
+        Option(
+            "--as",
+            "NAME",
+            "Name of the new topic (default: the same).",
+            dest="new_name",
+            type=values.name,
+        ),
+        Option("--backup", "NAME", "Backup (default: the cluster's newest one with this topic)."),
         NO_WAIT,
     ),
     "backup verify": Command(
@@ -69,6 +85,12 @@ COMMANDS = {
         "Delete a backup, and the objects that no other backup needs.",
         "before-upgrade",
         Option("name", "NAME", "Name of the backup."),
+        Option(
+            "--keep-unknown",
+            "AGE",
+            "How long to keep objects that belong to no backup (default: 7d).",
+            type=values.age_ms,
+        ),
         YES,
         _STORE,
         *_STORE_ACCESS,

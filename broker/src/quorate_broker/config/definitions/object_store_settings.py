@@ -8,7 +8,7 @@ from __future__ import annotations
 import dataclasses
 import datetime
 
-from quorate_broker.config.definitions.rows import row, string
+from quorate_broker.config.definitions.rows import row, shared, string
 from quorate_broker.config.definitions.share_group_settings import ShareGroupSettings
 from quorate_broker.config.setting import Kind
 from quorate_broker.config.store_location import (
@@ -74,6 +74,21 @@ class ObjectStoreSettings(ShareGroupSettings):
         minimum=100,
         maximum=600_000,
     )
+    cluster_name: str = string(
+        "cluster.name",
+        "",
+        "A name that is stored in the cluster's backups. A restore prefers backups with this name",
+    )
+    memory_limit_bytes: int = row(
+        "memory.limit.bytes",
+        Kind.INTEGER,
+        0,
+        "The memory to which the broker fits its caches, and its buffers for backups and tiered"
+        " storage. If 0, the limit of the broker's container or cgroup is used",
+        unit="bytes",
+        minimum=0,
+        maximum=1 << 50,
+    )
     restore_store_url: str = string(
         "restore.store.url",
         "",
@@ -100,6 +115,30 @@ class ObjectStoreSettings(ShareGroupSettings):
         "restore.cluster.id",
         "",
         "Consider only the backups of this cluster, if several clusters share the store",
+    )
+    restore_cluster_name: str = string(
+        "restore.cluster.name", "", "Consider only the backups with this `cluster.name`"
+    )
+    restore_if_exists: bool = row(
+        "restore.if.exists",
+        Kind.BOOLEAN,
+        False,
+        "Create an empty cluster if the store has no backups, or only those of clusters with other"
+        " names",
+    )
+    restore_skip_newer: str = string(
+        "restore.skip.newer",
+        "",
+        "Confirms a backup of a cluster that has been restored before. The value is the name of"
+        " the newest backup of that cluster's successor",
+    )
+    restore_retention_hold_ms: int = shared(
+        "restore.retention.hold.ms",
+        86_400_000,
+        "How long retention deletes nothing in a topic that was restored from a backup",
+        unit="ms",
+        minimum=0,
+        maximum=3650 * 86_400_000,
     )
     restore_topics: tuple[str, ...] = row(
         "restore.topics",

@@ -20,6 +20,7 @@ POD_ORDINAL = re.compile(r".*-(\d{1,5})")
 HOUR_MS = 3_600_000
 FIRST_FLANKING_ID = 101
 LAST_BROKER_ID = 99
+MAX_CLUSTER_NAME = 320
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -128,12 +129,22 @@ def _check_tls(settings: Settings) -> Iterator[str]:
 
 
 def _check_restore(settings: Settings) -> Iterator[Inconsistency]:
-    for name in ("restore.backup", "restore.before", "restore.cluster.id", "restore.topics"):
+    filters = ("restore.before", "restore.cluster.id", "restore.cluster.name")
+    others = ("restore.backup", "restore.topics", "restore.if.exists", "restore.skip.newer")
+    for name in (*filters, *others):
         if settings[name] and not settings.restore_store_url:
             yield Inconsistency(name, "needs restore.store.url")
-    for name in ("restore.before", "restore.cluster.id"):
+    for name in filters:
         if settings[name] and settings.restore_backup:
             yield Inconsistency(name, "cannot be combined with restore.backup")
+    for name in ("restore.backup", "restore.before"):
+        if settings[name] and settings.restore_if_exists:
+            yield Inconsistency(name, "cannot be combined with restore.if.exists")
+    if settings.restore_cluster_id and settings.restore_cluster_name:
+        yield Inconsistency("restore.cluster.name", "cannot be combined with restore.cluster.id")
+    if len(settings.cluster_name) > MAX_CLUSTER_NAME or not settings.cluster_name.isprintable():
+        text = f"must have at most {MAX_CLUSTER_NAME} printable characters"
+        yield Inconsistency("cluster.name", text)
     try:
         _ = settings.restore_before_ms
     except ValueError:

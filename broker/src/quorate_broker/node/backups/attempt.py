@@ -64,6 +64,8 @@ class Attempt:
         self._subjects = cut.subjects(parts.controller.image)
         self._led: dict[int, list[PartitionId]] = defaultdict(list)
         self._marks: dict[PartitionId, Mark] = {}
+        self._compared: set[PartitionId] = set()
+        """The partitions whose reusable extents are known."""
 
     async def run(self) -> Taken:
         """Take the cut and upload its records. Raises BackupError if the attempt fails."""
@@ -138,8 +140,9 @@ class Attempt:
         marks = [self._marks[one] for one in self._led[node_id] if one in self._marks]
         marks.sort(key=lambda mark: not mark.is_compacted)
         try:
-            for mark in marks:
+            for mark in reversed(marks):  # the slow comparisons come last
                 self._uploads.extents[mark.partition] = await self._find_reusable(node_id, mark)
+                self._compared.add(mark.partition)
             await self._upload(node_id, marks)
         except BackupError:
             await self._finish(node_id)
@@ -157,11 +160,14 @@ class Attempt:
         found = extents.candidates(self._uploads.extents.get(mark.partition, ()), mark)
         for at, extent in enumerate(found if mark.is_compacted else found[-1:]):
             request = messages.Compare(self._id, mark.partition, extent, mark.is_compacted)
-            if not (await self._ask(node_id, request)).matches:
+            reply = await self._ask(node_id, request)
+            awaited = [self._marks[one] for one in reply.awaited if one in self._compared]
+            await self._upload(node_id, awaited, is_partial=True)
+            if not reply.matches:
                 return found[:at]
         return found
 
-    async def _upload(self, node_id: int, marks: list[Mark]) -> None:
+    async def _upload(self, node_id: int, marks: list[Mark], is_partial: bool = False) -> None:
         """Request uploads until all records are stored. If a partition is unreadable, the other
         partitions are still uploaded, so that the next attempt has little to do."""
         uploads = self._uploads
@@ -173,7 +179,8 @@ class Attempt:
             if (offset := extents.next_offset(uploads.extents[mark.partition], mark))
             < mark.end_offset
         ):
-            reply = await self._ask(node_id, messages.Upload(self._id, uploads.new_key(), ranges))
+            request = messages.Upload(self._id, uploads.new_key(), ranges, is_partial)
+            reply = await self._ask(node_id, request)
             unreadable.update(reply.unreadable)
             for partition, extent in reply.extents:
                 uploads.extents[partition].append(extent)

@@ -1,4 +1,4 @@
-"""Creates the backup service at its first use, so that it costs nothing until then.
+"""Creates the backup service at its first use, so that it costs little until then.
 
 Read next: `service`.
 """
@@ -9,42 +9,61 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.node.backups.last_backup import LastBackup
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.coordinators.transactions import TransactionCoordinators
-from quorate_broker.node.environment import OpenStore
+from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
+from quorate_broker.node.resources import BrokerResources
 
 if TYPE_CHECKING:
     from quorate_broker.node.backups.service import BackupService
+
+POLL_S = 1.0
 
 
 class BackupLoader:
     """Holds the backup service. A broker with an object store runs `run` as a background task."""
 
     def __init__(
-        self, parts: BrokerComponents, transactions: TransactionCoordinators, open_store: OpenStore
+        self,
+        resources: BrokerResources,
+        parts: BrokerComponents,
+        transactions: TransactionCoordinators,
+        disk_space: DiskSpaceMonitor,
     ) -> None:
+        self._resources = resources
         self._parts = parts
         self._transactions = transactions
-        self._open_store = open_store
+        self._disk_space = disk_space
         self._service: BackupService | None = None
         self._loaded = asyncio.Event()
+        self.last = LastBackup(resources)
 
     def load(self) -> BackupService:
         """Return the service. Raises KafkaError if the broker has no object store."""
         if self._service is None:
-            location = self._parts.settings.object_store
-            if location is None:
+            if self._parts.settings.object_store is None:
                 raise KafkaError(
                     ErrorCode.INVALID_REQUEST,
                     "there is no object store for backups: set object.store.url on all brokers",
                 )
             from quorate_broker.node.backups.service import BackupService
 
-            store = self._open_store(location, self._parts.random)
-            self._service = BackupService(self._parts, self._transactions, store)
+            self._service = BackupService(
+                self._resources, self._parts, self._transactions, self._disk_space, self.last
+            )
             self._loaded.set()
         return self._service
 
     async def run(self) -> None:
-        await self._loaded.wait()
-        await self.load().run()
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self.last.run(), name="last backup")
+            tasks.create_task(self._restore_topics(), name="topic restores")
+            await self._loaded.wait()
+            await self.load().run()
+
+    async def _restore_topics(self) -> None:
+        while True:
+            await asyncio.sleep(POLL_S)
+            if self._parts.unrestored:
+                await self.load().topic_builder.run()

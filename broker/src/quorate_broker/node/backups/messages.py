@@ -43,6 +43,8 @@ class Upload(msgspec.Struct, frozen=True, tag="upload"):
     attempt: str
     key: str
     ranges: tuple[tuple[PartitionId, int, int], ...]
+    is_partial: bool = False
+    """If true, the partitions that are not listed are uploaded later."""
 
 
 class Finish(msgspec.Struct, frozen=True, tag="finish"):
@@ -55,6 +57,25 @@ class Describe(msgspec.Struct, frozen=True, tag="describe"):
     """Ask for the running and the failed backups of the receiver."""
 
 
+class Completed(msgspec.Struct, frozen=True, tag="completed"):
+    """Announce a complete backup."""
+
+    cut_ms: int
+
+
+class DescribeTopic(msgspec.Struct, frozen=True, tag="describe-topic"):
+    """Ask for the `TopicProgress` of a restored topic. Without an id, ask for the free space."""
+
+    topic_id: str
+
+
+class TopicProgress(msgspec.Struct, frozen=True):
+    free_bytes: int = 1 << 62
+    restored_bytes: int = 0
+    expiring_records: int = 0
+    error: str = ""
+
+
 class Reply(msgspec.Struct, frozen=True):
     """The reply to any request of an attempt."""
 
@@ -63,10 +84,12 @@ class Reply(msgspec.Struct, frozen=True):
     extents: tuple[tuple[PartitionId, Extent], ...] = ()
     unreadable: tuple[tuple[PartitionId, str], ...] = ()
     """The partitions that could not be uploaded, each with the reason."""
+    awaited: tuple[PartitionId, ...] = ()
+    """The partitions whose upload a DeleteRecords request waits for."""
 
 
 AttemptRequest = RunStep | Compare | Upload | Finish
-Request = AttemptRequest | Describe
+Request = AttemptRequest | Describe | Completed | DescribeTopic
 
 
 def upload_timeout_ms(settings: Settings) -> int:

@@ -7,26 +7,32 @@ state. Further requests of the attempt then fail, and so does the attempt. Read 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import functools
 from typing import NamedTuple
 
+from quorate_broker.backup import extents
 from quorate_broker.backup.cut import Action, Mark, PartitionId
 from quorate_broker.backup.formats import BackupError
 from quorate_broker.node.backups import messages
 from quorate_broker.node.backups.messages import Reply
-from quorate_broker.node.backups.tiered_source import TieredSource
-from quorate_broker.node.backups.uploader import Range, Source, Uploader
+from quorate_broker.node.backups.pinned_source import PinnedSource
+from quorate_broker.node.backups.uploader import Range, Uploader
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.coordinators.commit_hold import CommitHold
 from quorate_broker.node.coordinators.transactions import TransactionCoordinators
 from quorate_broker.node.replicas.replica_manager import group_name
 
 POLL_S = 0.01
+PURGE_POLL_S = 0.05
+PURGE_WAIT_S = 20.0
+"""How long DeleteRecords waits for an upload. Clients give up after 30 s by default."""
 
 
 class _Pin(NamedTuple):
     """A partition as it was when the attempt began."""
 
-    source: Source
+    source: PinnedSource
     term: int
     start_offset: int
     is_compacted: bool
@@ -48,6 +54,7 @@ class Participant:
         self._transactions = transactions
         self._uploader = uploader
         self._attempt = ""
+        self._saving = asyncio.Lock()
         self._pins: dict[PartitionId, _Pin] = {}
         self._expiry: asyncio.TimerHandle | None = None
 
@@ -68,7 +75,8 @@ class Participant:
             case messages.Compare():
                 source = self._pins[request.partition].source
                 matches = await self._uploader.matches(source, request.extent, request.is_whole)
-                reply = Reply(matches=matches)
+                awaited = tuple(one for one, pin in self._pins.items() if pin.source.is_awaited)
+                reply = Reply(matches=matches, awaited=awaited)
             case messages.Upload():
                 reply = await self._upload(request)
         # The result is valid only if retention and compaction were suspended the whole time.
@@ -96,7 +104,30 @@ class Participant:
     def _set_pins(self, pins: dict[PartitionId, _Pin]) -> None:
         self._pins = pins
         self._parts.pinned_logs.clear()
-        self._parts.pinned_logs.update(pin.source.partition.group for pin in pins.values())
+        for one, pin in pins.items():
+            guard = functools.partial(self._before_purge, one)
+            self._parts.pinned_logs[pin.source.partition.group] = guard
+
+    async def _before_purge(self, one: PartitionId, offset: int) -> None:
+        """Wait until the backup can do without the log's records before `offset`. If that takes too
+        long, the client has priority, and the attempt fails."""
+        with contextlib.suppress(TimeoutError, BackupError):
+            async with asyncio.timeout(PURGE_WAIT_S):
+                while (pin := self._pins.get(one)) and pin.source.unsaved_before(offset):
+                    if pin.source.is_awaited:
+                        await asyncio.sleep(PURGE_POLL_S)
+                    else:
+                        await self._save(pin.source, offset)
+
+    async def _save(self, source: PinnedSource, offset: int) -> None:
+        async with self._saving:
+            used = sum(len(pin.source.saved) for pin in self._pins.values())
+            await source.save(source.unsaved_before(offset), self._object_bytes - used)
+            source.is_awaited = bool(source.unsaved_before(offset))
+
+    @property
+    def _object_bytes(self) -> int:
+        return self._parts.memory.object_bytes(extents.OBJECT_BYTES)
 
     # -- the cut
 
@@ -108,6 +139,7 @@ class Participant:
             case Action.PIN:
                 # This call also wakes idle Raft groups before the HOLD step delays commits.
                 await _confirm_leadership(pins)
+                await self._settle_starts(pins)
             case Action.HOLD:
                 self._transactions.hold = CommitHold()
             case Action.DRAIN:
@@ -128,8 +160,17 @@ class Participant:
         compacts = topic.effective_config(self._parts.settings).compacts
         is_compacted = compacts or partition.replica.log.clean_to > 0
         state = partition.state
-        source = TieredSource(partition, lambda: self._parts.remote_partition(*one))
+        source = PinnedSource(partition, lambda: self._parts.remote_partition(*one))
         return _Pin(source, state.term, state.start_offset, is_compacted, state.local_start_offset)
+
+    async def _settle_starts(self, pins: dict[PartitionId, _Pin]) -> None:
+        """Wait for the deletions that began before the pins, and note the resulting log starts."""
+        for one, pin in pins.items():
+            partition = pin.source.partition
+            if partition.replica.log.last_change_index >= 0:
+                await partition.move_start(0)  # appends nothing, but waits for pending changes
+            if self._pins.get(one) is pin:
+                self._pins[one] = pin._replace(start_offset=partition.state.start_offset)
 
     async def _release(self, pins: dict[PartitionId, _Pin]) -> None:
         if not self._release_hold():
@@ -147,9 +188,18 @@ class Participant:
     # -- uploads
 
     async def _upload(self, request: messages.Upload) -> Reply:
-        self._set_pins({one: self._pins[one] for one, _, _ in request.ranges})
-        ranges = {one: Range(self._pins[one].source, at, end) for one, at, end in request.ranges}
-        uploaded = await self._uploader.upload(request.key, ranges)
+        pins = {one: self._pins[one] for one, _, _ in request.ranges}
+        if not request.is_partial:
+            self._set_pins(pins)
+        ranges = {}
+        for one, at, end in sorted(
+            request.ranges, key=lambda each: not pins[each[0]].source.is_awaited
+        ):
+            pins[one].source.needed = range(at, end)
+            ranges[one] = Range(pins[one].source, at, end)
+        uploaded = await self._uploader.upload(request.key, ranges, self._object_bytes)
+        for one, extent in uploaded.extents:
+            pins[one].source.needed = range(extent.next_offset, ranges[one].end_offset)
         return Reply(extents=tuple(uploaded.extents), unreadable=tuple(uploaded.unreadable))
 
 
@@ -177,6 +227,7 @@ async def _mark(pins: dict[PartitionId, _Pin]) -> tuple[Mark, ...]:
         for one, pin in pins.items()
     )
     for mark in marks:
+        pins[mark.partition].source.needed = range(mark.start_offset, mark.end_offset)
         await _wait_for_commit(pins[mark.partition], mark.end_offset)
     return marks
 

@@ -2,8 +2,8 @@
 
     lease -> extents of the previous backup -> attempts, until one succeeds -> contents -> manifest
 
-The manifest is written last, so a backup that fails or is interrupted leaves only unreferenced
-objects. Read next: `attempt`.
+The manifest is written last. A backup that fails before that deletes its objects, and an
+interrupted one leaves only unreferenced objects. Read next: `attempt`.
 """
 
 from __future__ import annotations
@@ -13,13 +13,17 @@ import contextlib
 import itertools
 import logging
 import uuid
+from typing import NamedTuple
 
-from quorate_broker.backup import extents, formats, leases, reading
+from quorate_broker.backup import catalog, extents, formats, leases, reading
 from quorate_broker.backup.formats import BackupError, Manifest
 from quorate_broker.cluster import snapshot
+from quorate_broker.node.backups import ancestry
 from quorate_broker.node.backups.attempt import Attempt, Send, Taken, Uploads
 from quorate_broker.node.components import BrokerComponents
-from quorate_broker.object_store.store import ObjectStore, walk
+from quorate_broker.node.resources import BrokerResources
+from quorate_broker.node.workers import WorkQueue
+from quorate_broker.object_store.store import ObjectStore, StoreError, walk
 
 log = logging.getLogger(__name__)
 
@@ -29,13 +33,26 @@ MAX_PAUSE_S = 10.0
 DELETION_WAIT_S = 2 * leases.LIFETIME_S
 
 
+class Options(NamedTuple):
+    is_full: bool
+    """Reuse no objects of earlier backups."""
+    verifies: bool
+    """Read all objects back, and upload the records of damaged ones again."""
+
+
 class BackupRun:
-    """A backup that this broker takes. With `is_full`, it reuses no earlier backup's objects."""
+    """A backup that this broker takes."""
 
     def __init__(
-        self, parts: BrokerComponents, store: ObjectStore, name: str, is_full: bool
+        self,
+        resources: BrokerResources,
+        parts: BrokerComponents,
+        store: ObjectStore,
+        name: str,
+        options: Options,
     ) -> None:
         self.name = name
+        self.cluster_name = parts.settings.cluster_name
         self.cluster_id = parts.controller.image.cluster_id
         self.started_ms = parts.clock.wall_ms()
         self.problem = ""
@@ -44,19 +61,41 @@ class BackupRun:
         self.uploads = Uploads(f"{formats.cluster_folder(self.cluster_id)}{run_id}/")
         self._parts = parts
         self._store = store
-        self._is_full = is_full
+        self._resources = resources
+        self._options = options
+        self._verified: set[formats.Extent] = set()
 
     async def take(self, send: Send) -> Manifest:
         """Take the backup and return its manifest. Raises BackupError and StoreError."""
         async with contextlib.AsyncExitStack() as stack:
             lease = await self._acquire_lease(stack)
-            if not self._is_full:
-                await self._load_previous()
-            manifest = await self._write_contents(await self._attempt(send))
-            data = formats.encode_manifest(manifest)
-            lease.check()
-            await self._store.put(formats.manifest_key(self.name), data)
+            stored = (await reading.list_manifests(self._store)).manifests
+            if not self._options.is_full:
+                await self._load_previous(stored)
+            try:
+                manifest = await self._write_contents(await self._attempt(send), stored)
+                if self._options.verifies:
+                    await reading.read_contents(self._store, manifest)
+                await self._check_name_is_free(stored)
+                lease.check()
+            except (BackupError, StoreError):
+                await self._discard_uploads()
+                raise
+            await self._store.put(
+                formats.manifest_key(self.name), formats.encode_manifest(manifest)
+            )
             return manifest
+
+    async def _check_name_is_free(self, stored: list[Manifest]) -> None:
+        is_listed = any(one.name == self.name for one in stored)
+        if is_listed or await reading.read_manifest(self._store, self.name):
+            raise BackupError(f"the store already has a backup {self.name}: choose another name")
+
+    async def _discard_uploads(self) -> None:
+        """Delete this run's objects, which may have filled the store. No manifest needs them."""
+        with contextlib.suppress(StoreError):
+            async for one in walk(self._store, self.uploads.folder):
+                await self._store.delete(one.key)
 
     async def _acquire_lease(self, stack: contextlib.AsyncExitStack) -> leases.Lease:
         clock, source = self._parts.clock, self._parts.random
@@ -73,9 +112,8 @@ class BackupRun:
                 return lease
         raise BackupError(self.problem)
 
-    async def _load_previous(self) -> None:
-        listing = await reading.list_manifests(self._store)
-        previous = formats.newest(listing.manifests, cluster_id=self.cluster_id)
+    async def _load_previous(self, manifests: list[Manifest]) -> None:
+        previous = formats.newest(manifests, cluster_id=self.cluster_id)
         if previous is None:
             return
         try:
@@ -99,14 +137,38 @@ class BackupRun:
                 pause_s = min(FIRST_PAUSE_S * number, MAX_PAUSE_S)
                 await asyncio.sleep(pause_s * self._parts.random.uniform(1, 1.5))
             try:
-                return await Attempt(self._parts, send, self.uploads).run()
+                taken = await Attempt(self._parts, send, self.uploads).run()
+                if self._options.verifies:
+                    await self._verify(taken.contents)
             except BackupError as error:
                 self.problem = str(error)
+            else:
+                return taken
         raise BackupError(f"{ATTEMPTS} attempts have failed, the last one with: {self.problem}")
 
-    async def _write_contents(self, taken: Taken) -> Manifest:
+    async def _verify(self, contents: formats.Contents) -> None:
+        """Raise BackupError if an object is damaged, and make the next attempt replace it."""
+        parts = self._parts
+        damaged = await catalog.verify_extents(
+            self._store,
+            [one for one in contents.extents() if one not in self._verified],
+            lambda _: None,
+            parts.memory.downloads(catalog.CONCURRENT_REQUESTS),
+            lambda check: parts.disks.call(check, WorkQueue.UPLOADS),
+        )
+        self._verified = {one for one in contents.extents() if one.key not in damaged}
+        for stored in self.uploads.extents.values():
+            stored[:] = itertools.takewhile(self._verified.__contains__, stored)
+        for problem in damaged.values():
+            log.warning("Backup %s: %s. Earlier backups may need this object", self.name, problem)
+        if damaged:
+            raise BackupError(next(iter(damaged.values())))
+
+    async def _write_contents(self, taken: Taken, stored: list[Manifest]) -> Manifest:
         contents = taken.contents
         sizes = await self._list_sizes()
+        if not all(extents.is_stored(extent, sizes) for extent in contents.extents()):
+            sizes |= await self._list_sizes()  # one listing may omit an object
         for extent in contents.extents():
             if not extents.is_stored(extent, sizes):
                 raise BackupError(
@@ -129,4 +191,7 @@ class BackupRun:
             uploaded_bytes=self.uploads.uploaded_bytes,
             contents_key=key,
             contents_sha256=formats.checksum(data).hex(),
+            cluster_name=self.cluster_name,
+            ancestors=ancestry.find(self._resources, stored),
+            verified=self._options.verifies,
         )

@@ -20,12 +20,17 @@ from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import REQUEST_TIMEOUT_MS, PeerLost
 from quorate_broker.node.backups import METHOD, messages
+from quorate_broker.node.backups.last_backup import LastBackup
 from quorate_broker.node.backups.participant import Participant
-from quorate_broker.node.backups.run import BackupRun
+from quorate_broker.node.backups.run import BackupRun, Options
+from quorate_broker.node.backups.topic_builder import TopicBuilder
+from quorate_broker.node.backups.topic_restore import TopicRestores
 from quorate_broker.node.backups.uploader import Uploader
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.coordinators.transactions import TransactionCoordinators
-from quorate_broker.object_store.store import ObjectStore, StoreError
+from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
+from quorate_broker.node.resources import BrokerResources
+from quorate_broker.object_store.store import StoreError
 
 log = logging.getLogger(__name__)
 
@@ -37,9 +42,20 @@ class BackupService:
     """Implements `admin.backups.Backups`. `run` is the background task."""
 
     def __init__(
-        self, parts: BrokerComponents, transactions: TransactionCoordinators, store: ObjectStore
+        self,
+        resources: BrokerResources,
+        parts: BrokerComponents,
+        transactions: TransactionCoordinators,
+        disk_space: DiskSpaceMonitor,
+        last: LastBackup,
     ) -> None:
-        self._store = store
+        location = parts.settings.object_store
+        assert location is not None
+        self._store = store = resources.environment.open_store(location, parts.random)
+        self.topics = TopicRestores(resources, parts, store, self._send)
+        self.topic_builder = TopicBuilder(resources, parts, store, lambda: disk_space.is_scarce)
+        self._resources = resources
+        self._last = last
         self._parts = parts
         self._participant = Participant(parts, transactions, Uploader(store, parts.disks))
         self._running: BackupRun | None = None
@@ -68,12 +84,15 @@ class BackupService:
         else:
             sizes = manifest.size_bytes, manifest.uploaded_bytes
             log.info("Backup %s is complete: %d bytes, %d uploaded", run.name, *sizes)
+            news = messages.Completed(manifest.cut_ms)
+            told = (self._send(one, news) for one in self._parts.controller.image.brokers)
+            await asyncio.gather(*told, return_exceptions=True)
             return
         self._failed.put_last(run.name, {**_describe_run(run), "state": "failed"})
 
     # -- the Admin API
 
-    async def start(self, name: str, is_full: bool) -> Backup:
+    async def start(self, name: str, is_full: bool, verifies: bool = False) -> Backup:
         _check_name(name)
         async with self._starting:
             running = [one for one in await self._survey() if one["state"] == "running"]
@@ -93,7 +112,8 @@ class BackupService:
                     f"the backup {running[0]['name']} is running: try again when it has finished",
                 )
             self._failed.pop(name, None)
-            self._running = BackupRun(self._parts, self._store, name, is_full)
+            options = Options(is_full, verifies)
+            self._running = BackupRun(self._resources, self._parts, self._store, name, options)
             self._started.put_nowait(self._running)
             return _describe_run(self._running)
 
@@ -143,7 +163,12 @@ class BackupService:
         if isinstance(request, messages.Describe):
             running = [] if self._running is None else [_describe_run(self._running)]
             return msgspec.msgpack.encode([*running, *self._failed.values()])
+        if isinstance(request, messages.Completed):
+            self._last.record(request.cut_ms)
+            return b""
         try:
+            if isinstance(request, messages.DescribeTopic):
+                return msgspec.msgpack.encode(await self.topic_builder.describe(request.topic_id))
             return msgspec.msgpack.encode(await self._participant.serve(request))
         except (BackupError, StoreError) as error:
             raise KafkaError(ErrorCode.OPERATION_NOT_ATTEMPTED, str(error)) from error
@@ -182,6 +207,8 @@ def _describe_run(run: BackupRun) -> Backup:
         "state": "running",
         "error": run.problem,
         "cluster_id": run.cluster_id,
+        "cluster_name": run.cluster_name,
+        "verified": False,
         "started_at": format_time(run.started_ms),
         "cut_at": None,
         "completed_at": None,
@@ -198,6 +225,8 @@ def describe_manifest(manifest: Manifest) -> Backup:
         "state": "completed",
         "error": "",
         "cluster_id": manifest.cluster_id,
+        "cluster_name": manifest.cluster_name,
+        "verified": manifest.verified,
         "started_at": format_time(manifest.started_ms),
         "cut_at": format_time(manifest.cut_ms),
         "completed_at": format_time(manifest.completed_ms),

@@ -15,7 +15,7 @@ import functools
 from collections.abc import Awaitable, Callable, Sequence
 from typing import NamedTuple
 
-from quorate_broker.backup import formats, restored_objects
+from quorate_broker.backup import formats, leases, restored_objects
 from quorate_broker.backup.formats import Extent, PartitionContents
 from quorate_broker.backup.restored_objects import Survey
 from quorate_broker.log import remote_log
@@ -24,12 +24,14 @@ from quorate_broker.node.disks import Disks
 from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore
 from quorate_broker.tiering import objects, tree
 from quorate_broker.tiering.objects import Aborted
+from quorate_broker.wire.batch import Buffer
 
 POLL_S = 1.0
 TAKE_OVER_S = 60.0
 """The time without progress after which the second replica takes over. The third replica waits
 twice as long."""
 _CHECKSUM_BYTES = 32
+_OFFSET_BYTES = 8
 
 
 class Ports(NamedTuple):
@@ -40,7 +42,7 @@ class Ports(NamedTuple):
 
     store: ObjectStore
     disks: Disks
-    fetch: Callable[[Extent], Awaitable[bytes]]
+    fetch: Callable[[Extent], Awaitable[Buffer]]
     report: Callable[[int], None]
 
 
@@ -55,23 +57,36 @@ class TieredRestore:
         self._folder = folder
         self._progress_key = f"{folder}{0:020d}-restore.list"
         self._wall_ms = wall_ms
+        self._end_offset = contents.local_start_offset
+        """It moves back to the first record of a transaction that is open in the backup, because
+        only a local log can abort that transaction."""
         self._surveys: dict[Extent, Survey] = {}
 
     async def run(self, rank: int) -> RemoteLog:
         """Return the complete remote log. `rank` is this broker's position among the replicas.
         Raises StoreError and BackupError; another call then continues the work."""
         remote = await self._wait_for_others(rank * TAKE_OVER_S)
+        now_s = asyncio.get_running_loop().time
+        may_save_s = now_s()
         for number, extent in enumerate(self._contents.extents):
-            if remote.next_offset < min(extent.next_offset, self._contents.local_start_offset):
+            if remote.next_offset < min(extent.next_offset, self._end_offset):
                 remote = await tree.fold(await self._copy(number, remote), self._save_list)
-                content = remote.encode()
-                await self._ports.store.put(self._progress_key, formats.checksum(content) + content)
+                if now_s() >= may_save_s or remote.next_offset >= self._end_offset:
+                    await asyncio.sleep(max(0, may_save_s - now_s()))
+                    await self._save_progress(remote)
+                    may_save_s = now_s() + leases.WRITE_INTERVAL_S
                 self._ports.report(remote.next_offset)
         return remote
 
+    async def _save_progress(self, remote: RemoteLog) -> None:
+        content, end = remote.encode(), self._end_offset.to_bytes(_OFFSET_BYTES)
+        await self._ports.store.put(
+            self._progress_key, end + formats.checksum(end, content) + content
+        )
+
     async def _wait_for_others(self, patience_s: float) -> RemoteLog:
         remote, idle_s = await self._load_progress(), 0.0
-        while remote.next_offset < self._contents.local_start_offset and idle_s < patience_s:
+        while remote.next_offset < self._end_offset and idle_s < patience_s:
             await asyncio.sleep(POLL_S)
             before, remote = remote, await self._load_progress()
             idle_s = idle_s + POLL_S if remote == before else 0.0
@@ -83,15 +98,20 @@ class TieredRestore:
             data = await self._ports.store.get(self._progress_key)
         except ObjectNotFoundError:
             data = b""
+        end, data = data[:_OFFSET_BYTES], data[_OFFSET_BYTES:]
         content = data[_CHECKSUM_BYTES:]
-        is_intact = formats.checksum(content) == data[:_CHECKSUM_BYTES]
-        return remote_log.decode(content) if is_intact else RemoteLog(self._contents.start_offset)
+        if formats.checksum(end, content) != data[:_CHECKSUM_BYTES]:
+            return RemoteLog(self._contents.start_offset)
+        self._end_offset = int.from_bytes(end)
+        return remote_log.decode(content)
 
     async def _copy(self, number: int, remote: RemoteLog) -> RemoteLog:
-        extent, end_offset = self._contents.extents[number], self._contents.local_start_offset
+        extent = self._contents.extents[number]
         batches = await self._ports.fetch(extent)
         survey = self._surveys.pop(extent, None) or await self._survey(batches)
         aborted = survey.aborted + await self._find_late_aborts(number, survey)
+        if (end_offset := self._end_offset) <= remote.next_offset:
+            return remote
         name = _name(extent.base_offset, 0, "batches")
         pieces, span = await self._ports.disks.call(
             lambda: objects.pack(
@@ -103,7 +123,7 @@ class TieredRestore:
 
     async def _find_late_aborts(self, number: int, survey: Survey) -> list[Aborted]:
         """Return the transactions that are open at the end of an extent and are aborted later."""
-        extents, end_offset = self._contents.extents, self._contents.local_start_offset
+        extents, end_offset = self._contents.extents, self._end_offset
         waiting = {producer: at for producer, at in survey.unfinished.items() if at < end_offset}
         aborted = []
         while waiting and (number := number + 1) < len(extents):
@@ -113,14 +133,10 @@ class TieredRestore:
             for producer, marker in self._surveys[extent].first_markers.items():
                 if (first_offset := waiting.pop(producer, None)) is not None and marker.is_abort:
                     aborted.append(Aborted(producer, first_offset, marker.offset))
-        if waiting:
-            raise formats.BackupError(
-                f"the backup has a tiered transaction at offset {min(waiting.values())} that never "
-                "ends: restore it into a cluster without object.store.url"
-            )
+        self._end_offset = min(waiting.values(), default=end_offset)
         return aborted
 
-    async def _survey(self, batches: bytes) -> Survey:
+    async def _survey(self, batches: Buffer) -> Survey:
         return await self._ports.disks.call(functools.partial(restored_objects.survey, batches))
 
     async def _save_list(self, spans: Sequence[Span]) -> Span:

@@ -114,11 +114,13 @@ class Uploader:
             max_bytes -= sum(map(len, runs))
         return chunks
 
-    async def upload(self, key: str, ranges: Mapping[PartitionId, Range]) -> Uploaded:
+    async def upload(
+        self, key: str, ranges: Mapping[PartitionId, Range], max_bytes: int
+    ) -> Uploaded:
         """Write one object with as much of these non-empty ranges as fits. Raises StoreError."""
         runs: dict[PartitionId, list[Buffer]] = {}
         unreadable = []
-        left = extents.OBJECT_BYTES
+        left = max_bytes
         for partition, (source, offset, end_offset) in ranges.items():
             if left <= 0:
                 break

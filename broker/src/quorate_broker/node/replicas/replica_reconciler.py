@@ -165,11 +165,26 @@ class ReplicaReconciler:
             and (topic.id, info.index) not in self._open
             and self._may_open((topic.id, info.index))
         ]
+        missing = [each for each in missing if not self._defer_to_restore(*each)]
         gate = asyncio.Semaphore(THREADS)
         size = min(OPEN_BATCH_SIZE, -(-len(missing) // THREADS))
         async with asyncio.TaskGroup() as tasks:
             for first in range(0, len(missing), max(1, size)):
                 tasks.create_task(self._open_batch(gate, missing[first : first + size]))
+
+    def _defer_to_restore(self, topic: Topic, info: PartitionInfo) -> bool:
+        """Return whether a replica must first be built from a backup, and request that work."""
+        key, unrestored = (topic.id, info.index), self._parts.unrestored
+        if topic.source is None or info.index >= topic.source.partitions:
+            return False
+        is_new = self._disks.hard_state(group_name(*key)) == HardState()
+        if key not in unrestored and not (is_new and self._me in info.voters):
+            return False
+        if self._is_current and self._parts.settings.object_store_url:
+            unrestored.add(key)
+            self._unknown.add(key)
+        self._again = True
+        return True
 
     def _may_open(self, key: tuple[uuid.UUID, int]) -> bool:
         is_stored = key in self._unknown and not self._datadir.may_lack_replicas
@@ -317,6 +332,9 @@ class ReplicaReconciler:
             self._parts.leaders.remove([group_name(topic_id, index)])
 
     async def _remove(self, topic_id: uuid.UUID, index: int) -> None:
+        if (topic_id, index) in self._parts.unrestored:
+            self._again = True
+            return
         self._unregister(topic_id, index)
         try:
             await self._parts.replica_manager.remove(topic_id, index)

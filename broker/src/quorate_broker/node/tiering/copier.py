@@ -206,7 +206,10 @@ class Copier:
         written_ms = leader.log.written_ms(segment, parts.clock.wall_ms())
         try:
             chunks = await Uploader(self._store(), parts.disks).read(
-                Source(partition), offset, end_offset, extents.OBJECT_BYTES
+                Source(partition),
+                offset,
+                end_offset,
+                parts.memory.object_bytes(extents.OBJECT_BYTES),
             )
         except BackupError:
             return None

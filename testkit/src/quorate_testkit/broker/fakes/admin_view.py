@@ -17,7 +17,7 @@ import httpx
 
 from quorate_broker import config
 from quorate_broker.admin import app
-from quorate_broker.admin.backups import Backups, no_restore
+from quorate_broker.admin.backups import Backups, RetentionHold, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
 from quorate_broker.admin.tiered_storage import Usage
@@ -154,6 +154,9 @@ class FakeView:
 
     async def tiered_usage(self, topics: Sequence[str]) -> Usage:
         return {}
+
+    def report_retention_hold(self) -> RetentionHold:
+        return {"retention_held_until": None, "expiring": []}
 
     def require_backups(self) -> Backups:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "there is no object store for backups")

@@ -395,6 +395,9 @@ class StubNode:
     def partition(self, topic_id: uuid.UUID, index: int) -> MemoryPartition | None:
         return self.partitions.get((topic_id, index))
 
+    async def before_purge(self, topic_id: uuid.UUID, index: int, offset: int) -> None:
+        """This node takes no backups."""
+
     def remote_partition(self, topic_id: uuid.UUID, index: int) -> NoReturn:
         raise AssertionError("all records of this node are local")
 

@@ -29,6 +29,7 @@ WATCHED_SETTINGS = (
     "log.cleaner.enable",
     "log.preallocate.bytes",
     "log.retention.check.interval.ms",
+    "restore.retention.hold.ms",
     "log.retention.hours",
     "log.scrub.interval.ms",
     "storage.full.policy",

@@ -22,6 +22,7 @@ from quorate_broker.config import TopicConfig
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.settings import LogSettings
 from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.maintenance import retention_hold
 from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
 from quorate_broker.node.maintenance.dropped_records import DROP_OLDEST
 from quorate_broker.node.maintenance.log_maintenance.task import CHECK_INTERVAL_S, MaintenanceTask
@@ -138,10 +139,23 @@ class LogRetention(MaintenanceTask):
     def _waits_for_backup(self, partition: Partition) -> bool:
         return self._is_pinned(partition) and not self._disk_space.is_scarce
 
+    def _is_held(self, config: TopicConfig, partition: Partition) -> bool:
+        """Whether the topic was restored recently. A nearly full disk has priority, because the
+        records have expired and are in a backup, unless uploads can free the disk."""
+        spec = self._parts.replica_manager.spec_of(partition)
+        topic = self._parts.controller.image.topics_by_id.get(spec.topic_id) if spec else None
+        if topic is None or (self._disk_space.is_scarce and not config.remote_storage_enable):
+            return False
+        return self._parts.clock.wall_ms() < retention_hold.held_until_ms(topic, self._settings)
+
     def check(self, config: TopicConfig, partition: Partition, by_age: bool) -> int | None:
         """Move the log start as far as retention allows. Returns the new start, or None."""
         limits = topic_retention(config)
-        if not limits.deletes or self._waits_for_backup(partition):
+        if (
+            not limits.deletes
+            or self._waits_for_backup(partition)
+            or self._is_held(config, partition)
+        ):
             return None
         found = partition.replica.log
         age_ms = limits.ms if by_age else NO_LIMIT

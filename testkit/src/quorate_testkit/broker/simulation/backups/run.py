@@ -125,7 +125,7 @@ class BackupSimulation(WholeSimulation):
             try:
                 if older:
                     name = catalog.name_of(self._dice.choice(older))
-                    await catalog.delete(store, name, self._dice)
+                    await catalog.delete(store, name, self._dice, store._wall_ms)
                     self.seen["backup deleted"] += 1
             except StoreBusyError:
                 self.seen["deletion refused"] += 1
