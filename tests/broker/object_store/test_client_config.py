@@ -44,7 +44,7 @@ def test_missing_keys_never_fall_back_to_workload_identity(scheme, source):
 @pytest.mark.parametrize(
     ("scheme", "expected"),
     [
-        ("s3", {"region": "r", "unsigned_payload": "true"}),
+        ("s3", {"region": "r", "unsigned_payload": "true", "disable_bulk_delete": "true"}),
         ("gs", {}),
         ("az", {"account_name": "a"}),
     ],
@@ -61,3 +61,22 @@ def test_a_key_with_several_lines_is_refused():
     keys = {"AWS_ACCESS_KEY_ID": "a\nb", "AWS_SECRET_ACCESS_KEY": "c"}
     with pytest.raises(StoreError, match="AWS_ACCESS_KEY_ID in the environment must be a single"):
         client_config.build(StoreLocation(url="s3://b", credentials_source="environment"), keys)
+
+
+def test_empty_settings_come_from_the_most_specific_variable():
+    variables = {
+        "AWS_ENDPOINT_URL": "https://any.invalid",
+        "AWS_ENDPOINT_URL_S3": "http://s3.invalid",
+        "AWS_REGION": "",
+        "AWS_DEFAULT_REGION": "eu-west-1",
+        "AWS_CA_BUNDLE": "/ca",
+    }
+    found = client_config.complete(StoreLocation(url="s3://b"), variables)
+    assert (found.endpoint, found.region, found.ca_file) == (
+        "http://s3.invalid",
+        "eu-west-1",
+        "/ca",
+    )
+    assert client_config.connection_options(found, variables)["allow_http"]
+    with pytest.raises(StoreError, match="variable AWS_ENDPOINT must be a URL"):
+        client_config.complete(StoreLocation(url="s3://b"), {"AWS_ENDPOINT": "host"})

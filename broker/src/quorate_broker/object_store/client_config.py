@@ -1,12 +1,18 @@
 """Derives the configuration of a cloud client from a store's location and its credentials.
 
 A client without keys asks the cloud's token or metadata service for credentials. Missing keys are
-therefore an error, unless the source of credentials is `workload-identity`. Read next: `cloud`.
+therefore an error, unless the source of credentials is `workload-identity`.
+
+obstore also reads environment variables, and prefers some of them to the options that it is given.
+This module makes a setting win over a variable. Read next: `cloud`.
 """
 
 from __future__ import annotations
 
+import dataclasses
+import datetime
 from collections.abc import Mapping
+from typing import Any
 
 from quorate_broker.config.store_location import StoreLocation
 from quorate_broker.object_store.store import StoreError
@@ -27,13 +33,54 @@ _SUFFICIENT = {
     "gs": [["GOOGLE_SERVICE_ACCOUNT_KEY"]],
     "az": [["AZURE_STORAGE_ACCOUNT_KEY"], ["AZURE_STORAGE_SAS_TOKEN"]],
 }
+_FALLBACKS = {
+    "s3": {
+        "endpoint": ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"),
+        "region": ("AWS_REGION", "AWS_DEFAULT_REGION"),
+        "ca_file": ("AWS_CA_BUNDLE",),
+    },
+    "gs": {"endpoint": ("GOOGLE_BASE_URL",)},
+    "az": {"endpoint": ("AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT")},
+}
+"""The environment variables for each empty field of a location, in the order of precedence."""
+_PREFIXES = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
+_CONNECTION_OPTIONS = ("proxy_url", "proxy_excludes", "proxy_ca_certificate", "connect_timeout")
+
+
+def complete(location: StoreLocation, environment: Mapping[str, str]) -> StoreLocation:
+    """Fill the location's empty fields from the environment. Raises StoreError."""
+    for field, names in _FALLBACKS[location.scheme].items():
+        for name in names:
+            if not getattr(location, field) and (value := environment.get(name, "").strip()):
+                change: dict[str, Any] = {field: value}
+                location = dataclasses.replace(location, **change)
+                if problem := location.problems().get(field):
+                    raise StoreError(f"the environment variable {name} {problem}")
+    return location
+
+
+def connection_options(
+    location: StoreLocation, environment: Mapping[str, str]
+) -> dict[str, object]:
+    """Return the options of obstore's HTTP client."""
+    prefix = _PREFIXES[location.scheme]
+    found = {name: environment.get(prefix + name.upper()) for name in _CONNECTION_OPTIONS}
+    return {
+        **{name: value for name, value in found.items() if value},
+        "allow_http": location.endpoint.startswith("http://"),
+        "timeout": datetime.timedelta(milliseconds=location.timeout_ms),
+    }
 
 
 def build(location: StoreLocation, credentials: Mapping[str, str]) -> dict[str, str]:
     """Return obstore's configuration. Raises StoreError if required credentials are missing."""
     endpoint = location.endpoint.rstrip("/")
     found = {
-        "s3": {"endpoint": endpoint, "region": location.region or "us-east-1"},
+        "s3": {
+            "aws_endpoint_url_s3": endpoint,  # obstore prefers this option to `endpoint`
+            "region": location.region or "us-east-1",
+            "disable_bulk_delete": "true",  # some servers lack DeleteObjects
+        },
         "gs": {"base_url": endpoint},
         "az": {"endpoint": endpoint, "account_name": location.account},
     }[location.scheme]
@@ -41,7 +88,9 @@ def build(location: StoreLocation, credentials: Mapping[str, str]) -> dict[str, 
         # TLS already protects the body, so skipping the SHA-256 hash saves CPU time.
         found["unsigned_payload"] = "true"
     if location.credentials_source != "workload-identity":
-        found |= _keys(location, credentials)
+        found |= _keys(location, credentials) | {"skip_signature": "false"}
+        if location.scheme == "az":
+            found["credential_type"] = "access_key" if found["account_key"] else "sas_token"
     return {name: value for name, value in found.items() if value}
 
 

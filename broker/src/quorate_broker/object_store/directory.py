@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import functools
 import itertools
 import os
 import tempfile
@@ -18,12 +19,15 @@ from pathlib import Path
 from typing import ParamSpec, TypeVar
 
 from quorate_broker.object_store import store
+from quorate_broker.object_store.detached_threads import DetachedThreads
 from quorate_broker.object_store.store import Piece, StoredObject
 
+MAX_THREADS = 6
 _UPLOADS = ".uploads"
 """The folder of the temporary files. No key starts with a dot, so listings leave it out."""
 _ABANDONED_AFTER_S = 24 * 3600
 _PERMANENT = (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR, errno.EEXIST)
+_FULL = (errno.ENOSPC, errno.EDQUOT)
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -37,24 +41,36 @@ class DirectoryStore:
 
     async def put(self, key: str, *pieces: Piece) -> None:
         store.check_size(key, sum(map(len, pieces)))
-        await _in_thread(self._write, self._path(key), pieces)
+        await self._run(self._write, self._path(key), pieces)
 
     async def get(self, key: str) -> bytes:
-        return await _in_thread(self._read, key, 0, None)
+        return await self._run(self._read, key, 0, None)
 
     async def get_range(self, key: str, start: int, length: int) -> bytes:
-        return await _in_thread(self._read, key, start, length)
+        return await self._run(self._read, key, start, length)
 
     async def list(self, prefix: str, after: str = "") -> tuple[StoredObject, ...]:
         page = itertools.islice(self._walk(prefix, after), store.PAGE_SIZE)
-        return await _in_thread(lambda: tuple(page))
+        return await self._run(lambda: tuple(page))
 
     async def folders(self, prefix: str) -> tuple[str, ...]:
-        names = await _in_thread(self._names, prefix)
+        names = await self._run(self._names, prefix)
         return tuple(sorted(name[:-1] for name in names if name.endswith("/")))
 
     async def delete(self, key: str) -> None:
-        await _in_thread(self._remove, self._path(key))
+        await self._run(self._remove, self._path(key))
+
+    async def _run(self, function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
+        call = functools.partial(function, *args, **kwargs)
+        try:
+            return await asyncio.get_running_loop().run_in_executor(_threads_of(self._root), call)
+        except OSError as error:
+            if error.errno in _PERMANENT:
+                raise store.StoreError(f"cannot use {error.filename}: {error.strerror}") from error
+            if error.errno in _FULL:
+                advice = "the store is full: enlarge it, or delete a backup"
+                raise store.StoreFullError(f"{self._root}: {error.strerror}; {advice}") from error
+            raise store.StoreUnavailableError(str(error)) from error
 
     def _path(self, key: str) -> Path:
         return self._root / store.check_key(key)
@@ -69,11 +85,12 @@ class DirectoryStore:
         descriptor, temporary = tempfile.mkstemp(dir=uploads)  # only the owner can read it
         try:
             with open(descriptor, "wb") as file:
+                # This comes first, because abandoned files may be what fills the disk.
+                _remove_older(uploads, os.fstat(descriptor).st_mtime - _ABANDONED_AFTER_S)
                 for piece in pieces:
                     file.write(piece)
                 file.flush()
                 os.fsync(descriptor)
-                _remove_older(uploads, os.fstat(descriptor).st_mtime - _ABANDONED_AFTER_S)
             path.parent.mkdir(parents=True, exist_ok=True)
             os.replace(temporary, path)
         except OSError:
@@ -125,13 +142,10 @@ class DirectoryStore:
                     yield StoredObject(key, found.st_size, found.st_mtime_ns // 1_000_000)
 
 
-async def _in_thread(function: Callable[_P, _T], *args: _P.args, **kwargs: _P.kwargs) -> _T:
-    try:
-        return await asyncio.to_thread(function, *args, **kwargs)
-    except OSError as error:
-        if error.errno in _PERMANENT:
-            raise store.StoreError(f"cannot use {error.filename}: {error.strerror}") from error
-        raise store.StoreUnavailableError(str(error)) from error
+@functools.cache
+def _threads_of(_root: Path) -> DetachedThreads:
+    """A directory that hangs takes `MAX_THREADS` threads, however often it is opened."""
+    return DetachedThreads("store", MAX_THREADS)
 
 
 def _remove_older(folder: Path, limit_s: float) -> None:

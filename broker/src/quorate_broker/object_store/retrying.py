@@ -16,6 +16,8 @@ from quorate_broker.object_store.store import (
     ObjectStore,
     Piece,
     StoredObject,
+    StoreFullError,
+    StoreThrottledError,
     StoreUnavailableError,
 )
 
@@ -23,6 +25,9 @@ ATTEMPTS = 6
 TIMEOUTS_PER_OPERATION = 3
 """The deadline of an operation with all its attempts, as a multiple of one attempt's timeout."""
 _FIRST_BACKOFF_S = 0.25
+_THROTTLED_S = 1.0
+"""The shortest wait after a request was throttled. Google Cloud Storage and Cloudflare R2 accept
+one write a second for each key."""
 
 _T = TypeVar("_T")
 
@@ -58,14 +63,19 @@ class RetryingStore:
         deadline = now() + TIMEOUTS_PER_OPERATION * self._timeout_s
         attempts = 0
         while True:
+            backoff_s = 0.0
             try:
                 async with asyncio.timeout_at(min(deadline, now() + self._timeout_s)):
                     return await operation()
             except TimeoutError:
                 reason = f"no response within {self._timeout_s:g} s"
+            except StoreFullError as error:
+                raise StoreFullError(f"cannot {action} in the object store: {error}") from None
+            except StoreThrottledError as error:
+                reason, backoff_s = str(error), _THROTTLED_S * self._random.uniform(1, 2)
             except StoreUnavailableError as error:
                 reason = str(error)
-            backoff_s = _FIRST_BACKOFF_S * 2**attempts * self._random.uniform(0.5, 1)
+            backoff_s += _FIRST_BACKOFF_S * 2**attempts * self._random.uniform(0.5, 1)
             attempts += 1
             if attempts == ATTEMPTS or now() + backoff_s >= deadline:
                 raise StoreUnavailableError(

@@ -33,6 +33,14 @@ class StoreUnavailableError(StoreError):
     """The store did not respond, or reported an error that may be temporary."""
 
 
+class StoreThrottledError(StoreUnavailableError):
+    """The store has asked for fewer requests."""
+
+
+class StoreFullError(StoreUnavailableError):
+    """The store has no space or quota for a write. It still serves reads and deletions."""
+
+
 class ObjectNotFoundError(StoreError):
     """The store has no object with this key."""
 

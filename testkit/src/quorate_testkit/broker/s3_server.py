@@ -61,18 +61,35 @@ def put_command(url: str) -> list[str]:
     ]
 
 
+def self_signed(
+    folder: pathlib.Path, name: str = "IP:127.0.0.1"
+) -> tuple[pathlib.Path, pathlib.Path]:
+    """Returns a certificate and its key from `openssl req -x509`, which marks it as a CA."""
+    folder.mkdir()
+    command = ["openssl", "req", "-x509", "-nodes", "-subj", "/CN=store", "-newkey", "ec"]
+    command += ["-pkeyopt", "ec_paramgen_curve:P-256", "-addext", f"subjectAltName={name}"]
+    command += ["-out", "tls.crt", "-keyout", "tls.key"]
+    subprocess.run(command, cwd=folder, capture_output=True, check=True)
+    return folder / "tls.crt", folder / "tls.key"
+
+
 @contextlib.contextmanager
-def running(program: pathlib.Path, folder: pathlib.Path) -> Iterator[S3Server]:
+def running(
+    program: pathlib.Path, folder: pathlib.Path, *, is_self_signed: bool = False
+) -> Iterator[S3Server]:
     """Runs a server during the block. `program` is the path of `weed`."""
     parts = ("master", "volume", "filer", "s3")
     names = (*(f"{part}.port{kind}" for part in parts for kind in ("", ".grpc")), "s3.port.https")
     ports = {name: free_port() for name in (*names, "metricsPort")}
     authority = Authority(folder / "tls")
     identity = authority.issue("s3")
+    certificate, key = identity.certificate, identity.key
+    if is_self_signed:
+        certificate, key = self_signed(folder / "self-signed")
     server = S3Server(
         f"http://127.0.0.1:{ports['s3.port']}",
         f"https://127.0.0.1:{ports['s3.port.https']}",
-        authority.certificate,
+        certificate if is_self_signed else authority.certificate,
         folder / "credentials",
         f"http://127.0.0.1:{ports['metricsPort']}",
     )
@@ -81,7 +98,7 @@ def running(program: pathlib.Path, folder: pathlib.Path) -> Iterator[S3Server]:
         (server.credentials_dir / name).write_text(f"{value}\n")
     command = [str(program), f"-logdir={folder}", *FLAGS]
     command += [f"-{name}={port}" for name, port in ports.items()]
-    command += [f"-s3.cert.file={identity.certificate}", f"-s3.key.file={identity.key}"]
+    command += [f"-s3.cert.file={certificate}", f"-s3.key.file={key}"]
     environment = {**KEYS, "AWS_EC2_METADATA_DISABLED": "true", "HOME": str(folder)}
     with (folder / "weed.log").open("wb") as log:
         process = subprocess.Popen(command, stdout=log, stderr=log, cwd=folder, env=environment)
