@@ -20,10 +20,10 @@ from typing import Any
 import pytest
 
 from quorate_broker import config
+from quorate_broker.client.connection import KafkaConnection
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.client_tls import ClientTls
 from quorate_broker.proxy.connections import Brokers
-from quorate_broker.proxy.kafka_connection import KafkaConnection
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.proxy.remote import RemotePort
 from quorate_broker.security.principal import UNKNOWN

@@ -14,14 +14,15 @@ from typing import Any
 import pytest
 
 from quorate_broker import config
+from quorate_broker.client import connection
+from quorate_broker.client.gateway import to_code
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import server
-from quorate_broker.proxy import kafka_connection
 from quorate_broker.proxy.client_tls import ClientTls
 from quorate_broker.proxy.connections import Brokers
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
-from quorate_broker.proxy.remote import RemotePort, to_code
+from quorate_broker.proxy.remote import RemotePort
 from quorate_broker.proxy.remote_users import IDLE_MS, REFUSED_MS, RemoteUsers
 from quorate_broker.quotas.quotas import PRODUCER_BYTE_RATE, Entity
 from quorate_broker.quotas.rates import Windows
@@ -153,13 +154,13 @@ def test_a_wrong_password_is_refused_and_its_repetition_does_not_reach_the_broke
 ) -> None:
     connected = 0
 
-    async def count(*arguments: Any) -> kafka_connection.KafkaConnection:
+    async def count(*arguments: Any) -> connection.KafkaConnection:
         nonlocal connected
         connected += 1
         return await connect(*arguments)
 
-    connect = kafka_connection.connect
-    monkeypatch.setattr(kafka_connection, "connect", count)
+    connect = connection.connect
+    monkeypatch.setattr(connection, "connect", count)
 
     async def scenario() -> None:
         async with scene(allow(Operation.WRITE, TOPIC)) as made:

@@ -5,16 +5,21 @@ Read next: `answers`, which runs the requests.
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterable
-from typing import Annotated, TypeVar
+from dataclasses import dataclass
+from typing import Annotated, Any, TypeVar
 
 import msgspec
 from starlette.exceptions import HTTPException
 
+from quorate_broker.client import offsets, versions
+from quorate_broker.client.gateway import ANY_BROKER, Gateway, Partition, to_code
 from quorate_broker.cluster.image import Topic
 from quorate_broker.dashboard import answers
+from quorate_broker.dashboard.backend import Backend
 from quorate_broker.dashboard.survey import Survey
-from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.errors import KafkaError
 from quorate_broker.groups import placement
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.registry.client import RegistryClient
@@ -29,7 +34,6 @@ from quorate_broker.security.principal import (
 from quorate_broker.web.switches import DASHBOARD_CHANGES, Switch, find_refusal
 from quorate_broker.wire import codec
 from quorate_broker.wire.apis import BY_REQUEST, ApiKey
-from quorate_broker.wire.messages import list_offsets
 
 T = TypeVar("T")
 
@@ -38,6 +42,8 @@ Int32 = Annotated[int, msgspec.Meta(ge=-1, le=2**31 - 1)]
 Int64 = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 TIMEOUT_MS = 10_000
+RESPONSE_MS = 2 * TIMEOUT_MS
+"""This exceeds a request's own timeout, which gives a more precise error."""
 WITH_TOPIC_NAMES = {ApiKey.FETCH: 12, ApiKey.PRODUCE: 12, ApiKey.OFFSET_COMMIT: 9}
 """The last versions of these requests that identify a topic by its name."""
 
@@ -45,7 +51,25 @@ WITH_TOPIC_NAMES = {ApiKey.FETCH: 12, ApiKey.PRODUCE: 12, ApiKey.OFFSET_COMMIT: 
 def check(code: int, message: str | None = None) -> None:
     """Raise the error of a Kafka response, if it has one."""
     if code:
-        raise KafkaError(ErrorCode(code), message)
+        raise KafkaError(to_code(code), message)
+
+
+@dataclass(frozen=True, slots=True)
+class _Transport:
+    """Implements `client.gateway.Transport`."""
+
+    backend: Backend
+    client: Client
+
+    async def ask(self, node_id: int, request: object, version: int | None, wait_ms: int) -> Any:
+        version = versions.newest(request, version)
+        question = on_behalf.encode(self.client, request, version)
+        target = self.backend.context.me if node_id == ANY_BROKER else node_id
+        answer = await answers.ask(self.backend, target, question, bytes, RESPONSE_MS)
+        return codec.decode(BY_REQUEST[type(request)].response, version, memoryview(answer))[0]
+
+    def close(self) -> None:
+        """This transport has no connections of its own."""
 
 
 class User:
@@ -135,29 +159,22 @@ class User:
             raise HTTPException(404, f"there is no group {group}")
         return self.leader(topic, placement.partition_for(group, len(topic.partitions)))
 
-    async def send(self, request: object, response: type[T], node_id: int | None = None) -> T:
+    @functools.cached_property
+    def gateway(self) -> Gateway:
+        """The user's Kafka client. It does not retry, because the page shows each error."""
+        transport = _Transport(self.survey.backend, self.client)
+        return Gateway(transport, self.context.clock, request_ms=RESPONSE_MS, retry_ms=0)
+
+    async def send(self, request: object, response: type[T], node_id: int = ANY_BROKER) -> T:
         """Run a Kafka request on a broker, by default on this one. Raises KafkaError."""
         api = BY_REQUEST[type(request)]
         version = WITH_TOPIC_NAMES.get(api.key, api.max_version)
-        question = on_behalf.encode(self.client, request, version)
-        target = self.context.me if node_id is None else node_id
-        # Wait longer than the request's own timeout, which gives a more precise error.
-        answer = await answers.ask(self.survey.backend, target, question, bytes, 2 * TIMEOUT_MS)
-        return codec.decode(response, version, memoryview(answer))[0]
+        answer = await self.gateway.ask(node_id, request, version)
+        assert isinstance(answer, response)
+        return answer
 
     async def offsets_at(self, topic: Topic, indexes: Iterable[int], at_ms: int) -> dict[int, int]:
         """Return the first offset at or after a time, for the partitions that have one."""
-        by_leader: dict[int, list[list_offsets.ListOffsetsPartition]] = {}
-        for index in indexes:
-            wanted = list_offsets.ListOffsetsPartition(partition_index=index, timestamp=at_ms)
-            by_leader.setdefault(self.leader(topic, index), []).append(wanted)
-        offsets = {}
-        for leader, partitions in by_leader.items():
-            topics = [list_offsets.ListOffsetsTopic(name=topic.name, partitions=partitions)]
-            request = list_offsets.ListOffsetsRequest(replica_id=-1, topics=topics)
-            response = await self.send(request, list_offsets.ListOffsetsResponse, leader)
-            for one in response.topics[0].partitions:
-                check(one.error_code)
-                if one.offset >= 0:
-                    offsets[one.partition_index] = one.offset
-        return offsets
+        partitions = [Partition(topic.name, index) for index in indexes]
+        found = await offsets.find(self.gateway, partitions, at_ms)
+        return {one.number: offset for one, offset in found.items()}

@@ -18,11 +18,12 @@ from starlette.types import Scope
 from quorate_broker import config
 from quorate_broker.admin import access
 from quorate_broker.api.dispatch import BrokerContext
+from quorate_broker.client import versions
+from quorate_broker.client.gateway import ANY_BROKER, REQUEST_MS
 from quorate_broker.clock import Clock
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost, Peers
-from quorate_broker.proxy.reading.gateway import ANY_BROKER, REQUEST_MS
 from quorate_broker.security.principal import Client
 from quorate_broker.security.sasl import AuthenticationFailed, Identity
 from quorate_broker.wire import codec
@@ -76,14 +77,15 @@ class LocalBackend:
 
 @dataclass(frozen=True, slots=True)
 class LocalTransport:
-    """Implements `proxy.reading.gateway.Transport`."""
+    """Implements `client.gateway.Transport`."""
 
     context: BrokerContext
     peers: Peers
     in_flight: dict[int, asyncio.Semaphore]
     client: Client
 
-    async def ask(self, node_id: int, request: object, version: int, wait_ms: int) -> Any:
+    async def ask(self, node_id: int, request: object, version: int | None, wait_ms: int) -> Any:
+        version = versions.newest(request, version)
         asked = on_behalf.encode(self.client, request, version, omits_records=wait_ms > 0)
         body, timeout_ms = msgspec.msgpack.encode(asked), REQUEST_MS + wait_ms
         if node_id in (ANY_BROKER, self.context.me):

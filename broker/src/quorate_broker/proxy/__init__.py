@@ -2,6 +2,6 @@
 
 `app` has the routes. It uses the interface `port.ProxyPort`, which has two implementations. `local`
 runs in a broker. `remote` runs in a flanking node (a proxy node without storage), and is a client
-of the brokers' Kafka API. `produce` parses and writes records, and `partitioner` chooses
-partitions as Kafka's clients do. Read next: `port`, then `app`.
+of the brokers' Kafka API. `produce` parses and writes records.
+Read next: `port`, then `app`.
 """

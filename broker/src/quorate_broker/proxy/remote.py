@@ -11,43 +11,30 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TypeVar
 
-from quorate_broker.bounded_map import BoundedMap
+from quorate_broker.client import producer
+from quorate_broker.client.gateway import ANY_BROKER, Gateway, Partition, Topic
+from quorate_broker.client.partitioner import StickyPartitioner
+from quorate_broker.client.sign_in import Credential
 from quorate_broker.clock import Clock
-from quorate_broker.config.network import Address
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.proxy.connections import Brokers, Connections
-from quorate_broker.proxy.partitioner import StickyPartitioner
+from quorate_broker.proxy.connections import Brokers
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.proxy.produce.producers import IdleProducers
 from quorate_broker.proxy.produce.topic_writer import TopicWriter
-from quorate_broker.proxy.sign_in import Credential
 from quorate_broker.proxy.throttling import MAX_WAIT_MS
 from quorate_broker.quotas.quotas import PRODUCER_BYTE_RATE
 from quorate_broker.security.principal import Client, Operation
 from quorate_broker.security.sasl import AuthenticationFailed
-from quorate_broker.wire.messages import describe_cluster, init_producer_id, metadata, produce
+from quorate_broker.wire.messages import describe_cluster
 
-METADATA_MAX_AGE_MS = 5_000
+T = TypeVar("T")
+
 METADATA_SECONDS = 5.0
-MAX_TOPICS = 1_000
-"""The maximum number of topics whose metadata is cached."""
 TARGET_BATCH_BYTES = 64 * 1024
-
-
-@dataclass(frozen=True, slots=True)
-class _Topic:
-    """The cached metadata of a topic."""
-
-    read_ms: int
-    leaders: tuple[Address | None, ...]
-    """The leader's address for each partition, or None if the partition has no leader."""
-    is_internal: bool
-    is_writable: bool
 
 
 class RemotePort:
@@ -59,13 +46,11 @@ class RemotePort:
     ) -> None:
         self._settings = brokers.settings
         self._clock = clock
-        self._connections = Connections(brokers, credential)
+        self._transport = brokers.transport(credential)
+        self._gateway = Gateway(self._transport, clock, request_ms=int(METADATA_SECONDS * 1000))
         self._partitioner = StickyPartitioner(self._settings.node_id)
         self._producers = IdleProducers()
-        self._topics: BoundedMap[str, _Topic] = BoundedMap(MAX_TOPICS)
         self._reading = asyncio.Lock()
-        self._known: tuple[Address, ...] = ()
-        self._throttled_until_ms = 0
         self.used_ms = clock.monotonic_ms()
         """The time at which a request last used this object."""
         self.ready = False
@@ -77,26 +62,27 @@ class RemotePort:
         Raises AuthenticationFailed, or KafkaError BROKER_NOT_AVAILABLE.
         """
         self.used_ms = self._clock.monotonic_ms()
-        await self._connections.any(self._known)
+        await self._transport.connect()
 
     def close(self) -> None:
         """Close the connections; the next request opens new connections."""
-        self._connections.close()
+        self._gateway.close()
 
     async def topics(self) -> list[str]:
         """Return the topic names. Raises AuthenticationFailed if the brokers reject the user."""
-        found = await self._read_metadata(None)
-        return sorted(one.name for one in found.topics if not one.is_internal)
+        found = await _look_up(lambda: self._gateway.metadata(None))
+        return sorted(one.name for one in found.topics if one.name and not one.is_internal)
 
     async def brokers(self) -> list[int]:
-        return sorted(one.node_id for one in (await self._read_metadata([])).brokers)
+        found = await _look_up(lambda: self._gateway.metadata([]))
+        return sorted(one.node_id for one in found.brokers)
 
     async def may_describe_cluster(self) -> bool:
         """Whether the user has Describe on the cluster, which allows reading the Admin API."""
         request = describe_cluster.DescribeClusterRequest(
             include_cluster_authorized_operations=True
         )
-        answer = await self._ask(request)
+        answer = await _look_up(lambda: self._gateway.ask(ANY_BROKER, request))
         return bool(answer.cluster_authorized_operations & (1 << Operation.DESCRIBE))
 
     async def produce(
@@ -104,11 +90,9 @@ class RemotePort:
     ) -> list[RecordResult]:
         await self._wait_for_quota()
         found = await self._find(topic)
-        if not found.is_writable:
-            raise _not_writable(topic)
         if found.is_internal:
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{topic} is internal")
-        available = [index for index, leader in enumerate(found.leaders) if leader is not None]
+        available = [index for index, leader in enumerate(found.leaders) if leader >= 0]
         writer = TopicWriter(
             topic=topic,
             partitions=len(found.leaders),
@@ -136,7 +120,7 @@ class RemotePort:
         As on a broker, the request is refused with status 429 if the wait would exceed
         `MAX_WAIT_MS`.
         """
-        wait_ms = self._throttled_until_ms - self._clock.monotonic_ms()
+        wait_ms = self._gateway.write_throttle_ms
         if wait_ms > MAX_WAIT_MS:
             seconds = math.ceil(wait_ms / 1000)
             raise Refusal(429, f"{PRODUCER_BYTE_RATE} of the client is exceeded", seconds)
@@ -145,125 +129,64 @@ class RemotePort:
 
     async def _append(self, topic: str, partition: int, built: bytearray) -> int:
         """Append one batch and return its base offset. Raises KafkaError."""
+        timeout_ms = self._settings.proxy_produce_timeout_ms
         try:
-            return await self._send(await self._find(topic), topic, partition, built)
+            await self._find(topic)
+            return await producer.append(
+                self._gateway, Partition(topic, partition), built, timeout_ms
+            )
+        except KafkaError:
+            self._gateway.expire_topic(topic)  # the leader or the permissions may have changed
+            raise
         except AuthenticationFailed as failure:
             raise KafkaError(ErrorCode.SASL_AUTHENTICATION_FAILED, str(failure)) from None
 
     async def _new_producer_id(self, topic: str) -> int:
-        """Request a producer id, for which Write on any topic suffices. Raises KafkaError."""
         try:
-            answer = await self._ask(
-                init_producer_id.InitProducerIdRequest(transaction_timeout_ms=-1)
-            )
+            return (await producer.allocate_id(self._gateway))[0]
         except AuthenticationFailed as failure:
             raise KafkaError(ErrorCode.SASL_AUTHENTICATION_FAILED, str(failure)) from None
-        if answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-            raise _not_writable(topic)
-        if answer.error_code:
-            raise KafkaError(to_code(answer.error_code), "the brokers allocated no producer id")
-        return int(answer.producer_id)
-
-    async def _send(self, found: _Topic, topic: str, partition: int, built: bytearray) -> int:
-        leader = found.leaders[partition] if partition < len(found.leaders) else None
-        data = produce.PartitionProduceData(index=partition, records=built)
-        request = produce.ProduceRequest(
-            acks=-1,
-            timeout_ms=self._settings.proxy_produce_timeout_ms,
-            topic_data=[produce.TopicProduceData(name=topic, partition_data=[data])],
-        )
-        try:
-            if leader is None:
-                raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
-            answer = await (await self._connections.to(leader)).ask(request)
-            until_ms = self._clock.monotonic_ms() + answer.throttle_time_ms
-            self._throttled_until_ms = max(self._throttled_until_ms, until_ms)
-            result = answer.responses[0].partition_responses[0]
-            if result.error_code:
-                raise KafkaError(to_code(result.error_code), result.error_message)
-        except KafkaError:
-            if self._topics.get(topic) is found:  # the leader or the permissions may have changed
-                del self._topics[topic]
+        except KafkaError as error:
+            if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+                raise _not_writable(topic) from None
             raise
-        return int(result.base_offset)
 
-    async def _find(self, name: str) -> _Topic:
-        """Return a topic's metadata. Raises KafkaError, such as UNKNOWN_TOPIC_OR_PARTITION."""
+    async def _find(self, name: str) -> Topic:
+        """Return a topic that the user may write to. Raises KafkaError."""
+
+        async def attempt() -> Topic:
+            async with self._reading:  # concurrent requests share one Metadata request
+                return await self._gateway.topic(name)
+
+        self.used_ms = self._clock.monotonic_ms()
         try:
-            async with asyncio.timeout(METADATA_SECONDS), self._reading:
-                found, now_ms = self._topics.get(name), self._clock.monotonic_ms()
-                self.used_ms = now_ms
-                if found is not None and now_ms - found.read_ms < METADATA_MAX_AGE_MS:
-                    return found
-                asked = await self._read_metadata([metadata.MetadataRequestTopic(name=name)])
-        except TimeoutError:
-            raise _timeout_error() from None
-        found = _read_topic(name, asked, now_ms)
-        if found.is_writable:  # a denial is not cached, so a new permission applies immediately
-            self._topics[name] = found
+            found = await _look_up(attempt)
+        except KafkaError as error:
+            if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                raise _not_writable(name) from None
+            raise
+        if not found.is_writable:
+            self._gateway.expire_topic(name)  # a new permission applies immediately
+            raise _not_writable(name)
         return found
 
-    async def _read_metadata(self, topics: list[metadata.MetadataRequestTopic] | None) -> Any:
-        answer = await self._ask(
-            metadata.MetadataRequest(
-                topics=topics,
-                allow_auto_topic_creation=False,
-                include_topic_authorized_operations=True,
-            )
-        )
-        self._known = tuple(Address(one.host, one.port) for one in answer.brokers)
-        return answer
 
-    async def _ask(self, request: object) -> Any:
-        """Send a request to any broker and return the response. Reconnects once if necessary."""
-        try:
-            async with asyncio.timeout(METADATA_SECONDS):
-                try:
-                    return await (await self._connections.any(self._known)).ask(request)
-                except KafkaError as error:
-                    if error.code is not ErrorCode.NETWORK_EXCEPTION:
-                        raise
-                return await (await self._connections.any(self._known)).ask(request)
-        except TimeoutError:
-            raise _timeout_error() from None
+async def _look_up(attempt: Callable[[], Awaitable[T]]) -> T:
+    """Run a request for a waiting HTTP client, and repeat it once if the connection was lost."""
+    try:
+        async with asyncio.timeout(METADATA_SECONDS):
+            try:
+                return await attempt()
+            except KafkaError as error:
+                if error.code is not ErrorCode.NETWORK_EXCEPTION:
+                    raise
+            return await attempt()
+    except TimeoutError:
+        message = f"no broker answered within {METADATA_SECONDS:.0f} s"
+        raise KafkaError(ErrorCode.BROKER_NOT_AVAILABLE, message) from None
 
 
 def _not_writable(topic: str) -> KafkaError:
     """Build the same authorization error that a broker's own proxy returns."""
     message = f"no permission to write to topic {topic}"
     return KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, message)
-
-
-def _timeout_error() -> KafkaError:
-    message = f"no broker answered within {METADATA_SECONDS:.0f} s"
-    return KafkaError(ErrorCode.BROKER_NOT_AVAILABLE, message)
-
-
-def _read_topic(name: str, asked: metadata.MetadataResponse, now_ms: int) -> _Topic:
-    """Convert the only topic of a Metadata response. Raises KafkaError."""
-    (answer,) = asked.topics
-    match to_code(answer.error_code):
-        case ErrorCode.NONE:
-            pass
-        case ErrorCode.UNKNOWN_TOPIC_OR_PARTITION | ErrorCode.INVALID_TOPIC_EXCEPTION:
-            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"no topic {name}")
-        case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-            raise _not_writable(name)
-        case code:
-            raise KafkaError(code)
-    addresses = {one.node_id: Address(one.host, one.port) for one in asked.brokers}
-    leaders = {one.partition_index: addresses.get(one.leader_id) for one in answer.partitions}
-    return _Topic(
-        now_ms,
-        tuple(leaders.get(index) for index in range(len(leaders))),
-        answer.is_internal,
-        bool(answer.topic_authorized_operations & (1 << Operation.WRITE)),
-    )
-
-
-def to_code(number: int) -> ErrorCode:
-    """Convert a number to an error code; a number that is unknown becomes UNKNOWN_SERVER_ERROR."""
-    try:
-        return ErrorCode(number)
-    except ValueError:
-        return ErrorCode.UNKNOWN_SERVER_ERROR

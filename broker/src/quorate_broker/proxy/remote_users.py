@@ -13,11 +13,11 @@ import hmac
 from dataclasses import dataclass, field
 
 from quorate_broker.bounded_map import BoundedMap
+from quorate_broker.client.sign_in import Credential
 from quorate_broker.clock import Clock
 from quorate_broker.errors import KafkaError
 from quorate_broker.proxy.connections import Brokers
 from quorate_broker.proxy.remote import RemotePort
-from quorate_broker.proxy.sign_in import Credential
 from quorate_broker.security.principal import Principal
 from quorate_broker.security.sasl import (
     AuthenticationFailed,

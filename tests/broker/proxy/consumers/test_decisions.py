@@ -11,13 +11,13 @@ import pytest
 
 from quorate_broker import config
 from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.client.gateway import Gateway, Partition
 from quorate_broker.node.membership import proxy_addresses
 from quorate_broker.proxy.consumers import registry, shapes
 from quorate_broker.proxy.consumers.calls import Call
 from quorate_broker.proxy.consumers.registry import Key, Registry
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access
-from quorate_broker.proxy.reading.gateway import Gateway, Partition
 from quorate_broker.proxy.reading.service import Reading
 from quorate_testkit.broker.fakes import virtual_time
 

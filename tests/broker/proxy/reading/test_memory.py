@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
+from quorate_broker.client.gateway import Partition
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading import pages
-from quorate_broker.proxy.reading.gateway import Partition
 from quorate_broker.proxy.reading.service import MAX_READERS
 from quorate_broker.registry.decoding import UnavailableError
 from quorate_broker.wire import batch

@@ -8,9 +8,9 @@ import pytest
 from starlette.datastructures import Headers, QueryParams
 
 from quorate_broker import config
+from quorate_broker.client.gateway import Partition
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading import cursors, queries, rendering
-from quorate_broker.proxy.reading.gateway import Partition
 from quorate_broker.registry.decoding import NO_SCHEMAS
 from quorate_broker.web.other_sites import find_reading_problem
 from quorate_broker.wire.records import Record

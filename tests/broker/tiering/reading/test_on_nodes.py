@@ -9,6 +9,7 @@ from typing import Any, cast
 
 import pytest
 
+from quorate_broker.client import gateway
 from quorate_broker.config.settings import RACK_AWARE
 from quorate_broker.dashboard.scan import Filter, Scan
 from quorate_broker.dashboard.user import User
@@ -16,7 +17,7 @@ from quorate_broker.errors import ErrorCode
 from quorate_broker.node.consumer_lag import unread_records
 from quorate_broker.node.proxy_reads import LocalBackend
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.reading import fetching, gateway, pages
+from quorate_broker.proxy.reading import fetching, pages
 from quorate_broker.security.principal import UNKNOWN
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages import (

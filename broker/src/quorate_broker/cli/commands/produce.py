@@ -20,9 +20,9 @@ from quorate_broker.cli.connection.kafka import BROKER_TIMEOUT_MS, Kafka
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.connection.target import Address
 from quorate_broker.cli.output import CommandError
+from quorate_broker.client.partitioner import partition_for_key
 from quorate_broker.clock import SystemClock
 from quorate_broker.errors import ErrorCode
-from quorate_broker.proxy.partitioner import partition_for_key
 from quorate_broker.text import counted
 from quorate_broker.wire import batch
 from quorate_broker.wire.messages.init_producer_id import InitProducerIdRequest

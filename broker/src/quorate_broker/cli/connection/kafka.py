@@ -1,25 +1,29 @@
-"""Routes the Kafka requests of `quorate` to the right broker, and retries them.
+"""Gives commands the package `client`, and turns its errors into messages with advice.
 
-The connections, the authentication and the codecs are those of the HTTP Proxy. Commands are
-sequential, so the methods block, and the event loop runs only during a call.
+Commands are sequential, so the methods block, and the event loop runs only during a call.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
+import random
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
-from quorate_broker.cli.connection.retrying import TemporaryError, retry
+from quorate_broker.cli import output
+from quorate_broker.cli.connection.retrying import TemporaryError, gave_up, retry
 from quorate_broker.cli.connection.target import Address, Target
 from quorate_broker.cli.output import CommandError
+from quorate_broker.client import connection, sign_in
+from quorate_broker.client.connection import KafkaConnection
+from quorate_broker.client.gateway import ANY_BROKER, Gateway, is_temporary, to_code
+from quorate_broker.client.network import Dialer, NetworkTransport
+from quorate_broker.clock import SystemClock
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.proxy import kafka_connection, sign_in
-from quorate_broker.proxy.kafka_connection import KafkaConnection
 from quorate_broker.security.sasl import AuthenticationFailed, CheckPassword, CheckToken
-from quorate_broker.wire.messages import find_coordinator, metadata
+from quorate_broker.wire.messages import metadata
 from quorate_broker.wire.messages.metadata import MetadataResponsePartition, MetadataResponseTopic
 
 T = TypeVar("T")
@@ -46,18 +50,29 @@ _ADVICE = {
 
 def check(what: str, *results: Any) -> None:
     """Raise an error if one of these parts of a response has an error code."""
+    try:
+        _raise_first(results)
+    except KafkaError as error:
+        raise _explain(what, error) from None
+
+
+def _raise_first(results: Iterable[Any]) -> None:
     for result in results:
         if result.error_code:
-            code = ErrorCode(result.error_code)
-            detail = (getattr(result, "error_message", "") or "").rstrip(".")
-            text = f"cannot {what}: " + (f"{detail} ({code.name})" if detail else code.name)
-            if code.retriable:
-                raise TemporaryError(text)
-            raise CommandError(f"{text}; {_ADVICE[code]}" if code in _ADVICE else text)
+            raise KafkaError(to_code(result.error_code), getattr(result, "error_message", ""))
+
+
+def _explain(what: str, error: KafkaError) -> CommandError:
+    code = error.code
+    detail = (error.message or code.name).rstrip(".").removesuffix("; try again")
+    text = f"cannot {what}: " + (detail if code.name in detail else f"{detail} ({code.name})")
+    if is_temporary(error):
+        return TemporaryError(text)
+    return CommandError(f"{text}; {_ADVICE[code]}" if code in _ADVICE else text)
 
 
 class _ForwardingLoop(asyncio.SelectorEventLoop):
-    """Opens all connections, including aiokafka's, through forwarded ports."""
+    """Opens all connections through forwarded ports."""
 
     def __init__(self, forward: Callable[[Address], Address]) -> None:
         super().__init__()
@@ -80,22 +95,49 @@ class Kafka:
     def __init__(self, target: Target, timeout_s: float) -> None:
         self.target = target
         self.timeout_s = timeout_s
-        self.mechanism = ""
-        """The SASL mechanism that the brokers have accepted."""
         self.brokers: dict[int, Address] = {}
         """The live brokers, according to the latest metadata."""
         forward = target.forward
         self.runner = asyncio.Runner(
             loop_factory=(lambda: _ForwardingLoop(forward)) if forward else None
         )
-        self._connections: dict[Address, KafkaConnection] = {}
-        self._responsive: list[Address] = []
-        self._leaders: dict[str, dict[int, int]] = {}
+        limit_s = min(RESPONSE_S, timeout_s)
+        self._dialer = Dialer(
+            bootstrap=target.addresses,
+            connect=self._connect,
+            source=random.SystemRandom(),
+            credential=self._read_credential,
+            mechanism=target.login.mechanism,
+            timeout_s=limit_s,
+        )
+        self._transport = NetworkTransport(self._dialer)
+        self.gateway = Gateway(
+            self._transport,
+            SystemClock(),
+            request_ms=int(limit_s * 1000),
+            retry_ms=int(timeout_s * 1000),
+        )
+        self._last_reached: Address | None = None
+        self._has_answered = False
+
+    @property
+    def mechanism(self) -> str:
+        return self._dialer.mechanism
 
     def close(self) -> None:
-        for connection in self._connections.values():
-            connection.close()
+        self.gateway.close()
         self.runner.close()
+
+    def run(self, what: str, operation: Callable[[], Awaitable[T]]) -> T:
+        """Run an operation of the package `client`, which retries until --timeout."""
+        with output.progress() as report:
+            self.gateway.on_retry = lambda error: report(f"Retrying: {_explain(what, error)}")
+            try:
+                return self._run(what, operation)
+            except TemporaryError as error:
+                raise gave_up(str(error), self.timeout_s) from None
+            finally:
+                self.gateway.on_retry = lambda _: None
 
     def retry(self, attempt: Callable[[], T]) -> T:
         return retry(attempt, self.timeout_s)
@@ -104,7 +146,7 @@ class Kafka:
         self,
         what: str,
         request: object,
-        version: int,
+        version: int | None = None,
         results: Callable[[Any], Iterable[Any]] = lambda response: [response],
         group: str = "",
     ) -> Any:
@@ -113,17 +155,13 @@ class Kafka:
         `results` selects the parts of the response whose error codes must be zero.
         """
 
-        def attempt() -> Any:
-            if group:
-                found = self._ask_any(find_coordinator.FindCoordinatorRequest(key=group), 3)
-                check(what, found)
-                response = self.ask(Address(found.host, found.port), request, version)
-            else:
-                response = self._ask_any(request, version)
-            check(what, *results(response))
+        async def attempt() -> Any:
+            node_id = await self.gateway.coordinator(group) if group else ANY_BROKER
+            response = await self.gateway.ask(node_id, request, version)
+            _raise_first(results(response))
             return response
 
-        return self.retry(attempt)
+        return self.run(what, lambda: self.gateway.retry(attempt))
 
     def call_leaders(
         self,
@@ -137,9 +175,7 @@ class Kafka:
         done: dict[int, Any] = {}
 
         def attempt() -> None:
-            if topic not in self._leaders:
-                self.topic(topic)
-            leaders = self._leaders.pop(topic)  # a failure discards the cached leaders
+            leaders = {one.partition_index: one.leader_id for one in self.topic(topic)}
             by_leader: dict[int, list[int]] = {}
             for index in wanted:
                 if index not in done:
@@ -150,16 +186,16 @@ class Kafka:
                 results = send(self.brokers[leader], indexes)
                 done.update({index: one for index, one in results.items() if not one.error_code})
                 check(what, *results.values())
-            self._leaders[topic] = leaders
 
         self.retry(attempt)
         return done
 
     def metadata(self, names: Sequence[str] | None = None) -> metadata.MetadataResponse:
         """Describe these topics, or all. No topic is created automatically."""
-        topics = None if names is None else [metadata.MetadataRequestTopic(name=n) for n in names]
-        request = metadata.MetadataRequest(topics=topics, allow_auto_topic_creation=False)
-        found: metadata.MetadataResponse = self.call("read the metadata", request, 9)
+        gateway = self.gateway
+        found = self.run(
+            "read the metadata", lambda: gateway.retry(lambda: gateway.metadata(names))
+        )
         self.brokers = {one.node_id: Address(one.host, one.port) for one in found.brokers}
         return found
 
@@ -182,7 +218,6 @@ class Kafka:
                 "`quorate topics` lists the topics, and `quorate topics create` creates one"
             )
         check(f"describe topic {name!r}", found)
-        self._leaders[name] = {one.partition_index: one.leader_id for one in found.partitions}
         return sorted(found.partitions, key=lambda one: one.partition_index)
 
     def partitions(self, topic: str, wanted: Sequence[int] = ()) -> list[int]:
@@ -194,80 +229,67 @@ class Kafka:
             )
         return sorted(set(wanted) or range(count))
 
-    def ask(self, address: Address, request: object, version: int) -> Any:
-        """Send one request to one broker. Raises TemporaryError if the broker does not respond."""
-        limit_s = min(RESPONSE_S, self.timeout_s)
-        # The task returns nothing, because asyncio.Runner would call repr() on a large result.
-        responses = []
+    def ask(self, address: Address, request: object, version: int | None = None) -> Any:
+        """Send a request to one of `brokers`. Raises TemporaryError if it does not respond."""
+        node_id = next(number for number, one in self.brokers.items() if one == address)
+        return self._run(
+            f"ask broker {node_id}", lambda: self.gateway.ask(node_id, request, version)
+        )
 
-        async def exchange() -> None:
-            async with asyncio.timeout(limit_s):
-                if address not in self._connections or not self._connections[address].is_open:
-                    await self._connect(address)
-                responses.append(await self._connections[address].ask(request, version))
+    def _run(self, what: str, operation: Callable[[], Awaitable[T]]) -> T:
+        # The task returns nothing, because asyncio.Runner would call repr() on a large result.
+        results = []
+
+        async def task() -> None:
+            if not self._has_answered:
+                await self._reach_cluster()
+            results.append(await operation())
 
         try:
-            if self.target.forward:
-                # Start kubectl before connecting, because kubectl may take longer to start than the
-                # connection timeout allows.
-                self.target.forward(address)
-            self.runner.run(exchange())
+            self.runner.run(task())
         except KafkaError as error:
-            raise TemporaryError(error.message) from None
-        except TimeoutError:
-            raise TemporaryError(f"broker at {address}: no response in {limit_s:g} s") from None
-        except OSError as error:
-            raise TemporaryError(f"broker at {address}: {error}") from None
-        return responses[0]
+            raise _explain(what, error) from None
+        except AuthenticationFailed as error:
+            has_token = self.target.login.token_file
+            options = "--token-file" if has_token else "--user, the password and --mechanism"
+            raise CommandError(
+                f"cannot authenticate at {self._last_reached}: {error}; check {options}"
+            ) from None
+        return results[0]
 
-    def _ask_any(self, request: object, version: int) -> Any:
-        """Try the known brokers in turn, and return the first response.
+    async def _reach_cluster(self) -> None:
+        """If no broker answers at first, the options are probably wrong, so nothing is retried."""
+        try:
+            await self._transport.connect()
+            await self.gateway.metadata([])
+        except KafkaError as error:
+            reason = (error.message or "").removeprefix("no broker is reachable: ")
+            advice = (
+                "check that the broker is running, or choose a cluster with --brokers, --cluster"
+                " or --profile"
+            )
+            if self._last_reached or "TLS" in reason:
+                advice = (
+                    "check that the port, --tls, --cacert, --cert and --user match the listener"
+                )
+            elif self.target.forward:
+                advice = "check the pods with `kubectl quorate status`"
+            raise CommandError(f"cannot connect: {reason}; {advice}") from None
+        self._has_answered = True
 
-        If no broker has ever responded, the options are probably wrong, so the error is permanent.
-        """
-        failures = []
-        known = [*self._responsive, *self.target.addresses, *self.brokers.values()]
-        for address in dict.fromkeys(known):
-            try:
-                response = self.ask(address, request, version)
-            except TemporaryError as error:
-                failures.append(error)
-            else:
-                self._responsive = [address]
-                return response
-        if self._responsive:
-            raise failures[0]
-        advice = (
-            "check that the broker is running, or choose a cluster with --brokers, --cluster"
-            " or --profile"
-        )
-        if self._connections or "TLS" in str(failures[0]):
-            advice = "check that the port, --tls, --cacert, --cert and --user match the listener"
-        elif self.target.forward:
-            advice = "check the pods with `kubectl quorate status`"
-        raise CommandError(f"cannot connect: {failures[0]}; {advice}")
+    async def _connect(self, address: Address) -> KafkaConnection:
+        if self.target.forward:
+            try:  # kubectl may take longer to start than the timeout of a connection allows
+                await asyncio.to_thread(self.target.forward, address)
+            except OSError as error:
+                message = f"broker at {address}: {error}"
+                raise KafkaError(ErrorCode.NETWORK_EXCEPTION, message) from None
+        opened = await connection.connect(address, self.target.tls, CLIENT_ID)
+        self._last_reached = address
+        return opened
 
-    async def _connect(self, address: Address) -> None:
-        login, failures = self.target.login, []
-        credential: sign_in.Credential = CheckPassword(login.user, os.fsencode(login.password))
+    def _read_credential(self) -> sign_in.Credential | None:
+        login = self.target.login
         if login.token_file:
-            credential = CheckToken(login.read_token())
-        known = self.mechanism or login.mechanism
-        for mechanism in [known] if known else sign_in.mechanisms_for(credential):
-            connection = await kafka_connection.connect(address, self.target.tls, CLIENT_ID)
-            self._connections[address] = connection
-            if not login.user and not login.token_file:
-                return
-            try:
-                await sign_in.sign_in(connection, credential, mechanism, os.urandom(18).hex())
-            except AuthenticationFailed as error:
-                connection.close()
-                failures.append(error)
-            except BaseException:
-                connection.close()
-                raise
-            else:
-                self.mechanism = mechanism
-                return
-        options = "--token-file" if login.token_file else "--user, the password and --mechanism"
-        raise CommandError(f"cannot authenticate at {address}: {failures[0]}; check {options}")
+            return CheckToken(login.read_token())
+        return CheckPassword(login.user, os.fsencode(login.password)) if login.user else None

@@ -3,37 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
 
 from quorate_broker.cli.connection.kafka import Kafka
-from quorate_broker.cli.connection.target import Address
 from quorate_broker.cli.values import Position
+from quorate_broker.client import offsets
+from quorate_broker.client.gateway import Partition
 from quorate_broker.clock import SystemClock
-from quorate_broker.wire.messages import list_offsets
 
-LATEST, EARLIEST = -1, -2
+LATEST, EARLIEST = offsets.LATEST, offsets.EARLIEST
 
 
 def look_up(
     kafka: Kafka, topic: str, partitions: Collection[int], timestamp: int, committed: bool = False
 ) -> dict[int, int]:
     """Return an offset for each partition. With `committed`, LATEST is the last stable offset."""
-
-    def send(leader: Address, indexes: list[int]) -> dict[int, Any]:
-        wanted = [
-            list_offsets.ListOffsetsPartition(partition_index=index, timestamp=timestamp)
-            for index in indexes
-        ]
-        request = list_offsets.ListOffsetsRequest(
-            replica_id=-1,
-            isolation_level=int(committed),
-            topics=[list_offsets.ListOffsetsTopic(name=topic, partitions=wanted)],
-        )
-        (found,) = kafka.ask(leader, request, 6).topics
-        return {one.partition_index: one for one in found.partitions}
-
-    results = kafka.call_leaders(f"read the offsets of topic {topic!r}", topic, partitions, send)
-    return {index: one.offset for index, one in results.items()}
+    wanted = [Partition(topic, index) for index in sorted(partitions)]
+    found = kafka.run(
+        f"read the offsets of topic {topic!r}",
+        lambda: offsets.find(kafka.gateway, wanted, timestamp, committed),
+    )
+    return {one.number: found.get(one, -1) for one in wanted}
 
 
 def resolve(kafka: Kafka, topic: str, position: Position, ends: dict[int, int]) -> dict[int, int]:

@@ -18,6 +18,13 @@ class TemporaryError(output.CommandError):
     """The same request may succeed later."""
 
 
+def gave_up(reason: str, timeout_s: float) -> output.CommandError:
+    return output.CommandError(
+        f"gave up after {timeout_s} s: {reason}; "
+        "check the cluster with `quorate status`, or raise --timeout"
+    )
+
+
 def retry(attempt: Callable[[], T], timeout_s: float) -> T:
     """Call `attempt` until it raises no TemporaryError. Raises CommandError after the timeout."""
     clock, pause_s = SystemClock(), FIRST_PAUSE_S
@@ -28,10 +35,7 @@ def retry(attempt: Callable[[], T], timeout_s: float) -> T:
                 return attempt()
             except TemporaryError as error:
                 if clock.monotonic_ms() >= end_ms:
-                    raise output.CommandError(
-                        f"gave up after {timeout_s} s: {error}; "
-                        "check the cluster with `quorate status`, or raise --timeout"
-                    ) from None
+                    raise gave_up(str(error), timeout_s) from None
                 report(f"Retrying: {error}")
             time.sleep(pause_s)
             pause_s = min(2 * pause_s, LONGEST_PAUSE_S)

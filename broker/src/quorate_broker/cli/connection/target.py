@@ -7,29 +7,19 @@ import json
 import os
 import ssl
 import sys
-import urllib.parse
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from quorate_broker.cli.connection.profile import Profile
 from quorate_broker.cli.output import CommandError
+from quorate_broker.client.address import KAFKA_PORT, parse_list
+from quorate_broker.client.address import Address as Address
 from quorate_broker.text import escape
 
-KAFKA_PORT = 9092
 ADMIN_PORT = 9644
 REGISTRY_PORT = 8081
 MAX_SECRET_BYTES = 64 * 1024
-
-
-class Address(NamedTuple):
-    """A host and a port."""
-
-    host: str
-    port: int
-
-    def __str__(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,18 +77,10 @@ def _http_target(addresses: list[Address], urls: str, profile: Profile, login: L
 
 
 def parse_addresses(text: str, default_port: int) -> list[Address]:
-    found = []
-    for part in map(str.strip, text.split(",")):
-        try:
-            url = urllib.parse.urlsplit(part if "//" in part else f"//{part}")
-            if not url.hostname or not url.hostname.encode("idna"):
-                raise ValueError(part)
-            found.append(Address(url.hostname, url.port or default_port))
-        except ValueError:
-            raise CommandError(
-                f"{part!r} is not an address: write HOST:PORT or [IPV6]:PORT"
-            ) from None
-    return found
+    try:
+        return parse_list(text, default_port)
+    except ValueError as error:
+        raise CommandError(str(error)) from None
 
 
 def load_tls(profile: Profile) -> ssl.SSLContext:

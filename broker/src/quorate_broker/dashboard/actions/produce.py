@@ -7,9 +7,9 @@ from typing import Annotated
 
 import msgspec
 
+from quorate_broker.client.partitioner import partition_for_key
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.user import TIMEOUT_MS, Int32, Name, User, check
-from quorate_broker.proxy.partitioner import partition_for_key
 from quorate_broker.security.principal import Operation
 from quorate_broker.text import counted
 from quorate_broker.wire import batch

@@ -16,13 +16,14 @@ import importlib
 from collections.abc import AsyncIterator, Callable, Collection, Set
 from typing import TYPE_CHECKING
 
+from quorate_broker.client import offsets
+from quorate_broker.client.gateway import NotFound, Partition, Positions, by_topic
 from quorate_broker.proxy.consumers import calls, subscriptions
 from quorate_broker.proxy.consumers.calls import FAILURES, WRONG_STATE
 from quorate_broker.proxy.consumers.shapes import Commit, Options, Subscription
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.reading import offsets, rendering
+from quorate_broker.proxy.reading import rendering
 from quorate_broker.proxy.reading.fetching import Access, Fetcher, OutOfRange
-from quorate_broker.proxy.reading.gateway import NotFound, Partition, Positions
 from quorate_broker.proxy.reading.pages import Page, Wanted
 
 if TYPE_CHECKING:
@@ -149,7 +150,7 @@ class Instance:
             if self.subscription is not None:
                 raise _exclusive("a subscription")
             await self._check_partitions(partitions)
-            named = Subscription(tuple(offsets.by_topic(partitions)))
+            named = Subscription(tuple(by_topic(partitions)))
             topics = await subscriptions.resolve(self.access.gateway, named)
             await self._finish_records(consumer)
             self._set_topics(topics)
@@ -216,7 +217,7 @@ class Instance:
         if not self.options.auto_commit:
             return
         moved = dict(consumer.positions.items() - self._committed.items())
-        for topic in offsets.by_topic(moved).values():
+        for topic in by_topic(moved).values():
             positions = {one: moved[one] for one in topic}
             with contextlib.suppress(NotFound):  # a deleted topic must not block the others
                 if await consumer.store(positions, {}):

@@ -16,10 +16,10 @@ from aiokafka import errors
 from aiokafka.client import AIOKafkaClient
 from aiokafka.protocol.metadata import MetadataRequest
 
+from quorate_broker.client.gateway import ANY_BROKER, Gateway
 from quorate_broker.errors import ErrorCode
 from quorate_broker.proxy.consumers.calls import FAILURES
 from quorate_broker.proxy.reading.fetching import Access
-from quorate_broker.proxy.reading.gateway import ANY_BROKER, Gateway
 from quorate_broker.wire import codec
 from quorate_broker.wire.apis import APIS, ApiKey
 

@@ -19,13 +19,13 @@ from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
 from aiokafka.coordinator.assignors.range import RangePartitionAssignor
 from aiokafka.structs import OffsetAndMetadata
 
+from quorate_broker.client.gateway import REQUEST_MS, RETRY_MS, Partition, Positions, check
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.consumers import calls
 from quorate_broker.proxy.consumers.kafka_client import REBALANCE_TIMEOUT_MS, GatewayClient
 from quorate_broker.proxy.consumers.shapes import Options
 from quorate_broker.proxy.payload import OTHER, Refusal
 from quorate_broker.proxy.reading.fetching import Access
-from quorate_broker.proxy.reading.gateway import REQUEST_MS, RETRY_MS, Partition, Positions, check
 from quorate_broker.wire.messages import leave_group
 
 SESSION_TIMEOUT_MS = 15_000

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from quorate_broker.client import offsets
+from quorate_broker.client.gateway import by_topic
 from quorate_broker.proxy.consumers import calls, shapes
 from quorate_broker.proxy.consumers.calls import Call, Reply
 from quorate_broker.proxy.consumers.instance import Instance
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.reading import offsets
 
 _ENDS = {"seek_to_beginning": offsets.EARLIEST, "seek_to_end": offsets.LATEST}
 
@@ -74,7 +75,7 @@ async def _committed(instance: Instance, call: Call) -> Reply:
 
 
 def _subscription(instance: Instance) -> Reply:
-    assigned = offsets.by_topic(sorted(instance.partitions))
+    assigned = by_topic(sorted(instance.partitions))
     topics = [] if instance.subscription is None else sorted(instance.topics)
     partitions = [{topic: [one.number for one in listed]} for topic, listed in assigned.items()]
     return Reply.of({"topics": topics, "partitions": partitions})

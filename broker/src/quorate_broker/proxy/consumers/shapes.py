@@ -13,9 +13,9 @@ from typing import Annotated, Literal, NamedTuple, TypeVar, cast
 
 import msgspec
 
+from quorate_broker.client.gateway import MAX_TOPIC_NAME, Partition, Positions
 from quorate_broker.proxy.consumers.calls import Count
 from quorate_broker.proxy.payload import Format, Refusal
-from quorate_broker.proxy.reading.gateway import MAX_TOPIC_NAME, Partition, Positions
 from quorate_broker.web import json_text
 
 T = TypeVar("T")

@@ -6,11 +6,11 @@ block the node indefinitely with a slow pattern.
 
 from __future__ import annotations
 
+from quorate_broker.client.gateway import Gateway, check
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.consumer.topic_regex import compile_regex
 from quorate_broker.proxy.consumers.shapes import Subscription
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.reading.gateway import Gateway, check
 
 
 async def resolve(gateway: Gateway, subscription: Subscription) -> dict[str, int]:

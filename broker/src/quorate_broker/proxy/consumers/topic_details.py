@@ -5,11 +5,11 @@ from __future__ import annotations
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
+from quorate_broker.client import offsets
+from quorate_broker.client.gateway import ANY_BROKER, Gateway, Partition, check
 from quorate_broker.errors import ErrorCode
 from quorate_broker.proxy import payload
 from quorate_broker.proxy.consumers import shapes
-from quorate_broker.proxy.reading import offsets
-from quorate_broker.proxy.reading.gateway import ANY_BROKER, Gateway, Partition, check
 from quorate_broker.wire.messages import describe_configs
 
 TOPIC_RESOURCE = 2

@@ -12,8 +12,8 @@ import re
 import uuid
 from typing import NamedTuple
 
+from quorate_broker.client.gateway import Partition, Positions
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.reading.gateway import Partition, Positions
 
 MAX_PARTITIONS = 1_000
 """The maximum number of partitions in a cursor, which must fit into a request header."""

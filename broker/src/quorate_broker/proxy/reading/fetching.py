@@ -14,27 +14,26 @@ import contextlib
 import logging
 import math
 import random
-import uuid
 from collections.abc import Callable
 from typing import NamedTuple
 
-from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.reading.gateway import (
+from quorate_broker.client import fetches
+from quorate_broker.client.gateway import (
     BACKOFF_S,
     RETRY_MS,
     Gateway,
     Partition,
     Positions,
+    by_topic,
     check,
     is_temporary,
 )
-from quorate_broker.proxy.reading.offsets import by_topic
+from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.pages import Budget, Page, Wanted
 from quorate_broker.proxy.schema_access import SchemaAccess
 from quorate_broker.proxy.throttling import MAX_WAIT_MS
 from quorate_broker.security.sasl import AuthenticationFailed
-from quorate_broker.wire.messages import fetch
 
 log = logging.getLogger(__name__)
 
@@ -48,7 +47,6 @@ EXPANSION = 8
 """The assumed growth of records by decompression and rendering. Fetched records that do not fit
 into the page are fetched again later, and count against the quota again."""
 TYPICAL_RECORD_BYTES = 1_024
-_Answers = list[tuple[Partition, fetch.PartitionData]]
 
 
 class Access(NamedTuple):
@@ -68,15 +66,6 @@ class OutOfRange(Refusal):
             "record was deleted or does not exist yet: start at the earliest or the latest offset",
         )
         self.partition = partition
-
-
-class TopicReplaced(Refusal):
-    def __init__(self, name: str) -> None:
-        super().__init__(
-            410,
-            f"the cursor belongs to another topic, or topic {name} was deleted and created again: "
-            "start without a cursor",
-        )
 
 
 class _Watch(NamedTuple):
@@ -165,6 +154,7 @@ class Fetcher:
         partitions = list(page.positions)
         self._random.shuffle(partitions)  # a busy partition must not starve the others
         failure: Exception | None = None
+        await gateway.topic_ids(by_topic(partitions), page.wanted.topic_ids)
         for leader, led in (await gateway.by_leader(partitions)).items():
             try:
                 async with gateway.fetching[leader]:
@@ -196,7 +186,7 @@ class Fetcher:
 
     async def _fetch(
         self, gateway: Gateway, leader: int, led: list[Partition], page: Page
-    ) -> _Answers:
+    ) -> fetches.Answers:
         if wait_ms := gateway.throttle_ms(leader):
             raise _Throttled(wait_ms)
         # Check that this broker is still the leader. Otherwise, each reader that is queued for an
@@ -207,10 +197,9 @@ class Fetcher:
         wanted = page.wanted
         size = min(page.max_bytes // EXPANSION + 1, wanted.max_records * TYPICAL_RECORD_BYTES)
         positions = {one: page.positions[one] for one in led}
-        request, names = await _build_request(gateway, positions, size, wanted.read_committed)
-        if wanted.topic_id is not None and wanted.topic_id not in names:
-            raise TopicReplaced(led[0].topic)
-        answers = _split(await gateway.ask(leader, request), names)
+        ids = await gateway.topic_ids(by_topic(led), wanted.topic_ids)
+        request = fetches.build_request(positions, ids, size, wanted.read_committed)
+        answers = fetches.split(await gateway.ask(leader, request), ids)
         if not answers:
             raise _Throttled(max(1, gateway.throttle_ms(leader)))
         return answers
@@ -245,14 +234,15 @@ class Fetcher:
         """Wait at the leader. Return True after a new record or an error, so that readers fetch."""
         positions, is_stable = dict(watch.positions), watch.read_committed
         try:
-            request, names = await _build_request(watch.gateway, positions, 1, is_stable)
+            ids = await watch.gateway.topic_ids(by_topic(positions))
+            request = fetches.build_request(positions, ids, 1, is_stable)
             request.min_bytes, request.max_wait_ms = 1, WATCH_MS
             response = await watch.gateway.ask(watch.leader, request, wait_ms=WATCH_MS)
             return not response.responses or any(
                 one.error_code
                 or positions[partition]
                 < (one.last_stable_offset if is_stable else one.high_watermark)
-                for partition, one in _split(response, names)
+                for partition, one in fetches.split(response, ids)
             )
         except (KafkaError, AuthenticationFailed):
             return True
@@ -272,7 +262,7 @@ class _Throttled(Refusal):
 
 
 async def _add_answers(
-    page: Page, answers: _Answers, lock: contextlib.AbstractAsyncContextManager[None]
+    page: Page, answers: fetches.Answers, lock: contextlib.AbstractAsyncContextManager[None]
 ) -> None:
     for partition, one in answers:
         if one.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
@@ -284,35 +274,3 @@ async def _add_answers(
                 await page.add(partition, one)
     for partition, one in answers:
         check(one.error_code, f"topic {partition.topic}")
-
-
-async def _build_request(
-    gateway: Gateway, positions: Positions, max_bytes: int, read_committed: bool
-) -> tuple[fetch.FetchRequest, dict[uuid.UUID, str]]:
-    """Return a request that waits neither for new records nor for the object store, and the
-    names of its topics."""
-    names, topics = {}, []
-    for name, listed in by_topic(positions).items():
-        topic_id = (await gateway.topic(name)).id
-        names[topic_id] = name
-        partitions = [
-            fetch.FetchPartition(
-                partition=one.number, fetch_offset=positions[one], partition_max_bytes=max_bytes
-            )
-            for one in listed
-        ]
-        topics.append(fetch.FetchTopic(topic_id=topic_id, partitions=partitions))
-    level = int(read_committed)
-    request = fetch.FetchRequest(
-        max_wait_ms=-1, max_bytes=max_bytes, isolation_level=level, topics=topics
-    )
-    return request, names
-
-
-def _split(response: fetch.FetchResponse, names: dict[uuid.UUID, str]) -> _Answers:
-    check(response.error_code, "records")
-    return [
-        (Partition(names[topic.topic_id], one.partition_index), one)
-        for topic in response.responses
-        for one in topic.partitions
-    ]

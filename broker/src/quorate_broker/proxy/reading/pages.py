@@ -9,13 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Self, cast
 
+from quorate_broker.client.gateway import Partition, Positions, TopicIds
 from quorate_broker.proxy.payload import OTHER, Refusal
-from quorate_broker.proxy.reading.gateway import Partition, Positions
 from quorate_broker.proxy.reading.rendering import Render
 from quorate_broker.registry import decoding
 from quorate_broker.wire import batch, compression, records
@@ -47,8 +46,8 @@ class Wanted:
     timeout_ms: int = 0
     """How long to wait for the first record."""
     read_committed: bool = False
-    topic_id: uuid.UUID | None = None
-    """If this is set, the read fails when the topic has another id."""
+    topic_ids: TopicIds | None = None
+    """The read raises Recreated if one of these topics has another id."""
 
 
 @dataclass(slots=True)

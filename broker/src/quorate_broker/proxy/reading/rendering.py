@@ -7,8 +7,8 @@ from typing import Literal
 
 import msgspec
 
+from quorate_broker.client.gateway import Partition
 from quorate_broker.proxy.payload import Format, Refusal
-from quorate_broker.proxy.reading.gateway import Partition
 from quorate_broker.registry.decoding import NO_SCHEMAS, Document, Part, Parts, Undecodable
 from quorate_broker.wire.records import Record
 

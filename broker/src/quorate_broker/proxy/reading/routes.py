@@ -7,10 +7,10 @@ import contextlib
 from starlette.requests import Request
 from starlette.responses import Response
 
+from quorate_broker.client.gateway import Partition
 from quorate_broker.errors import KafkaError
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading import CURSOR_HEADER, pages, queries, rendering
-from quorate_broker.proxy.reading.gateway import Partition
 from quorate_broker.proxy.reading.sending import Output, Streamed
 from quorate_broker.proxy.reading.service import Reading
 from quorate_broker.proxy.reading.streams import Stream

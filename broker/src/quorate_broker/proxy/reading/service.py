@@ -15,14 +15,15 @@ from starlette.requests import Request
 from starlette.types import Scope
 
 from quorate_broker import config
+from quorate_broker.client.gateway import Gateway, Transport
 from quorate_broker.clock import Clock
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access, Fetcher
-from quorate_broker.proxy.reading.gateway import Gateway, Transport
 from quorate_broker.proxy.schema_access import SchemaAccess
 from quorate_broker.security.principal import ANONYMOUS
 from quorate_broker.web import other_sites, switches
 
+IDLE_S = 30.0
 MAX_READERS = 500
 """The maximum number of open reads. The other half of the port's capacity is left to producers."""
 
@@ -88,7 +89,8 @@ class Reading:
     def gateway(self, user: Hashable) -> Gateway:
         found = self._gateways.get(user)
         if found is None:
-            found = self._gateways[user] = Gateway(self.backend.connect(user), self.backend.clock)
+            found = Gateway(self.backend.connect(user), self.backend.clock, idle_s=IDLE_S)
+            self._gateways[user] = found
         return found
 
     @contextlib.contextmanager

@@ -10,10 +10,10 @@ import asyncio
 
 import msgspec
 
+from quorate_broker.client.gateway import Partition
 from quorate_broker.errors import KafkaError
 from quorate_broker.proxy.payload import RETRIABLE, Refusal, refusal_of
 from quorate_broker.proxy.reading import CURSOR_HEADER, cursors, rendering
-from quorate_broker.proxy.reading.gateway import Partition
 from quorate_broker.proxy.reading.queries import EVENTS, MAX_NUMBER
 from quorate_broker.proxy.reading.sending import Output
 from quorate_broker.proxy.reading.service import Reading

@@ -6,24 +6,26 @@ the group's committed offset, or else at the request's time or offset. Read next
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Sequence
 
-from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.client import offsets
+from quorate_broker.client.gateway import Partition, Positions, Recreated, TopicIds
+from quorate_broker.errors import KafkaError
 from quorate_broker.proxy.payload import Refusal
-from quorate_broker.proxy.reading import cursors, offsets, pages
+from quorate_broker.proxy.reading import cursors, pages
 from quorate_broker.proxy.reading.cursors import Cursor
-from quorate_broker.proxy.reading.fetching import Access, Fetcher, OutOfRange, TopicReplaced
-from quorate_broker.proxy.reading.gateway import Partition, Positions
+from quorate_broker.proxy.reading.fetching import Access, Fetcher, OutOfRange
 from quorate_broker.proxy.reading.queries import MAX_NUMBER, Query
 from quorate_broker.proxy.reading.rendering import Render
 
-_HAS_MEMBERS = (
-    ErrorCode.UNKNOWN_MEMBER_ID,
-    ErrorCode.ILLEGAL_GENERATION,
-    ErrorCode.REBALANCE_IN_PROGRESS,
-    ErrorCode.GROUP_ID_NOT_FOUND,
-)
+
+class TopicReplaced(Refusal):
+    def __init__(self, name: str) -> None:
+        super().__init__(
+            410,
+            f"the cursor belongs to another topic, or topic {name} was deleted and created again: "
+            "start without a cursor",
+        )
 
 
 class TopicReader:
@@ -40,7 +42,7 @@ class TopicReader:
         self._fetcher = fetcher
         self._access = access
         self._gateway = access.gateway
-        self._topic_id: uuid.UUID
+        self._ids: TopicIds
         self._committed: Positions = {}
 
     async def start(self) -> None:
@@ -52,7 +54,7 @@ class TopicReader:
         if query.cursor is not None and query.cursor.topic_tag != cursors.tag_of(topic.id):
             self._gateway.expire_metadata()
             topic = await self._gateway.retry(lambda: self._gateway.topic(query.topic))
-        self._topic_id, tag = topic.id, cursors.tag_of(topic.id)
+        self._ids, tag = {query.topic: topic.id}, cursors.tag_of(topic.id)
         if query.cursor is None:
             partitions = self._list(query.partitions or range(len(topic.leaders)))
             self.cursor = Cursor(tag, await self._find_start(partitions), not query.partitions)
@@ -83,9 +85,12 @@ class TopicReader:
             max_records=self.records_left,
             timeout_ms=timeout_ms,
             read_committed=self.query.read_committed,
-            topic_id=self._topic_id,
+            topic_ids=self._ids,
         )
-        page = await self._fetcher.read(self._access, self.cursor.positions, wanted)
+        try:
+            page = await self._fetcher.read(self._access, self.cursor.positions, wanted)
+        except Recreated:
+            raise TopicReplaced(self.query.topic) from None
         self.cursor = self.cursor._replace(positions=page.positions)
         self.records_left -= page.count
         return page
@@ -100,9 +105,13 @@ class TopicReader:
         if group is None:
             return
         try:
-            await offsets.commit(self._gateway, group, self.cursor.positions)
+            await offsets.commit(
+                self._gateway, offsets.Committer(group), self.cursor.positions, self._ids
+            )
+        except Recreated:
+            raise TopicReplaced(self.query.topic) from None
         except KafkaError as error:
-            if error.code not in _HAS_MEMBERS:
+            if error.code not in offsets.NOT_A_MEMBER:
                 raise
             message = f"other consumers use group {group}: stop them, or choose another group"
             raise Refusal(409, message) from None
@@ -121,7 +130,8 @@ class TopicReader:
         firsts = await offsets.find(self._gateway, partitions, offsets.EARLIEST)
         found: Positions = {}
         if self.query.group is not None:
-            found = await offsets.committed(self._gateway, self.query.group, partitions)
+            stored = await offsets.committed(self._gateway, self.query.group, partitions)
+            found = {one: each.offset for one, each in stored.items()}
         found |= await self._find_asked({p: at for p, at in firsts.items() if p not in found})
         return {one: max(firsts[one], offset) for one, offset in found.items()}
 

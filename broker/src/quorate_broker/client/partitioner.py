@@ -9,14 +9,24 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.proxy.port import ProxyRecord
 
 SEED = 0x9747B28C
 MULTIPLIER = 0x5BD1E995
 MASK = 0xFFFFFFFF
 _WORDS = struct.Struct("<I")
+
+
+class Routable(Protocol):
+    """The fields of a record that decide its partition."""
+
+    @property
+    def key(self) -> bytes | None: ...
+
+    @property
+    def partition(self) -> int | None: ...
 
 
 def murmur2(data: bytes) -> int:
@@ -47,7 +57,7 @@ class StickyPartitioner:
     def __init__(self, first: int) -> None:
         self._next = first
 
-    def for_request(self, count: int, available: Sequence[int]) -> Callable[[ProxyRecord], int]:
+    def for_request(self, count: int, available: Sequence[int]) -> Callable[[Routable], int]:
         """Return a function that chooses the partition of each record of one request. `available`
         lists the partitions that have a leader.
 
@@ -62,7 +72,7 @@ class StickyPartitioner:
         return lambda record: _choose(record, count, sticky)
 
 
-def _choose(record: ProxyRecord, count: int, sticky: int) -> int:
+def _choose(record: Routable, count: int, sticky: int) -> int:
     if record.partition is not None:
         return record.partition
     if record.key is not None:

@@ -1,55 +1,35 @@
-"""A connection to a broker, from a flanking node (a proxy node without storage) or from `quorate`.
+"""One connection to a broker.
 
-Several requests may be in flight, and their responses come in the same order. API versions are not
-negotiated, because every broker release supports the versions in `VERSIONS`. Read next: `sign_in`,
-then `connections`.
+Several requests may be in flight, and their responses come in the same order. Read next:
+`versions`, `sign_in`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import ssl
 import struct
 from collections import deque
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any
 
+from quorate_broker.client import versions
+from quorate_broker.client.address import Address
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.tcp import writing
 from quorate_broker.wire import frames
-from quorate_broker.wire.apis import BY_REQUEST
+from quorate_broker.wire.apis import BY_REQUEST, ApiKey
 from quorate_broker.wire.messages import (
     api_versions,
-    describe_cluster,
-    init_producer_id,
-    metadata,
-    produce,
-    sasl,
 )
 
-VERSIONS = {
-    metadata.MetadataRequest: 9,
-    produce.ProduceRequest: 9,
-    init_producer_id.InitProducerIdRequest: 0,
-    describe_cluster.DescribeClusterRequest: 0,
-    api_versions.ApiVersionsRequest: 0,
-    sasl.SaslHandshakeRequest: 1,
-    sasl.SaslAuthenticateRequest: 1,
-}
+SESSION_SHARE = 0.8
+"""The part of a SASL session's lifetime during which a connection takes new requests."""
 CONNECT_SECONDS = 5.0
-MAX_RESPONSE_BYTES = 64 * 1024 * 1024
-"""The maximum size of a response. It is large enough for the metadata of a million partitions."""
+MAX_RESPONSE_BYTES = 128 * 1024 * 1024
+"""The maximum size of a response. By default, brokers accept no batch that is this large."""
 _SIZE = struct.Struct(">I")
-
-
-class Address(Protocol):
-    """A broker's address. Importing `config.Address` would slow down the start of `quorate`."""
-
-    @property
-    def host(self) -> str: ...
-
-    @property
-    def port(self) -> int: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,17 +54,34 @@ class KafkaConnection(asyncio.Protocol):
         self._last_id = 0
         self.is_open = False
         self.lost_reason = "it closed the connection"
+        self._offered: dict[int, versions.Range] = {ApiKey.API_VERSIONS: (0, 0)}
+        self._now = asyncio.get_running_loop().time
+        self._usable_until = math.inf
+        self._closes_when_answered = False
+
+    @property
+    def is_usable(self) -> bool:
+        return self.is_open and self._now() < self._usable_until
+
+    def limit_session(self, lifetime_ms: int) -> None:
+        """Note that the broker will end the SASL session after this time (KIP-368)."""
+        self._usable_until = self._now() + SESSION_SHARE * lifetime_ms / 1000
+
+    async def negotiate(self) -> None:
+        """Learn the broker's API versions. This must precede all other requests."""
+        listed = (await self.ask(api_versions.ApiVersionsRequest())).api_keys
+        self._offered = {one.api_key: (one.min_version, one.max_version) for one in listed}
 
     async def ask(self, request: object, version: int | None = None) -> Any:
         """Send a request and return its response. Raises KafkaError NETWORK_EXCEPTION."""
         if not self.is_open:
             raise self._error()
         api = BY_REQUEST[type(request)]
-        version = VERSIONS[type(request)] if version is None else version
+        version = versions.choose(request, version, self._offered)
         self._last_id += 1
         sent = _Sent(self._last_id, api.key, version, asyncio.get_running_loop().create_future())
-        self._sent.append(sent)
         frame = frames.encode_request(request, version, self._last_id, self._client_id)
+        self._sent.append(sent)
         writing.write(self._transport, frame)
         try:
             return await sent.response
@@ -99,6 +96,11 @@ class KafkaConnection(asyncio.Protocol):
         if self.is_open:
             self.is_open = False
             self._transport.close()
+
+    def close_when_answered(self) -> None:
+        self._closes_when_answered = True
+        if not self._sent:
+            self.close()
 
     def abort(self) -> None:
         self.is_open = False
@@ -148,6 +150,8 @@ class KafkaConnection(asyncio.Protocol):
             self.abort()
         elif not sent.response.done():
             sent.response.set_result(message)
+        if self._closes_when_answered and not self._sent:
+            self.close()
 
 
 async def connect(

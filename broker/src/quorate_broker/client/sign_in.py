@@ -1,23 +1,22 @@
-"""Authenticates a connection to a broker with the password or token of the proxy's client.
+"""Authenticates a connection to a broker with a password or a token.
 
 A password is verified with SCRAM, so that not even the broker learns it, and a token is sent with
 OAUTHBEARER. A user may have a credential for only one of the two SCRAM mechanisms, so a rejected
-password is tried again with the other mechanism. Read next: `security.scram_client`, `connections`.
+password is tried again with the other mechanism. Read next: `security.scram_client`.
 """
 
 from __future__ import annotations
 
 import asyncio
 
+from quorate_broker.client.connection import KafkaConnection
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.proxy.kafka_connection import KafkaConnection
 from quorate_broker.security.sasl import AuthenticationFailed, CheckPassword, CheckToken
 from quorate_broker.security.scram_client import ScramClient
 from quorate_broker.security.verifiers import BY_SASL_NAME
 from quorate_broker.wire.messages import sasl
 
 Credential = CheckPassword | CheckToken
-"""The credential that a client of the proxy has sent. The brokers check it."""
 SCRAM = ("SCRAM-SHA-512", "SCRAM-SHA-256")
 OAUTH = "OAUTHBEARER"
 
@@ -41,7 +40,7 @@ async def sign_in(
     if isinstance(credential, CheckToken):
         await _send_token(connection, credential.token)
         return
-    if mechanism == "PLAIN":  # only if a user of the `quorate` command asks for it
+    if mechanism == "PLAIN":  # only if the user asks for it
         await _exchange(
             connection, b"\0".join((b"", credential.name.encode(), credential.password))
         )
@@ -63,4 +62,6 @@ async def _exchange(connection: KafkaConnection, message: bytes) -> bytes:
     answer = await connection.ask(sasl.SaslAuthenticateRequest(auth_bytes=message))
     if answer.error_code:
         raise AuthenticationFailed(answer.error_message or f"error {answer.error_code}")
+    if answer.session_lifetime_ms:
+        connection.limit_session(answer.session_lifetime_ms)
     return bytes(answer.auth_bytes)

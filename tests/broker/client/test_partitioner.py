@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate_broker.client import partitioner
+from quorate_broker.client.partitioner import StickyPartitioner
 from quorate_broker.errors import KafkaError
-from quorate_broker.proxy import partitioner
-from quorate_broker.proxy.partitioner import StickyPartitioner
 from quorate_broker.proxy.port import ProxyRecord
 
 
