@@ -15,7 +15,8 @@ import pytest
 
 from quorate_broker.cli.connection import target
 from quorate_broker.cli.connection.kafka import Kafka
-from quorate_broker.cli.connection.retrying import TemporaryError
+from quorate_broker.client.gateway import Gateway
+from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.wire.messages.produce import ProduceRequest
 from quorate_broker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from quorate_testbed import pages
@@ -127,17 +128,17 @@ def test_batches_shrink_to_the_limit_and_an_invalid_file_writes_nothing(quorate)
 
 
 def test_a_lost_acknowledgement_does_not_repeat_records(quorate, monkeypatch) -> None:
-    ask, lost = Kafka.ask, []
+    ask, lost = Gateway.ask, []
 
-    def lose_once(self, address, request, version):
-        response = ask(self, address, request, version)
+    async def lose_once(self, node_id, request, *more, **named):
+        response = await ask(self, node_id, request, *more, **named)
         is_write = isinstance(request, ProduceRequest)
         if is_write and not lost and not response.responses[0].partition_responses[0].error_code:
             lost.append(response)
-            raise TemporaryError("lost")
+            raise KafkaError(ErrorCode.NETWORK_EXCEPTION)
         return response
 
-    monkeypatch.setattr(Kafka, "ask", lose_once)
+    monkeypatch.setattr(Gateway, "ask", lose_once)
     fill(quorate, "once", 5)
     assert lost
     assert quorate("consume once -e") == numbers(0, 5)

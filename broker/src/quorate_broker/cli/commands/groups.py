@@ -13,6 +13,8 @@ from quorate_broker.cli.connection import offsets
 from quorate_broker.cli.connection.kafka import Kafka, check
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.client.gateway import Partition
+from quorate_broker.client.offsets import Committer, commit
 from quorate_broker.errors import ErrorCode
 from quorate_broker.text import counted
 from quorate_broker.wire import codec, frames
@@ -22,7 +24,6 @@ from quorate_broker.wire.messages import (
     delete_groups,
     describe_groups,
     list_groups,
-    offset_commit,
     offset_fetch,
     share_group_describe,
     share_group_offsets,
@@ -232,26 +233,9 @@ def _plan(kafka: Kafka, chosen: Namespace, topic: str, old: dict[int, int]) -> d
 
 
 def _commit(kafka: Kafka, name: str, new: Offsets) -> None:
-    topics = [
-        offset_commit.OffsetCommitRequestTopic(
-            name=topic,
-            partitions=[
-                offset_commit.OffsetCommitRequestPartition(
-                    partition_index=index, committed_offset=offset
-                )
-                for index, offset in new[topic].items()
-            ],
-        )
-        for topic in new
-    ]
-    request = offset_commit.OffsetCommitRequest(group_id=name, topics=topics)
-    kafka.call(
-        f"set all offsets of group {name!r}",
-        request,
-        8,
-        lambda response: _partitions(response.topics),
-        name,
-    )
+    positions = {Partition(topic, index): at for topic in new for index, at in new[topic].items()}
+    what = f"set all offsets of group {name!r}"
+    kafka.run(what, lambda: commit(kafka.gateway, Committer(name), positions))
 
 
 def _commit_shared(kafka: Kafka, name: str, new: Offsets) -> None:

@@ -13,30 +13,20 @@ import os
 import sys
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from quorate_broker.cli import output, record_text
-from quorate_broker.cli.connection.kafka import BROKER_TIMEOUT_MS, Kafka
+from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.connection.target import Address
 from quorate_broker.cli.output import CommandError
+from quorate_broker.client.gateway import Partition
 from quorate_broker.client.partitioner import partition_for_key
+from quorate_broker.client.producer import Producer
 from quorate_broker.clock import SystemClock
-from quorate_broker.errors import ErrorCode
 from quorate_broker.text import counted
 from quorate_broker.wire import batch
-from quorate_broker.wire.messages.init_producer_id import InitProducerIdRequest
-from quorate_broker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
-    TopicProduceData,
-)
 from quorate_broker.wire.records import Record
 
 CHUNK_BYTES = 256 * 1024
-MAX_BATCH_RECORDS = 4096
-_SEQUENCES = 2**31
-_TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
 def produce(session: Session, chosen: Namespace) -> None:
@@ -116,65 +106,32 @@ def _copy(file: io.FileIO, layout: record_text.Layout, writer: _Writer) -> None:
 
 
 class _Writer:
-    """Writes records to one topic, with at most one batch per partition in flight."""
+    """Writes records to one topic."""
 
     def __init__(self, kafka: Kafka, chosen: Namespace) -> None:
         self._kafka, self._topic = kafka, chosen.topic
         self._what = f"write to topic {chosen.topic!r}"
-        self._codec = batch.Codec[chosen.compression.upper()]
+        codec = batch.Codec[chosen.compression.upper()]
         self._partitions = kafka.partitions(
             chosen.topic, [] if chosen.partition is None else [chosen.partition]
         )
-        self._producer = kafka.call(self._what, InitProducerIdRequest(), 4)
-        self._turn: int = self._producer.producer_id
-        self._limit = MAX_BATCH_RECORDS
-        self._waiting: dict[int, list[Record]] = {}
-        self._unconfirmed: dict[int, bytearray] = {}
-        """The batches that were sent but not acknowledged. A retry must send the same bytes."""
-        self.written: collections.Counter[int] = collections.Counter()
+        self._producer = kafka.run(self._what, lambda: Producer.start(kafka.gateway, codec))
+        self._turn = self._producer.id
+        self.written = self._producer.written
 
     @property
     def summary(self) -> str:
         text = f"Wrote {counted(self.written.total(), 'record')} to topic {self._topic}."
-        unsure = sum(map(batch.count_of, self._unconfirmed.values()))
+        unsure = self._producer.unconfirmed
         return text + (f" Up to {unsure:,} more may have been written." if unsure else "")
 
     def write(self, records: Sequence[Record]) -> None:
         """Return when the brokers have acknowledged all the records."""
-        count = len(self._partitions)
+        count, now_ms = len(self._partitions), SystemClock().wall_ms()
+        placed: dict[int, list[Record]] = collections.defaultdict(list)
         self._turn += 1
         for one in records:
             at = self._turn % count if one.key is None else partition_for_key(one.key, count)
-            self._waiting.setdefault(self._partitions[at], []).append(one)
-        while ready := [index for index, waiting in self._waiting.items() if waiting]:
-            self._kafka.call_leaders(self._what, self._topic, ready, self._send)
-
-    def _send(self, leader: Address, indexes: list[int]) -> dict[int, Any]:
-        data = [PartitionProduceData(index=index, records=self._batch(index)) for index in indexes]
-        topics = [TopicProduceData(name=self._topic, partition_data=data)]
-        request = ProduceRequest(acks=-1, timeout_ms=BROKER_TIMEOUT_MS, topic_data=topics)
-        results = {}
-        for one in self._kafka.ask(leader, request, 9).responses[0].partition_responses:
-            count = batch.count_of(self._unconfirmed[one.index])
-            if not ErrorCode(one.error_code).retriable:
-                del self._unconfirmed[one.index]
-            if one.error_code in _TOO_LARGE and count > 1:
-                self._limit = count // 2  # `write` sends these records again, in smaller batches
-                continue
-            if not one.error_code:
-                self.written[one.index] += count
-                del self._waiting[one.index][:count]
-            results[one.index] = one
-        return results
-
-    def _batch(self, index: int) -> bytearray:
-        if index not in self._unconfirmed:
-            self._unconfirmed[index] = batch.build(
-                self._waiting[index][: self._limit],
-                timestamp_ms=SystemClock().wall_ms(),
-                producer_id=self._producer.producer_id,
-                producer_epoch=self._producer.producer_epoch,
-                base_sequence=self.written[index] % _SEQUENCES,
-                attributes=self._codec,
-            )
-        return self._unconfirmed[index]
+            placed[self._partitions[at]].append(Record(one.key, one.value, one.headers, now_ms))
+        wanted = {Partition(self._topic, index): listed for index, listed in placed.items()}
+        self._kafka.run(self._what, lambda: self._producer.write(wanted))

@@ -163,33 +163,6 @@ class Kafka:
 
         return self.run(what, lambda: self.gateway.retry(attempt))
 
-    def call_leaders(
-        self,
-        what: str,
-        topic: str,
-        partitions: Iterable[int],
-        send: Callable[[Address, list[int]], dict[int, Any]],
-    ) -> dict[int, Any]:
-        """Call `send` for each leader with its partitions, and retry the failed partitions."""
-        wanted = sorted(partitions)
-        done: dict[int, Any] = {}
-
-        def attempt() -> None:
-            leaders = {one.partition_index: one.leader_id for one in self.topic(topic)}
-            by_leader: dict[int, list[int]] = {}
-            for index in wanted:
-                if index not in done:
-                    by_leader.setdefault(leaders.get(index, -1), []).append(index)
-            for leader, indexes in by_leader.items():
-                if leader not in self.brokers:
-                    raise TemporaryError(f"cannot {what}: partition {indexes[0]} has no leader")
-                results = send(self.brokers[leader], indexes)
-                done.update({index: one for index, one in results.items() if not one.error_code})
-                check(what, *results.values())
-
-        self.retry(attempt)
-        return done
-
     def metadata(self, names: Sequence[str] | None = None) -> metadata.MetadataResponse:
         """Describe these topics, or all. No topic is created automatically."""
         gateway = self.gateway

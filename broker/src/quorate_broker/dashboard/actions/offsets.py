@@ -8,13 +8,15 @@ from typing import Literal
 
 from starlette.exceptions import HTTPException
 
+from quorate_broker.client.gateway import Partition
+from quorate_broker.client.offsets import Committer, commit
 from quorate_broker.cluster.image import Topic
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.user import Int32, Int64, Name, User, check
 from quorate_broker.dashboard.views import groups
 from quorate_broker.security.principal import Operation, ResourceType
 from quorate_broker.text import counted
-from quorate_broker.wire.messages import offset_commit, share_group_offsets
+from quorate_broker.wire.messages import share_group_offsets
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,17 +77,8 @@ async def _find_offsets(user: User, topic: Topic, asked: Reset) -> dict[int, int
 
 
 async def _commit(user: User, asked: Reset, offsets: Mapping[int, int]) -> None:
-    partitions = [
-        offset_commit.OffsetCommitRequestPartition(partition_index=index, committed_offset=offset)
-        for index, offset in offsets.items()
-    ]
-    topics = [offset_commit.OffsetCommitRequestTopic(name=asked.topic, partitions=partitions)]
-    request = offset_commit.OffsetCommitRequest(group_id=asked.name, topics=topics)
-    response = await user.send(
-        request, offset_commit.OffsetCommitResponse, user.coordinator(asked.name)
-    )
-    for one in response.topics[0].partitions:
-        check(one.error_code)
+    positions = {Partition(asked.topic, index): offset for index, offset in offsets.items()}
+    await commit(user.gateway, Committer(asked.name), positions)
 
 
 async def _move_share_group(user: User, asked: Reset, offsets: Mapping[int, int]) -> None:

@@ -7,13 +7,14 @@ from typing import Annotated
 
 import msgspec
 
+from quorate_broker.client import producer
+from quorate_broker.client.gateway import Partition
 from quorate_broker.client.partitioner import partition_for_key
 from quorate_broker.dashboard.actions.plan import Plan
-from quorate_broker.dashboard.user import TIMEOUT_MS, Int32, Name, User, check
+from quorate_broker.dashboard.user import TIMEOUT_MS, Int32, Name, User
 from quorate_broker.security.principal import Operation
 from quorate_broker.text import counted
 from quorate_broker.wire import batch
-from quorate_broker.wire.messages import produce
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,13 +40,10 @@ async def write(user: User, asked: NewRecord) -> Plan:
         built = batch.build(
             [batch.Record(key, value, headers)], timestamp_ms=user.context.clock.wall_ms()
         )
-        data = produce.PartitionProduceData(index=index, records=[built])
-        topics = [produce.TopicProduceData(name=topic.name, partition_data=[data])]
-        request = produce.ProduceRequest(acks=-1, timeout_ms=TIMEOUT_MS, topic_data=topics)
-        response = await user.send(request, produce.ProduceResponse, user.leader(topic, index))
-        (result,) = response.responses[0].partition_responses
-        check(result.error_code, result.error_message)
-        return f"The record was written to partition {index} at offset {result.base_offset}."
+        offset = await producer.append(
+            user.gateway, Partition(topic.name, index), built, TIMEOUT_MS
+        )
+        return f"The record was written to partition {index} at offset {offset}."
 
     effects = [
         f"A record with a value of {counted(len(value), 'byte')} will be written to partition "
