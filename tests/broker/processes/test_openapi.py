@@ -16,7 +16,7 @@ import hypothesis
 import pytest
 from hypothesis import strategies as st
 
-from quorate_testkit.broker.processes import Cluster, cluster
+from quorate_testkit.broker.processes import Cluster, cluster, eventually
 
 pytestmark = pytest.mark.process
 
@@ -48,6 +48,8 @@ def fill(broker: Cluster) -> None:
     producer.produce("orders", b"x")
     assert producer.flush(60) == 0
     assert broker.post(1, "/v1/backups/nightly", "PUT") == 202
+    eventually(lambda: broker.get(1, "/v1/backups")["backups"], "a backup")
+    assert broker.post(1, "/v1/restore/topics/copy?topic=orders", "PUT") == 202
 
 
 def existing_objects(broker: Cluster) -> dict[str, dict[str, object]]:
@@ -64,6 +66,7 @@ def existing_objects(broker: Cluster) -> dict[str, dict[str, object]]:
         "groups": {"group": "billing"},
         "partitions": partition,
         "raft": {"group": 0},
+        "restore": {"name": "copy"},
         "security": {"user": "alice"},
         "tiered_storage": {"topic": "orders"},
     }

@@ -163,12 +163,16 @@ class InProcessCluster:
     """Nodes 1 to `count`, each with its own disk."""
 
     def __init__(
-        self, count: int, *overrides: str, open_store: OpenStore = open_configured_store
+        self,
+        count: int,
+        *overrides: str,
+        open_store: OpenStore = open_configured_store,
+        disks: dict[int, SimDisk] | None = None,
     ) -> None:
         self._open_store = open_store
         self.network = Network()
         self.clock = virtual_time.LoopClock()
-        self.disks = {i: SimDisk(random.Random(i)) for i in range(1, count + 1)}
+        self.disks = disks or {i: SimDisk(random.Random(i)) for i in range(1, count + 1)}
         self.stop = asyncio.Event()
         seeds = "seeds=" + ",".join(f"{i}@node-{i}:33145" for i in self.disks)
         at_once = "group.initial.rebalance.delay.ms=0"

@@ -10,15 +10,17 @@ from pathlib import Path
 
 import pytest
 
-from quorate_broker.admin.backups import Backup, Backups
+from quorate_broker.admin.backups import Backup, Backups, TopicRestore
 from quorate_broker.backup import cut, extents
 from quorate_broker.cluster import commands
 from quorate_broker.node.backups.attempt import Attempt
 from quorate_broker.node.broker import Broker
 from quorate_broker.object_store.retrying import RetryingStore
 from quorate_broker.partition.partition import Partition
-from quorate_testkit.broker.fakes import virtual_time
+from quorate_broker.wire.messages import delete_records
+from quorate_testkit.broker.fakes import stub_node, virtual_time
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
+from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster
 from quorate_testkit.broker.harnesses.single_node import produce
 
@@ -45,13 +47,20 @@ class Site:
         self.store = MemoryStore(self.clock.wall_ms)
         self._dice = random.Random(1)
 
+    def store_of(self, source: random.Random) -> MemoryStore:
+        """The store that the node with this source of randomness sees."""
+        return self.store
+
     @contextlib.asynccontextmanager
-    async def started(self, count: int, *settings: str) -> AsyncIterator[None]:
+    async def started(
+        self, count: int, *settings: str, disks: dict[int, SimDisk] | None = None
+    ) -> AsyncIterator[None]:
         self.cluster = InProcessCluster(
             count,
             *SETTINGS,
             *settings,
-            open_store=lambda _, source: RetryingStore(self.store, source, 1_000),
+            open_store=lambda _, source: RetryingStore(self.store_of(source), source, 1_000),
+            disks=disks,
         )
         async with asyncio.TaskGroup() as tasks:
             for node in self.cluster.nodes.values():
@@ -61,8 +70,10 @@ class Site:
             self.cluster.stop.set()
 
     @contextlib.asynccontextmanager
-    async def serving(self, count: int, *settings: str) -> AsyncIterator[None]:
-        async with self.started(count, *settings):
+    async def serving(
+        self, count: int, *settings: str, disks: dict[int, SimDisk] | None = None
+    ) -> AsyncIterator[None]:
+        async with self.started(count, *settings, disks=disks):
             await until(lambda: all(node.serving for node in self.cluster.nodes.values()))
             yield
 
@@ -103,6 +114,23 @@ class Site:
         found = await self.finished(name)
         assert (found["state"], found["error"]) == ("completed", "")
         return found
+
+    async def restore_topic(self, old_name: str, name: str) -> TopicRestore:
+        found = await self.backups().topics.start(name, old_name, "", "")
+        async with asyncio.timeout(600):
+            while found["state"] == "running":
+                await asyncio.sleep(0.5)
+                found = await self.backups().topics.describe(name)
+        return found
+
+    async def purge(self, topic: str, offset: int) -> None:
+        """Send a DeleteRecords request, which must succeed."""
+        context = self.cluster.nodes[(await self.leader(topic)).state.leader_id].context
+        partitions = [delete_records.DeleteRecordsPartition(partition_index=0, offset=offset)]
+        topics = [delete_records.DeleteRecordsTopic(name=topic, partitions=partitions)]
+        request = delete_records.DeleteRecordsRequest(topics=topics, timeout_ms=30_000)
+        answer = await stub_node.ask(context, request, 2, listener="plain")
+        assert answer.topics[0].partitions[0].low_watermark == offset
 
     def data_keys(self) -> list[str]:
         return [key for key in self.store.objects if key.endswith(".batches")]
