@@ -1,4 +1,4 @@
-"""A directory and a real S3 server behave in the same way."""
+"""A directory, a real S3 server and Azurite behave in the same way."""
 
 import asyncio
 import dataclasses
@@ -16,8 +16,8 @@ from quorate_broker.object_store import store as stores
 from quorate_broker.object_store.cloud import CloudStore
 from quorate_broker.object_store.opening import open_store
 from quorate_broker.object_store.store import ObjectNotFoundError, StoreError, StoreUnavailableError
-from quorate_testbed import binaries
-from quorate_testkit.broker import processes, s3_server
+from quorate_testbed import binaries, nodejs, paths
+from quorate_testkit.broker import azure_server, processes, s3_server
 from quorate_testkit.broker.processes import free_port
 
 EMULATOR_KEY = {"disable_oauth": True, "client_email": "", "private_key": "", "private_key_id": ""}
@@ -29,11 +29,42 @@ def s3(tmp_path_factory):
         yield server
 
 
-@pytest.fixture(params=["directory", pytest.param("s3", marks=pytest.mark.process)])
+@pytest.fixture(scope="module")
+def self_signed(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("s3")
+    with s3_server.running(binaries.program("weed"), folder, is_self_signed=True) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def azure(tmp_path_factory):
+    program = nodejs.program(paths.REPOSITORY / "testbed" / "azurite")
+    with azure_server.running(program, tmp_path_factory.mktemp("azure")) as server:
+        yield server
+
+
+@pytest.fixture(params=["s3", "azure"])
+def server(request):
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture(
+    params=[
+        "directory",
+        pytest.param("s3", marks=pytest.mark.process),
+        pytest.param("azure", marks=pytest.mark.process),
+        pytest.param("self_signed", marks=[pytest.mark.process, pytest.mark.full]),
+    ]
+)
 def store(request, tmp_path):
     if request.param == "directory":
         return open_store(StoreLocation(url=str(tmp_path / "store")), random.Random(0))
-    return open_store(request.getfixturevalue("s3").location(tmp_path.name), random.Random(0))
+    server = request.getfixturevalue(request.param)
+    location = server.location(tmp_path.name)
+    if request.param == "self_signed":
+        tls = {"endpoint": server.tls_endpoint, "ca_file": str(server.ca_file)}
+        location = dataclasses.replace(location, **tls)
+    return open_store(location, random.Random(0))
 
 
 async def keys(store, prefix=""):
@@ -112,22 +143,24 @@ def test_a_wrong_key_is_not_retried_and_a_corrected_key_applies_immediately(s3, 
 
 @pytest.mark.process
 def test_a_backup_in_a_bucket_is_verified_and_deleted_without_its_cluster(
-    s3, tmp_path, monkeypatch
+    server, tmp_path, monkeypatch
 ):
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    location, lines = s3.location("orders"), tmp_path / "lines"
+    location, lines = server.location("orders"), tmp_path / "lines"
     lines.write_text("a record\n")
     settings = [
         f"object.store.url={location.url}",
-        f"object.store.endpoint={s3.endpoint}",
+        f"object.store.endpoint={server.endpoint}",
+        f"object.store.account={location.account}",
         "object.store.credentials.source=files",
-        f"object.store.credentials.dir={s3.credentials_dir}",
+        f"object.store.credentials.dir={server.credentials_dir}",
     ]
     with processes.cluster(tmp_path, nodes=1, settings=settings) as cluster:
         for line in ("topics create a", f"produce a {lines}", "backup create only"):
             assert main.run(f"{line} -b {cluster.bootstrap} --admin {cluster.url(1)}".split()) == 0
     access = (
-        f"--store {location.url} --endpoint {s3.endpoint} --credentials-dir {s3.credentials_dir}"
+        f"--store {location.url} --endpoint {server.endpoint} --account={azure_server.ACCOUNT}"
+        f" --credentials-dir {server.credentials_dir}"
     )
     for line in ("list --max-age 1h", "verify", "delete only --yes"):
         assert main.run(f"backup {line} {access}".split()) == 0
@@ -135,16 +168,28 @@ def test_a_backup_in_a_bucket_is_verified_and_deleted_without_its_cluster(
 
 
 @pytest.mark.process
-def test_a_missing_bucket_is_not_reported_as_a_missing_object(s3):
-    store = CloudStore(dataclasses.replace(s3.location(""), url="s3://mistyped"))
-    with pytest.raises(StoreError, match="NoSuchBucket"):
+def test_a_missing_bucket_is_not_reported_as_a_missing_object(server):
+    location = server.location("")
+    store = CloudStore(dataclasses.replace(location, url=f"{location.scheme}://mistyped"))
+    with pytest.raises(StoreError, match=r"NoSuchBucket|ContainerNotFound"):
         asyncio.run(store.get("a"))
+
+
+@pytest.mark.process
+def test_a_sas_token_in_a_file_wins_over_a_key_in_the_environment(azure, tmp_path, monkeypatch):
+    monkeypatch.setenv("AZURE_STORAGE_ACCOUNT_KEY", "b3RoZXI=")
+    (tmp_path / "AZURE_STORAGE_SAS_TOKEN").write_text(f"?{azure_server.sas_token()}\n")
+    store = CloudStore(dataclasses.replace(azure.location("sas"), credentials_dir=str(tmp_path)))
+    for key in "ab":
+        asyncio.run(store.put(key, b"x"))
+    asyncio.run(store.delete("a"))
+    assert asyncio.run(keys(store)) == ["b"]
 
 
 @pytest.mark.process
 def test_an_endpoint_with_a_private_ca_needs_the_ca_file(s3):
     location = dataclasses.replace(s3.location(""), endpoint=s3.tls_endpoint)
-    with pytest.raises(StoreError, match="InvalidCertificate"):
+    with pytest.raises(StoreError, match=r"InvalidCertificate: .* has an unknown issuer"):
         asyncio.run(CloudStore(location).get("ready"))
     trusting = dataclasses.replace(location, ca_file=str(s3.ca_file))
     assert asyncio.run(CloudStore(trusting).get("ready")) == b"x"
