@@ -23,6 +23,7 @@ import pytest
 from confluent_kafka.admin import NewTopic
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from quorate_broker.cli import record_text
 from quorate_broker.dashboard.app import ACTIONS
 from quorate_testbed import browser as browsers
 from quorate_testkit.broker import processes, sample_shop
@@ -197,9 +198,13 @@ def test_records_are_found_by_position_and_by_content(page: Page, shop: Shop) ->
 
     visit(page, "records", name="orders")
     expect_orders(*range(119, 69, -1))
+    click(page, "Older")
+    expect_orders(*range(69, 19, -1))
+    click(page, "Newer")
+    expect_orders(*range(119, 69, -1))
     page.locator("[name=start]").select_option("oldest")
     expect_orders(*range(50))
-    click(page, "Continue")
+    click(page, "Newer")
     expect_orders(*range(50, 100))
     page.get_by_label("Header contains").fill("region=north")
     page.get_by_label("Value contains").fill("rice")
@@ -226,6 +231,51 @@ def test_live_records_appear_as_json_or_hex(page: Page, shop: Shop) -> None:
     page.locator("dialog select").select_option("hex")
     expect(value).to_contain_text("7b 22 69 64")
     expect(cells(page, 3)).to_have_text(["1", "0"])
+
+
+def test_a_record_is_coloured_copied_and_downloaded_whole(page: Page, shop: Shop) -> None:
+    value = json.dumps({"city": "München", "padding": "x" * 70_000}).encode()
+    shop.create({"exports": 1})
+    shop.write("exports", b"\x1b[1;31mERROR\x1b[0m caf\xe9 declined")
+    shop.write("exports", value, key=b"\xff", headers={"a": None}, timestamp=shop.first_ms + 7)
+    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    page.context.new_cdp_session(page).send(
+        "Emulation.setTimezoneOverride", {"timezoneId": "Asia/Kolkata"}
+    )
+    visit(page, "records", name="exports")
+    local = time.strftime("%F %T", time.gmtime(shop.first_ms // 1000 + 19_800))
+    expect(cells(page, 1).first).to_have_text(f"{local}.007 +05:30")
+    expect(cells(page, 5).last).to_have_text("ERROR caf\ufffd declined")
+    expect(page.locator("td .red")).to_have_text("ERROR")
+    click(page, "Open offset 1 of partition 0")
+    expect(page.locator("dialog .green").first).to_have_text('"München"')
+
+    def pasted() -> str:
+        return page.evaluate("clipboard.readText()")
+
+    def download(name: str) -> bytes:
+        with page.expect_download() as started:
+            click(page, name)
+        return started.value.path().read_bytes()
+
+    page.evaluate("window.clipboard = navigator.clipboard")
+    click(page, "Copy value")
+    assert json.loads(eventually(lambda: pasted() or None, "the copy")) == json.loads(value)
+    assert download("Download value") == value
+    ((record,), *_) = record_text.read([download("Download record")], record_text.Layout("records"))
+    assert (record.key, record.value, record.headers) == (b"\xff", value, (("a", None),))
+    visit(page, "cluster")
+    page.evaluate("delete Navigator.prototype.clipboard")  # as over plain HTTP
+    page.get_by_role("button", name="Copy the bootstrap servers").click()
+    eventually(lambda: pasted() == shop.config["bootstrap.servers"], "the bootstrap servers")
+
+
+def test_a_topic_lists_its_groups_with_their_lag_in_that_topic(page: Page, shop: Shop) -> None:
+    shop.commit("elsewhere", {("salaries", 0): 0})
+    visit(page, "topic", name="orders")
+    page.locator("main").get_by_role("link", name="Groups").click()
+    expect(cells(page, 1)).to_have_text(["billing"])
+    expect(cells(page, 4)).to_have_text(["90"])
 
 
 def test_a_search_stops_at_its_limit_and_can_be_continued(cluster: Cluster, shop: Shop) -> None:
@@ -464,7 +514,9 @@ def test_a_restricted_user_sees_only_what_the_acls_allow(page: Page) -> None:
 def test_the_routes_refuse_what_the_acls_do_not_allow(cluster: Cluster, shop: Shop) -> None:
     refused = ["cluster", "users", "acls", "quotas", "settings?name=orders", "group?name=other"]
     refused += [
-        f"{view}?name={name}" for view in ("topic", "records") for name in ("salaries", "x")
+        f"{view}?name={name}"
+        for view in ("topic", "records", "readers")
+        for name in ("salaries", "x")
     ]
     for path in refused:
         assert api(cluster, f"views/{path}", auth=READER).status_code == 403, path
@@ -498,6 +550,8 @@ def test_invalid_input_is_refused(cluster: Cluster, shop: Shop) -> None:
         assert api(cluster, f"views/records?name=orders&{query}").status_code == 400, query
     for path in ("views/records?name=orders&partition=3", "views/x", "%2e%2e/%2e%2e/app.py"):
         assert api(cluster, path).status_code == 404, path
+    reset = {"name": "billing", "topic": "orders", "to": "offset", "offset": shop.first_ms}
+    assert "beyond the end" in api(cluster, "actions/reset-offsets", reset).text
     assert api(cluster, "actions/create-topic", {"name": "x", "replicas": 2**20}).status_code == 400
     assert (
         api(cluster, "actions/delete-topic", {"name": "orders", "id": "1" * 32}).status_code == 409
@@ -566,7 +620,7 @@ def test_https_with_required_sign_in_and_the_default_settings(
         sign_in(page, *READER)
         expect(page.get_by_text("The cluster is healthy.")).to_be_visible()
         expect(page.get_by_text("set dashboard.changes.enable to true")).to_be_visible()
-        expect(page.locator("main button")).to_have_count(0)
+        expect(page.locator("main button")).to_have_text(["Copy"])
         url = f"{secured.url(1)}/ui/api/actions/rebalance"
         assert httpx.post(url, json={}, auth=READER, verify=secured.https).status_code == 403
         page.goto(f"{secured.url(1)}/ui/#/records?name=any")

@@ -82,6 +82,7 @@ VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "topic": topics.list_partitions,
     "settings": topics.list_settings,
     "groups": groups.list_groups,
+    "readers": groups.list_readers,
     "group": groups.describe,
     "subjects": subjects.list_subjects,
     "subject": subjects.describe,
@@ -92,7 +93,7 @@ VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "processors": processors.list_all,
     "backups": backups.list_backups,
 }
-SURVEYED_LISTS = ("topics", "groups")
+SURVEYED_LISTS = ("topics", "groups", "readers")
 """These views are expensive, so a stream rebuilds them only when their cached figures expire, or
 when the state of the cluster changes."""
 ACTIONS: Mapping[str, tuple[type, Callable[[User, Any], Awaitable[Plan]]]] = {

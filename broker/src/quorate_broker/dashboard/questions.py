@@ -55,6 +55,8 @@ class Log(msgspec.Struct, frozen=True, array_like=True, gc=False):
     local_start: int = 0
     """The first offset on the leader's disk. Earlier records are only in the object store."""
     remote_size: int = 0
+    newest_ms: int = -1
+    """The greatest timestamp in the last segments, or -1 if it is unknown."""
 
 
 Logs = dict[str, dict[int, Log]]

@@ -2,7 +2,7 @@
 
 Records below the last stable offset are fetched as `read_committed`, because only that response
 lists the aborted transactions. Later transactional records are marked as pending.
-Read next: `views.records`.
+Read next: `merging`.
 """
 
 from __future__ import annotations
@@ -12,10 +12,9 @@ from collections.abc import AsyncGenerator, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple, cast
 
-import msgspec
-
 from quorate_broker.cluster.image import Topic
 from quorate_broker.dashboard.pacing import paced
+from quorate_broker.dashboard.record_filter import Filter
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.registry import decoding
 from quorate_broker.wire import batch, compression, records
@@ -27,35 +26,6 @@ MAX_BATCH_BYTES = 16 << 20
 """The maximum size of a decompressed batch. Larger batches are skipped."""
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 RETRY_S = 0.05
-
-
-class Filter(NamedTuple):
-    """The bytes that a record's parts must contain. An empty field matches every record."""
-
-    key: bytes = b""
-    value: bytes = b""
-    header_name: bytes = b""
-    header_value: bytes = b""
-
-    def matches(self, record: records.Record, parts: decoding.Parts) -> bool:
-        if self.key and not _contains(record.key, parts.key, self.key):
-            return False
-        if self.value and not _contains(record.value, parts.value, self.value):
-            return False
-        return not (self.header_name or self.header_value) or any(
-            self.header_name in name.encode(errors="surrogateescape")
-            and self.header_value in (value or b"")
-            for name, value in record.headers
-        )
-
-
-def _contains(data: bytes | None, part: decoding.Part, text: bytes) -> bool:
-    """Decoded JSON is searched both with and without the spaces that the page shows."""
-    if isinstance(part, decoding.Document):
-        return text in part.json or (
-            b" " in text and text in msgspec.json.format(part.json, indent=0)
-        )
-    return text in (data or b"")
 
 
 class Match(NamedTuple):
@@ -79,6 +49,11 @@ class Scan:
     """Decodes the records for the filter."""
     read_bytes: int = 0
     problem: str = ""
+    floor: int | None = None
+    """If this is set, the scan starts with the whole first batch, but not below this offset."""
+    first: batch.BatchHeader | None = None
+    last: batch.BatchHeader | None = None
+    """The first and the last batch that the scan has read."""
 
     async def run(
         self, wanted: Filter, max_bytes: int, pause_s: float = 0
@@ -87,15 +62,20 @@ class Scan:
 
         Raises KafkaError or decoding.UnavailableError.
         """
-        literal = wanted._replace(key=b"", value=b"") if self.decoder else wanted
         while self.offset < self.end:
             before = self.offset
             fetched = await self._fetch(min(max_bytes, FETCH_BYTES))
             async for header, payload, outcome in paced(fetched, pause_s):
+                if header.base_offset >= self.end:
+                    self.offset = self.end
+                    return
+                if self.first is None and self.floor is not None:
+                    self.offset = max(self.floor, min(self.offset, header.base_offset))
+                self.first, self.last = self.first or header, header
                 try:
                     plain = b"" if header.is_control else await self._decompress(header, payload)
                     # Most batches of a search contain no match, and need not be decoded.
-                    if plain and all(part in plain for part in literal):
+                    if plain and wanted.may_be_in(plain, self.decoder is not None):
                         async for match in self._search(header, plain, outcome, wanted):
                             yield match
                 except (compression.CompressionError, records.RecordError) as error:

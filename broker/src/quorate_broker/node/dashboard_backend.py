@@ -128,7 +128,9 @@ class NodeBackend:
         if state.loan is not None:
             partition.refresh()
         tiers = state.local_start_offset, state.remote.size_bytes
-        return Log(state.start_offset, state.high_watermark, state.size_bytes, *tiers)
+        last_segments = partition.replica.log.segments[-2:]  # the active one may be empty
+        newest_ms = max((one.max_timestamp for one in last_segments), default=-1)
+        return Log(state.start_offset, state.high_watermark, state.size_bytes, *tiers, newest_ms)
 
     async def first_unread_ms(self, positions: Collection[Position]) -> dict[Position, int]:
         topics, known = self.context.image.topics, self._timestamps

@@ -70,6 +70,12 @@ async def _find_offsets(user: User, topic: Topic, asked: Reset) -> dict[int, int
         case "latest":
             return {i: logs[i].end for i in indexes}
         case "offset":
+            if asked.offset > (end := max(logs[i].end for i in indexes)):
+                raise HTTPException(
+                    400,
+                    f"offset {asked.offset} is beyond the end offset {end}: choose a lower offset, "
+                    "the latest offset, or a time",
+                )
             return {i: min(max(asked.offset, logs[i].start), logs[i].end) for i in indexes}
         case "time":
             found = await user.offsets_at(topic, indexes, asked.time)

@@ -30,8 +30,19 @@ export const duration = orDash((seconds) => {
   return `${number(Math.floor(seconds / size))} ${unit}`;
 });
 
-/** Returns the local time as "2030-01-31 23:59:59". The Swedish locale produces this format. */
+const TIME = { dateStyle: "short", timeStyle: "medium" };
+const localTimes = new Intl.DateTimeFormat("sv", TIME); // Swedish dates follow ISO 8601
+const padded = (value, length) => String(Math.floor(value)).padStart(length, "0");
+
+/** Returns the local time as "2030-01-31 23:59:59.123 +01:00". */
 export function time(ms) {
   const date = new Date(ms);
-  return ms < 0 || Number.isNaN(date.getTime()) ? "–" : date.toLocaleString("sv");
+  if (ms < 0 || Number.isNaN(date.getTime())) return "–";
+  return `${localTimes.format(date)}.${padded(date.getMilliseconds(), 3)} ${zone(date)}`;
+}
+
+function zone(date) {
+  const minutes = Math.abs(date.getTimezoneOffset());
+  const sign = date.getTimezoneOffset() > 0 ? "-" : "+";
+  return minutes ? `${sign}${padded(minutes / 60, 2)}:${padded(minutes % 60, 2)}` : "UTC";
 }

@@ -7,7 +7,7 @@ import { header, lostBroker, signInForm } from "./frame.js";
 import * as route from "./route.js";
 import { backups } from "./views/backups.js";
 import { cluster } from "./views/cluster.js";
-import { group, groups } from "./views/groups.js";
+import { group, groups, readers } from "./views/groups.js";
 import { processors } from "./views/processors.js";
 import { records } from "./views/records.js";
 import { acls, quotas, users } from "./views/security.js";
@@ -26,6 +26,7 @@ const VIEWS = {
   topic,
   settings,
   records,
+  readers,
   subjects,
   subject,
   groups,

@@ -66,7 +66,7 @@ export const numberField = (label, name, attributes) =>
   field(label, name, { type: "number", min: 0, ...attributes });
 
 export const timeField = (value) =>
-  field("Time", "time", { type: "datetime-local", step: 1, value });
+  field("Local time", "time", { type: "datetime-local", step: 0.001, value });
 
 /** A drop-down list. `options` are pairs of a value and its label. */
 export const choice = (label, name, options, chosen, onchange) =>

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from quorate_broker import config
 from quorate_broker.dashboard.user import User
 from quorate_broker.dashboard.views import health
 from quorate_broker.dashboard.views.listing import Json, Listing
 from quorate_broker.security.principal import Operation
 from quorate_broker.text import counted
 
+BOOTSTRAP_BROKERS = 3
 SENTENCES = {
     "started": "Broker {id} started.",
     "lost": "Broker {id} became unreachable.",
@@ -27,6 +29,7 @@ async def describe(user: User, query: Listing) -> Json:
     voters = {one.node_id for one in user.context.image.metadata_voters}
     return {
         "cluster_id": overview.cluster_id,
+        "listeners": _list_listeners(user),
         "leader": overview.controller_id,
         "term": overview.term,
         "findings": health.explain(overview),
@@ -59,3 +62,17 @@ async def describe(user: User, query: Listing) -> Json:
             if one.kind in SENTENCES  # a newer broker may know more kinds
         ],
     }
+
+
+def _list_listeners(user: User) -> list[Json]:
+    """Return the value of `bootstrap.servers` for each listener, from the advertised addresses."""
+    brokers = [one for _, one in sorted(user.context.image.brokers.items())]
+    rows = []
+    for listener in user.context.settings.listeners:
+        endpoints = filter(None, (one.endpoint(listener.name) for one in brokers))
+        addresses = [str(config.Address(one.host, one.port)) for one in endpoints]
+        if bootstrap := ",".join(addresses[:BOOTSTRAP_BROKERS]):
+            rows.append(
+                {"name": listener.name, "protocol": listener.protocol, "bootstrap": bootstrap}
+            )
+    return rows

@@ -19,6 +19,7 @@ from quorate_broker.dashboard.survey import total
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.dashboard.views.health import finding
 from quorate_broker.dashboard.views.listing import Json, Listing
+from quorate_broker.dashboard.views.topics import permissions
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import Operation, ResourceType
 from quorate_broker.text import counted
@@ -33,10 +34,25 @@ LEVELS = {"up-to-date": "good", "stands-still": "warning"}
 
 
 async def list_groups(user: User, query: Listing) -> Json:
+    return await _list(user, query, functools.cache(user.sees_topic), only_readers=False)
+
+
+async def list_readers(user: User, query: Listing) -> Json:
+    """List the groups that have offsets in a topic, with their lag in that topic."""
+    topic = user.topic(query.name, Operation.DESCRIBE).name
+    page = await _list(user, query, lambda name: name == topic, only_readers=True)
+    return page | {"may": permissions(user, topic)}
+
+
+async def _list(
+    user: User, query: Listing, sees_topic: Callable[[str], bool], only_readers: bool
+) -> Json:
     contents = await user.survey.contents.get()
-    sees_all, sees_topic = user.may(Operation.DESCRIBE), functools.cache(user.sees_topic)
+    sees_all = user.may(Operation.DESCRIBE) and not only_readers
     rows = []
     async for name, group in paced(sorted(contents.groups.items())):
+        if only_readers and not any(map(sees_topic, contents.lags[name])):
+            continue
         is_shown = user.sees_group(name)
         if is_shown or sees_all:
             lags = [lag for topic, lag in contents.lags[name].items() if sees_topic(topic)]

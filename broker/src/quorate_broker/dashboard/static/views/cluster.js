@@ -2,6 +2,7 @@
 
 import { rebalance, setMaintenance, transferLeadership } from "../actions.js";
 import { h } from "../dom.js";
+import { copyButton } from "../export.js";
 import { bytes, milliseconds, number, time } from "../format.js";
 import { badge, button, facts, finding, heading } from "../widgets.js";
 import { plot } from "./plot.js";
@@ -28,6 +29,7 @@ export const cluster = {
       { "aria-live": "polite" },
       data.findings.map((one) => finding(one)),
     ),
+    h("section.card.bootstrap", h("h2", "Bootstrap servers"), h("ul", data.listeners.map(listener))),
     h(
       "div.plots",
       plot("Produced", data.samples, 1, rate),
@@ -38,6 +40,14 @@ export const cluster = {
     h("div.overview", drawing(data, session), timeline(data.events)),
   ],
 };
+
+const listener = ({ name, protocol, bootstrap }) =>
+  h(
+    "li.row",
+    h("code", bootstrap),
+    badge(name.toUpperCase() === protocol ? protocol : `${name} · ${protocol}`),
+    copyButton(`Copy the bootstrap servers of listener ${name}`, () => bootstrap),
+  );
 
 function drawing(data, session) {
   const quorum = data.leader < 0 ? "No metadata leader" : `Raft quorum · term ${data.term}`;

@@ -1,17 +1,16 @@
-// The list of groups, and one group.
+// The list of groups, the groups of a topic, and one group.
 
 import { resetOffsets } from "../actions.js";
 import { h } from "../dom.js";
 import { capital, duration, number } from "../format.js";
 import { column, numeric, pagedTable, searchBox, table, unsorted } from "../table.js";
 import { badge, button, facts, finding, heading, link, silentBrokers } from "../widgets.js";
+import { topicHead } from "./topic.js";
 
 const STATE_LEVELS = { Stable: "good", Empty: "", Dead: "" };
 
-export const groups = {
-  section: "Groups",
-  head: () => [heading("Groups"), searchBox("Search groups")],
-  body: ({ data }) => [
+function list(data, empty) {
+  return [
     silentBrokers(data.silent),
     pagedTable(
       "group",
@@ -23,9 +22,21 @@ export const groups = {
         unsorted(numeric("Lag in time", "lag_seconds", duration)),
       ],
       data,
-      "There are no groups that you may see.",
+      empty,
     ),
-  ],
+  ];
+}
+
+export const groups = {
+  section: "Groups",
+  head: () => [heading("Groups"), searchBox("Search groups")],
+  body: ({ data }) => list(data, "There are no groups that you may see."),
+};
+
+export const readers = {
+  section: "Topics",
+  head: (input) => [topicHead(input), searchBox("Search groups")],
+  body: ({ data }) => list(data, "No group that you may see has committed offsets in this topic."),
 };
 
 function explanation([summary, ...details]) {

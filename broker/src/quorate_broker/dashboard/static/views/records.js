@@ -1,10 +1,8 @@
-// A topic's records: the search form, the results, and one record in full.
+// A topic's records: the search form and the results.
 
-import { closeButton, openDialog } from "../dialog.js";
-import { h, render } from "../dom.js";
-import { bytes, capital, count, number, schemaType, sentence, time } from "../format.js";
-import { decode } from "../payload.js";
-import { change, href } from "../route.js";
+import { h } from "../dom.js";
+import { bytes, capital, count, number, time } from "../format.js";
+import { change } from "../route.js";
 import { actions, column, numeric, table, unsorted } from "../table.js";
 import {
   badge,
@@ -16,6 +14,7 @@ import {
   submitted,
   timeField,
 } from "../widgets.js";
+import { coloured, FORMATS, openRecord, schemaLink } from "./record.js";
 import { topicHead } from "./topic.js";
 
 const STARTS = Object.entries({
@@ -25,7 +24,6 @@ const STARTS = Object.entries({
   time: "From a time",
   live: "Live",
 });
-const FORMATS = Object.entries({ auto: "Automatic", text: "Text", json: "JSON", hex: "Hex" });
 const TRANSACTION_LEVELS = { aborted: "bad", pending: "warning" };
 const MAX_LIVE_ROWS = 200;
 const EXCERPT_BYTES = 200;
@@ -38,15 +36,16 @@ export const records = {
   isLive,
   merge: (before, next) => ({
     ...next,
-    rows: [...next.rows, ...(before?.rows ?? [])].slice(0, MAX_LIVE_ROWS),
+    rows: [...next.rows, ...(before && !next.is_new_topic ? before.rows : [])].slice(0, MAX_LIVE_ROWS),
     has_gap: next.has_gap || before?.has_gap,
+    is_new_topic: next.is_new_topic || before?.is_new_topic,
   }),
   head: (input) => [topicHead(input), searchForm(input.params)],
   body: ({ data, params }) => [
     data.notes.map((message) => finding({ level: "warning", message })),
     table(
       "Records",
-      columns(data.rows, params),
+      columns(data, params),
       data.rows,
       isLive(params) ? "Waiting for records…" : "No records were found.",
       keyOf,
@@ -57,7 +56,7 @@ export const records = {
 
 function searchForm(params) {
   const search = (values) =>
-    change({ ...values, time: Date.parse(values.time) || null, cursor: null });
+    change({ ...values, time: Date.parse(values.time) || null, cursor: null, toward: null });
   const filter = (label, name, placeholder) =>
     field(label, name, { value: params[name], placeholder });
   const reformat = ({ target }) => change({ format: target.value });
@@ -66,7 +65,7 @@ function searchForm(params) {
     { onsubmit: submitted(search) },
     choice("Show", "start", STARTS, params.start, ({ target }) => target.form.requestSubmit()),
     numberField("Offset", "offset", { value: params.offset }),
-    timeField(params.time && time(Number(params.time))),
+    timeField(params.time && time(Number(params.time)).replace(/ \S+$/, "")),
     numberField("Partition", "partition", { value: params.partition, placeholder: "All" }),
     filter("Key contains", "key"),
     filter("Value contains", "value"),
@@ -76,17 +75,12 @@ function searchForm(params) {
   );
 }
 
-function schemaLink(part, name) {
-  if (!part?.schema) return part?.problem && badge("Not decoded", "warning");
-  const { id, type } = part.schema;
-  return h("a", { href: href("subject", { name, schema_id: id }) }, `${schemaType(type)}, id ${id}`);
-}
-
-function columns(rows, { name: topic, format }) {
+function columns({ rows, topic_id: id }, { name: topic, format }) {
   const excerpt = (part) =>
-    part ? h("code.excerpt", decode(part, format, EXCERPT_BYTES)) : h("span.muted", "null");
+    part ? h("code.excerpt", coloured(part, format, EXCERPT_BYTES)) : h("span.muted", "null");
   const transaction = ({ transaction: outcome }) =>
     outcome && badge(capital(outcome), TRANSACTION_LEVELS[outcome]);
+  const open = (row) => () => openRecord(row, { name: topic, id }, format);
   const label = (row) => `Open offset ${row.offset} of partition ${row.partition}`;
   return [
     column("Time", null, (row) => time(row.at_ms), "unbroken.optional"),
@@ -97,12 +91,19 @@ function columns(rows, { name: topic, format }) {
     rows.some(({ value }) => value?.schema || value?.problem) &&
       column("Schema", null, (row) => schemaLink(row.value, `${topic}-value`), "unbroken.optional"),
     rows.some((row) => row.transaction) && column("Transaction", null, transaction),
-    actions((row) => button("Open", () => openRecord(row, topic, format), "small", label(row))),
+    actions((row) => button("Open", open(row), "small", label(row))),
   ];
 }
 
 function summary(data, params) {
-  const hasMore = data.remaining > 0 && !isLive(params);
+  const hasPaused = data.remaining > 0 && !data.is_full && !isLive(params);
+  const turn = (toward) =>
+    h(
+      "button",
+      { disabled: !data[toward], onclick: () => change({ cursor: data[toward], toward }) },
+      capital(toward),
+    );
+  const directions = (params.start ?? "newest") === "newest" ? ["newer", "older"] : ["older", "newer"];
   return h(
     "footer.heading.muted",
     h(
@@ -111,37 +112,10 @@ function summary(data, params) {
       isLive(params) ? "." : `, after reading ${bytes(data.read_bytes)}.`,
       data.window &&
         ` The search covers the last ${number(data.window)} offsets of each partition.`,
-      data.has_gap && " Some records are left out, because too many have arrived.",
-      hasMore && ` The search stopped ${count(data.remaining, "offset")} before the end.`,
+      data.is_new_topic && " The topic has been created again.",
+      data.has_gap && " Some records are left out, because too many arrived or they were deleted.",
+      hasPaused && ` The search paused with ${count(data.remaining, "offset")} left.`,
     ),
-    hasMore && button("Continue", () => change({ cursor: data.cursor })),
-  );
-}
-
-function openRecord(row, topic, initialFormat) {
-  const content = h("div.stack.tight");
-  const block = (title, text, part) => [
-    h("div.heading", h("h3", title), schemaLink(part, `${topic}-${title.toLowerCase()}`)),
-    h("pre", text),
-    part?.problem && h("small.muted", sentence(part.problem)),
-  ];
-  const draw = (format) => {
-    const show = (part) => (part ? decode(part, format) : "null");
-    const headers = row.headers.map(([name, value]) => `${decode(name, "text")}: ${show(value)}`);
-    if (row.header_count > headers.length) headers.push(`… (${row.header_count} headers in total)`);
-    render(
-      content,
-      block("Key", show(row.key), row.key),
-      block("Value", show(row.value), row.value),
-      headers.length > 0 && block("Headers", headers.join("\n")),
-    );
-  };
-  draw(initialFormat);
-  openDialog(
-    `Partition ${row.partition}, offset ${row.offset}`,
-    h("p.muted", time(row.at_ms)),
-    choice("Format", "format", FORMATS, initialFormat, ({ target }) => draw(target.value)),
-    content,
-    h("div.row.end", closeButton("Close")),
+    (data.older || data.newer) && h("div.row", directions.map(turn)),
   );
 }

@@ -6,6 +6,8 @@ import { bytes, capital, text } from "../format.js";
 import { actions, column, numeric, pagedTable, searchBox } from "../table.js";
 import { badge, button, description, heading, link, tabs } from "../widgets.js";
 
+const TABS = { topic: "Partitions", records: "Records", readers: "Groups", settings: "Settings" };
+
 export function topicHead({ data, params: { name = "" } }) {
   const offer = (operation, label, open, kind) =>
     data?.may.includes(operation) && button(label, () => open(name), kind);
@@ -16,7 +18,7 @@ export function topicHead({ data, params: { name = "" } }) {
       offer("ALTER", "Add partitions", forms.addPartitions),
       offer("WRITE", "Write record", forms.writeRecord, "primary"),
     ),
-    tabs({ topic: "Partitions", records: "Records", settings: "Settings" }, { name }),
+    tabs(TABS, { name }),
   ];
 }
 

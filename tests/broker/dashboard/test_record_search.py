@@ -1,0 +1,159 @@
+"""Pages of records and their filters, over partitions that are lists of batches."""
+
+import random
+import uuid
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from quorate_broker.dashboard import merging
+from quorate_broker.dashboard.questions import Log
+from quorate_broker.dashboard.record_filter import Filter
+from quorate_broker.dashboard.scan import Scan
+from quorate_broker.dashboard.views import records
+from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.registry.decoding import NO_SCHEMAS
+from quorate_broker.wire import batch
+from quorate_broker.wire.records import Record
+from quorate_testkit.broker.fakes import virtual_time
+
+
+class Topic:
+    """A topic that also stands in for the user who reads it."""
+
+    name, may_change = "t", False
+
+    def __init__(self, partitions: int) -> None:
+        self.id, self.survey, self.start, self.is_down = uuid.uuid4(), self, 0, False
+        self.partitions: list[list[Any]] = [[] for _ in range(partitions)]
+        self.written: list[tuple[int, int]] = []
+        self.require_enabled = self.decoder = lambda *_: None
+        self.topic = lambda *_: self
+
+    def write(self, index: int, count: int = 1, value: bytes = b"v", gap: int = 0) -> None:
+        base = self._log(index).end + gap
+        data = batch.build([Record(None, value)] * count, timestamp_ms=len(self.written))
+        data[:8] = base.to_bytes(8)
+        ((_, header),) = batch.headers(memoryview(data))
+        self.partitions[index].append((header, memoryview(data)[batch.HEADER_SIZE :], None))
+        self.written += [(index, base + delta) for delta in range(count)]
+
+    def _log(self, index: int) -> Log:
+        batches = self.partitions[index]
+        last = batches[-1][0] if batches else SimpleNamespace(next_offset=0, max_timestamp=-1)
+        return Log(self.start, last.next_offset, 0, newest_ms=last.max_timestamp)
+
+    async def logs(self, names: list[str]) -> Any:
+        return {"t": {index: self._log(index) for index in range(len(self.partitions))}}
+
+    def page(self: Any, **query: Any) -> Any:
+        return virtual_time.run(records.Search(self, records.Query("t", **query)).read_next())
+
+
+@pytest.fixture(autouse=True)
+def fetch_from_lists(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def fetch(scan: Any, max_bytes: int) -> Any:
+        if scan.topic.is_down:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        batches = scan.topic.partitions[scan.partition]
+        return [one for one in batches if one[0].next_offset > scan.offset][:3]
+
+    monkeypatch.setattr(Scan, "_fetch", fetch)
+
+
+def places(page: Any) -> list[tuple[int, int]]:
+    return [(row["partition"], row["offset"]) for row in page["rows"]]
+
+
+@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize(("start", "toward"), [("newest", "older"), ("oldest", "newer")])
+@pytest.mark.parametrize("is_starved", [False, True])
+def test_the_pages_show_each_record_once_despite_gaps_and_limits(
+    seed: int, start: str, toward: str, is_starved: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(merging, "MAX_WINDOW_BYTES", 2_000)
+    if is_starved:
+        monkeypatch.setattr(records, "MAX_BYTES", 5_000)
+    dice, topic = random.Random(seed), Topic(1 + seed)
+    for _ in range(60):
+        count, size = dice.choice([(1, 1), (1, 3_000), (3, 1), (3, 1), (70, 1)])
+        topic.write(dice.randrange(1 + seed), count, b"v" * size, dice.choice([0, 0, 5, 10**9]))
+    pages = [topic.page(start=start)]
+    while pages[-1][toward] and len(pages) < 500:
+        pages.append(topic.page(start=start, cursor=pages[-1][toward], toward=toward))
+    shown = [place for page in pages for place in places(page)]
+    assert sorted(shown) == sorted(topic.written)
+    if not any(page["notes"] for page in pages):
+        assert shown == topic.written[:: -1 if start == "newest" else 1]
+    if not is_starved:
+        assert all(page["is_full"] and not page["notes"] for page in pages[:-1])
+        back = "newer" if toward == "older" else "older"
+        assert places(topic.page(start=start, cursor=pages[2][back], toward=back)) == places(
+            pages[1]
+        )
+
+
+def test_the_newest_of_many_large_records_come_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(records, "MAX_BYTES", 320_000)
+    topic = Topic(12)
+    for number in range(600):
+        topic.write(number % 12, value=bytes(1_000))
+    assert places(topic.page()) == topic.written[:-51:-1]
+
+
+def test_the_newest_records_of_a_thousand_partitions_are_found() -> None:
+    topic = Topic(1_000)
+    for index in range(1_000):
+        topic.write(index)
+    first = topic.page()
+    assert places(first) + places(topic.page(cursor=first["older"])) == topic.written[:-101:-1]
+
+
+def test_a_live_view_waits_for_a_leader_and_reports_what_it_leaves_out() -> None:
+    topic, pages = Topic(1), [{"cursor": ""}]
+
+    def update(count: int) -> tuple[list[int], Any]:
+        topic.write(0, count)
+        pages.append(topic.page(start="live", cursor=pages[-1]["cursor"]))
+        return [offset for _, offset in places(pages[-1])], pages[-1]["has_gap"]
+
+    assert update(1) == ([0], False)
+    topic.is_down = True
+    assert update(1) == ([], False)
+    topic.is_down = False
+    assert update(1) == ([2, 1], False)
+    assert update(60) == (list(range(62, 12, -1)), True)
+    topic.start = 64
+    assert update(2) == ([64], True)
+    assert "deleted" in pages[-1]["notes"][0]
+    topic = Topic(1)
+    assert update(2) == ([1, 0], False)
+    assert pages[-1]["is_new_topic"]
+
+
+@pytest.mark.parametrize(
+    ("stored", "text", "is_found"),
+    [
+        (b'{"item":"tea","n":1}', '"item": "tea"', True),
+        (b'{"item":"tea","n":1}', '{ "item": "tea",   "n": 1 }', True),
+        (b'{"item" : "tea"}', '"item":"tea"', True),
+        (b'{"item":"a,b"}', "a, b", False),
+        (rb'{"city":"M\u00fcnchen \ud83c\udf75"}', '"city": "München 🍵', True),
+        (rb'"M\\u00fcnchen"', "München", False),
+        (rb'"say \"a\/b\""', 'say "a/b"', True),
+        (b"\x1b[31mERROR\x1b[0m\tdeclined", "ERROR declined", True),
+        (b"caf\xe9 au lait", "caf\ufffd", True),
+        (b"\xff\x00", "ff 00", True),
+        (b"A", "41", False),
+        (None, "null", True),
+        (None, "n", False),
+    ],
+)
+def test_a_filter_finds_what_the_page_displays(
+    stored: bytes | None, text: str, is_found: bool
+) -> None:
+    record = Record(stored, stored, (("name", stored),))
+    for wanted in (Filter(text, "", ""), Filter("", text, ""), Filter("", "", f"name: {text}")):
+        is_parsed = wanted.may_be_in(b"name" + (stored or b""), is_decoded=False)
+        assert (is_parsed and wanted.matches(record, NO_SCHEMAS)) == is_found
