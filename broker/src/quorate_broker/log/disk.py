@@ -13,10 +13,11 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import glob
 import mmap
 import os
 import shutil
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -28,6 +29,7 @@ Buffer = bytes | bytearray | memoryview
 _IOV_MAX = 1024
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 """The error numbers that a full disk returns."""
+NO_DESCRIPTOR = frozenset({errno.EMFILE, errno.ENFILE})
 UNLIMITED_BYTES = 1 << 62
 """A file system that reports at least this size (4 EiB) has no fixed capacity. On such a file
 system, the broker keeps a fixed number of bytes free instead of a percentage."""
@@ -275,7 +277,7 @@ class OsDisk:
 
     def sync_all(self, unsynced: Sequence[Unsynced]) -> None:
         handle = find_syncfs_handle(unsynced)
-        if handle is not None and _SYNCFS_REPORTS_ERRORS and _kind(handle) in _JOURNALLED:
+        if handle is not None and _syncfs_covers(handle, unsynced):
             self.sync_file_system(handle)
         else:
             sync_each(self, unsynced)
@@ -430,8 +432,31 @@ def _may_be_cached(handle: int, at: int) -> bool:
     return resident.raw != bytes(len(resident))
 
 
+def _syncfs_covers(handle: int, unsynced: Sequence[Unsynced]) -> bool:
+    """Whether a syncfs of `handle` makes all these changes durable. A link or a mount can put any
+    folder on another file system."""
+    if not _SYNCFS_REPORTS_ERRORS or _kind(handle) not in _JOURNALLED:
+        return False
+    places: list[int | str] = [handle]
+    for each in unsynced:
+        places += (*each.handles, *each.folders)
+    return _share_file_system(places)
+
+
+def _share_file_system(places: Iterable[int | str]) -> bool:
+    devices = set()
+    for place in places:
+        with contextlib.suppress(FileNotFoundError):
+            devices.add(os.stat(place).st_dev)
+    return len(devices) == 1
+
+
 def supports_append_journal(path: str) -> bool:
-    """Whether syncfs is reliable for this folder, and overwriting a file needs no free space."""
+    """Whether one reliable syncfs covers the journal and all logs of this data directory, and
+    overwriting a file needs no free space."""
+    logs = glob.glob(f"{glob.escape(path)}/groups/*")
+    if not _share_file_system([path, f"{path}/appends", f"{path}/groups", *logs]):
+        return False
     handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         return _SYNCFS_REPORTS_ERRORS and _kind(handle) in _OVERWRITING

@@ -15,19 +15,15 @@ consumers. In the table, "quiet" means little traffic and "idle" means none:
 from __future__ import annotations
 
 import os
-import resource
 from collections.abc import Callable
+
+from quorate_broker.tcp.descriptors import read_limit as read_limit
 
 QUIET_PART, IDLE_PART, BUSY_PART = 1 / 2, 5 / 8, 7 / 8
 SEGMENTS_PART = 1 / 16
 COUNT_INTERVAL_MS = 2_000
 """The interval at which the open files are counted. Between counts, the files that the data path
 opens are added to the last count."""
-
-
-def read_limit() -> int:
-    """The limit on open files of this process."""
-    return resource.getrlimit(resource.RLIMIT_NOFILE)[0]
 
 
 def count_open() -> int:

@@ -12,6 +12,8 @@ import errno
 import socket
 from collections.abc import Sequence
 
+from quorate_broker.tcp import descriptors
+
 ALL_ADDRESSES = ("0.0.0.0", "::")
 
 
@@ -58,7 +60,7 @@ def bind(host: str, port: int, backlog: int) -> list[socket.socket]:
         for each in opened:
             each.close()
         raise
-    return opened
+    return descriptors.limit_sockets(opened)
 
 
 async def stop_accepting(server: asyncio.Server) -> None:

@@ -13,6 +13,7 @@ from quorate_broker.node.events.event_log import EventLog
 from quorate_broker.node.replicas.replica_recovery import MIN_REFILL_INTERVAL_MS, ReplicaRecovery
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica import CorruptReplica
+from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
 
 FULL = OSError(errno.ENOSPC, "no room")
@@ -83,7 +84,7 @@ def run(test: Callable[[Ward], Awaitable[None]]) -> None:
             await test(ward)
             replica_recovery.cancel()
 
-    asyncio.run(main())
+    virtual_time.run(main())
 
 
 def test_a_log_that_failed_on_a_full_disk_is_reopened_at_once_for_reads() -> None:
@@ -143,5 +144,15 @@ def test_the_only_copy_is_never_quarantined() -> None:
 def test_other_errors_are_not_repaired(error: Exception) -> None:
     async def test(ward: Ward) -> None:
         assert not ward.replica_recovery.schedule(ward.part, error)
+
+    run(test)
+
+
+def test_a_log_that_found_no_file_descriptor_is_reopened_until_that_succeeds() -> None:
+    async def test(ward: Ward) -> None:
+        error = OSError(errno.EMFILE, "too many open files")
+        ward.replica_manager.errors = [error, error]
+        assert ward.replica_recovery.schedule(ward.part, error)
+        assert await ward.replica_manager.opened.get() is False
 
     run(test)

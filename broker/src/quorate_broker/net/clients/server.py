@@ -22,7 +22,7 @@ from quorate_broker.net.clients.request_scheduler import RequestScheduler
 from quorate_broker.net.clients.unauthenticated import Unauthenticated
 from quorate_broker.net.rate_limited_log import RateLimitedLog
 from quorate_broker.net.tls_ports import make_tls
-from quorate_broker.tcp import listening, tls
+from quorate_broker.tcp import descriptors, listening, tls
 
 if TYPE_CHECKING:
     from quorate_broker import config
@@ -97,10 +97,13 @@ class Server:
             listening.hosts(self.listener.host),
             self.listener.port,
             backlog=_BACKLOG,
+            start_serving=False,
         )
+        descriptors.limit_server(self._listening)
         self._sweep()
         if self.tls is not None:
             self.tls.open()
+        await self._listening.start_serving()
 
     def _accept(self) -> asyncio.BufferedProtocol:
         connection = Connection(self)
@@ -221,9 +224,18 @@ class Server:
         now_ms = self.context.clock.monotonic_ms()
         for connection in list(self._connections):
             self._check(connection, now_ms)
+        if wanted := descriptors.count_wanted():
+            self._close_longest_idle(wanted, now_ms)
         pause_ms = min(self.limits.max_idle_ms, self.limits.frame_deadline_ms) / 4
         loop = asyncio.get_running_loop()
         self._sweeper = loop.call_later(pause_ms / 1000, self._sweep)
+
+    def _close_longest_idle(self, count: int, now_ms: int) -> None:
+        idle = [each for each in self._connections if each.idle_since_ms < now_ms]
+        for connection in sorted(idle, key=lambda each: each.idle_since_ms)[:count]:
+            reason = "it is idle, and the broker is near its open file limit"
+            self.client_errors.info(connection.peer_host, "connection closed", reason)
+            connection.abort()
 
     def _check(self, connection: Connection, now_ms: int) -> None:
         if connection.active or connection.waiting:

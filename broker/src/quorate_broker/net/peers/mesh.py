@@ -47,7 +47,7 @@ from quorate_broker.net.peers.rpc_requests import RequestHead, RpcClient, RpcSer
 from quorate_broker.raft import encoding
 from quorate_broker.raft.messages import Message, Peer
 from quorate_broker.raft.progress import NEVER_MS
-from quorate_broker.tcp import listening
+from quorate_broker.tcp import descriptors, listening
 
 log = logging.getLogger("quorate_broker.net.mesh")
 
@@ -108,6 +108,7 @@ class Mesh:
             start_serving=False,
         )
         try:
+            descriptors.limit_server(server)
             await server.start_serving()
             async with asyncio.TaskGroup() as tasks, self._sharing(tasks):
                 for remote in self._registry.remotes.values():

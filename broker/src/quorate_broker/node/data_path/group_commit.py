@@ -61,7 +61,7 @@ class GroupCommit:
         if not environment.supports_journal(path):
             log.info(
                 "Each partition is synced separately: the append journal needs Linux 5.8 or later, "
-                "and ext4 or XFS for %s",
+                "and one ext4 or XFS file system for all folders in %s",
                 path,
             )
             return False

@@ -5,6 +5,7 @@ The recovery depends on the cause of the failure:
 - Full disk: the log is closed, recovered from its files and reopened, because the page cache cannot
   be trusted after a failed sync. If reopening fails, or the log soon fails again, the replica first
   waits for free space.
+- No free file descriptor: the log is reopened in the same way, once a second until that succeeds.
 - Corrupt data: the directory is moved to retired/, and the replica copies the leader's log from
   scratch. This requires another replica, and happens at most once in ten minutes.
 - Any other I/O error, or a bug: the replica stays offline until the broker restarts.
@@ -20,7 +21,7 @@ import contextlib
 from collections.abc import Callable
 
 from quorate_broker.clock import Clock
-from quorate_broker.log.disk import FULL
+from quorate_broker.log.disk import FULL, NO_DESCRIPTOR
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.node.events.event_log import Kind
 from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
@@ -28,6 +29,7 @@ from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica import CorruptReplica
 
+DESCRIPTOR_WAIT_S = 1.0
 MIN_REOPEN_INTERVAL_MS = 30_000
 """If a log fails on a full disk twice within this time, it waits for free space before it is
 reopened. The wait lasts at most this long."""
@@ -60,6 +62,11 @@ class ReplicaRecovery:
         """Schedule the recovery of a replica if possible, and return whether it was scheduled."""
         if isinstance(error, OSError) and error.errno in FULL:
             self._queue.put_nowait((partition, False))
+            return True
+        if isinstance(error, OSError) and error.errno in NO_DESCRIPTOR:
+            self._opened_ms.pop(partition.group, None)  # it need not wait for free space
+            loop = asyncio.get_running_loop()
+            loop.call_later(DESCRIPTOR_WAIT_S, self._queue.put_nowait, (partition, False))
             return True
         if not isinstance(error, CorruptReplica | CorruptLogError):
             return False
@@ -99,6 +106,9 @@ class ReplicaRecovery:
                 if not await self._replica_manager.reopen(partition, set_aside=is_corrupt):
                     return
             except OSError as error:
+                if error.errno in NO_DESCRIPTOR:
+                    await asyncio.sleep(DESCRIPTOR_WAIT_S)
+                    continue
                 self._report(Kind.NOT_OPENED, partition, f"replica cannot be reopened: {error}")
                 if error.errno not in FULL:
                     return
