@@ -378,6 +378,8 @@ class User:
     acls: frozenset[Acl] = frozenset()
     quotas: Mapping[str, float] = dataclasses.field(default_factory=dict)
     """The quotas by Kafka's quota name, such as `producer_byte_rate`."""
+    managed_by: str = ""
+    """The operator's mark: `CLUSTER_ID NAMESPACE/RESOURCE`. See `plan/access/revocation.py`."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -388,6 +390,7 @@ class UserChange:
     credentials: tuple[Credential, ...] | None = None
     acls: frozenset[Acl] | None = None
     quotas: Mapping[str, float] | None = None
+    managed_by: str | None = None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

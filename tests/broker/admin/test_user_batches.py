@@ -18,6 +18,7 @@ from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.admin_view import FakeView, ask, get
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import running_node
+from quorate_testkit.broker.harnesses.store_site import RESTORE, on_site
 
 PATH = "/v1/users"
 VERIFIER = derive(ScramMechanism.SHA_512, b"hunter2", b"salt", 4096)
@@ -125,3 +126,24 @@ def test_a_request_is_refused_as_a_whole_when_it_is_malformed_or_too_long() -> N
     view.node.unreachable = KafkaError(ErrorCode.NOT_CONTROLLER)
     assert ask(view, "POST", PATH, json={"users": [ANN]}).status_code == 503
     assert view.users.names == []
+
+
+@on_site
+async def test_a_restored_cluster_knows_who_managed_a_user_until_the_user_is_deleted(site) -> None:
+    async def managers_after(*users: dict[str, Any]) -> dict[str, str | None]:
+        transport = httpx.ASGITransport(app.build(site.cluster.nodes[1]._view))
+        async with httpx.AsyncClient(transport=transport, base_url="http://q") as client:
+            await client.post(PATH, json={"users": users})
+            return {one["name"]: one.get("managed_by") for one in (await client.get(PATH)).json()}
+
+    expected = {"ann": "shop/ann", "bob": None}
+    async with site.serving(1):
+        await site.create("t")
+        too_long = {"name": "eve", "managed_by": "x" * 2000}
+        users = ANN | {"managed_by": "shop/ann"}, ANN | {"name": "bob"}, too_long
+        assert await managers_after(*users) == expected
+        await site.back_up("nightly")
+    async with site.serving(1, RESTORE):
+        assert await managers_after() == expected
+        deletion = {"name": "ann", "credentials": [], "acls": [], "quotas": {}}
+        assert await managers_after(deletion) == {"bob": None}

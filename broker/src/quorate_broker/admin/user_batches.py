@@ -55,13 +55,14 @@ class ShownCredential(msgspec.Struct, frozen=True):
     iterations: int
 
 
-class ShownUser(msgspec.Struct, frozen=True):
+class ShownUser(msgspec.Struct, frozen=True, omit_defaults=True):
     """One user in the response to GET /v1/users."""
 
     name: str
     credentials: tuple[ShownCredential, ...]
     acls: tuple[AclOfUser, ...]
     quotas: dict[str, float]
+    managed_by: str = ""
 
 
 class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -71,6 +72,7 @@ class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     credentials: tuple[Credential, ...] | None = None
     acls: tuple[AclOfUser, ...] | None = None
     quotas: dict[str, float] | None = None
+    managed_by: str | None = None
 
 
 class UserChanges(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -148,6 +150,7 @@ def _show(user: UserState) -> ShownUser:
             for acl in user.acls
         ),
         dict(user.quotas),
+        user.managed_by,
     )
 
 
@@ -159,7 +162,7 @@ def _parse(change: Change) -> UserChange:
         credentials = tuple(to_record(change.name, one) for one in verifiers)
     if change.acls is not None:
         acls = tuple(_parse_acl(change.name, one) for one in change.acls)
-    return UserChange(change.name, credentials, acls, change.quotas)
+    return UserChange(change.name, credentials, acls, change.quotas, change.managed_by)
 
 
 def _parse_acl(user: str, asked: AclOfUser) -> Acl:

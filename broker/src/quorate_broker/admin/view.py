@@ -415,6 +415,7 @@ class UserState:
     credentials: tuple[Verifier, ...]
     acls: tuple[Acl, ...]
     quotas: Mapping[str, float]
+    managed_by: str = ""
 
 
 class Users(Protocol):

@@ -462,6 +462,7 @@ class UserChange(msgspec.Struct, frozen=True):
     credentials: tuple[CredentialSet, ...] | None = None
     acls: tuple[Acl, ...] | None = None
     quotas: dict[str, float] | None = None
+    managed_by: str | None = None
 
 
 class AlterUsers(msgspec.Struct, Command[UserResults], frozen=True, tag="alter-users"):

@@ -119,6 +119,7 @@ class Image:
         "topics",
         "topics_by_id",
         "topics_version",
+        "user_managers",
         "users_version",
         "version",
     )
@@ -170,6 +171,7 @@ class Image:
         self.client_quotas: Quotas = {}
         """The client quotas. Each change produces a new mapping."""
         self.credentials = Credentials()
+        self.user_managers: dict[str, str] = {}
         self.users_version = 0
         """A counter of changes to credentials, ACLs and quotas. Its value differs between
         brokers."""
@@ -205,7 +207,7 @@ class Image:
     def apply(self, record: records.MetadataRecord) -> None:
         """Apply one decoded record."""
         self.version += 1
-        self.users_version += isinstance(record, records.SecurityRecord)
+        self.users_version += isinstance(record, records.SecurityRecord | records.UserManaged)
         match record:
             case records.ClusterFormed():
                 self.cluster_id = record.cluster_id
@@ -223,8 +225,8 @@ class Image:
                 | records.FeaturesFinalized()
             ):
                 self._apply_settings(record)
-            case records.CredentialSet() | records.CredentialDeleted():
-                self.credentials.apply(record)
+            case records.CredentialSet() | records.CredentialDeleted() | records.UserManaged():
+                self._apply_to_user(record)
             case (
                 records.TopicCreated()
                 | records.TopicDeleted()
@@ -242,6 +244,14 @@ class Image:
                 self.client_quotas = quota_records.apply(self.client_quotas, record)
             case _:
                 self._apply_to_member(record)
+
+    def _apply_to_user(self, record: records.CredentialRecord | records.UserManaged) -> None:
+        if not isinstance(record, records.UserManaged):
+            self.credentials.apply(record)
+        elif record.manager:
+            self.user_managers[record.user] = record.manager
+        else:
+            self.user_managers.pop(record.user, None)
 
     def _apply_settings(
         self,
@@ -407,6 +417,7 @@ class Image:
                 acls=tuple(sorted(self.acls)),
                 client_quotas=quota_records.to_records(self.client_quotas),
                 credentials=self.credentials.to_records(),
+                user_managers=dict(sorted(self.user_managers.items())),
                 decoy_key=self.credentials.decoy_key,
                 features=dict(sorted(self.features.items())),
                 group_configs={
@@ -459,6 +470,7 @@ class Image:
         self.acls = AclIndex(state.acls)
         self.client_quotas = quota_records.from_records(state.client_quotas)
         self.credentials = Credentials(state.credentials, state.decoy_key, state.deleted_users)
+        self.user_managers = dict(state.user_managers)
         self.users_version += 1
         self.version = state.version
 

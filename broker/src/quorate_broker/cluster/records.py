@@ -62,6 +62,8 @@ STORE_OWNER = 10
 """The first level at which the metadata records the identity and the owner of the object store."""
 TOPIC_RESTORE = 10
 """The first level at which a topic can be created from a backup."""
+USER_MANAGERS = 10
+"""The first level at which the metadata records which tool manages a user."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -76,6 +78,7 @@ FEATURES = {
     "tiered_storage": TIERED_STORAGE,
     "store_owner": STORE_OWNER,
     "topic_restore": TOPIC_RESTORE,
+    "user_managers": USER_MANAGERS,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 
@@ -364,6 +367,13 @@ class CredentialDeleted(msgspec.Struct, frozen=True, tag="credential-deleted"):
     user_deleted: bool = False
 
 
+class UserManaged(msgspec.Struct, frozen=True, tag="user-managed"):
+    """A note on who manages a user, such as the operator. An empty `manager` removes the note."""
+
+    user: str
+    manager: str
+
+
 class FeaturesFinalized(msgspec.Struct, frozen=True, tag="features-finalized"):
     """The levels of Kafka's features that users have set; others have their default."""
 
@@ -407,6 +417,7 @@ MetadataRecord = (
     | PartitionSettled
     | TopicConfigChanged
     | SettingsChanged
+    | UserManaged
     | FeaturesFinalized
     | GroupConfigChanged
     | ClientMetricsChanged

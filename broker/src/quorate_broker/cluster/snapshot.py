@@ -74,6 +74,7 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     client_quotas: tuple[ClientQuotasChanged, ...] = ()
     credentials: tuple[CredentialSet, ...] = ()
     decoy_key: bytes = b""
+    user_managers: dict[str, str] = {}
     features: dict[str, int] = {}
     group_configs: dict[str, dict[str, str]] = {}
     client_metrics: dict[str, dict[str, str]] = {}

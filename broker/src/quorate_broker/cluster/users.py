@@ -29,6 +29,8 @@ from quorate_broker.security.verifiers import ScramMechanism
 
 MAX_USERS = 1_000
 """The maximum number of users in one command."""
+MAX_MANAGED_USERS = 100_000
+MAX_MANAGER_LENGTH = 1_024
 
 Decision = tuple[list[records.MetadataRecord], commands.Reply]
 
@@ -44,6 +46,7 @@ def alter(image: Image, command: commands.AlterUsers) -> Decision:
     batch = _Batch(image)
     batch.change_credentials(command)
     batch.change_quotas(command.users)
+    batch.change_managers(command.users)
     batch.change_acls(command.users)
     batch.delete_users(command.users)
     results = [batch.result(change.name) for change in command.users]
@@ -123,6 +126,27 @@ class _Batch:
             assert record.user is not None
             self.written[record.user].append(record)
 
+    def change_managers(self, users: tuple[UserChange, ...]) -> None:
+        """Notes who manages each user. Brokers only store the note, so that backups contain it."""
+        present = self._image.user_managers
+        count = len(present)
+        for change in users:
+            manager = "" if _is_deletion(change) else change.managed_by
+            if manager is None or manager == present.get(change.name, ""):
+                continue
+            count += change.name not in present
+            if self._image.feature_level < records.USER_MANAGERS:
+                message = f"managed_by requires feature level {records.USER_MANAGERS}"
+                self.errors[change.name] = KafkaError(ErrorCode.UNSUPPORTED_VERSION, message)
+            elif len(change.name + manager) > MAX_MANAGER_LENGTH or count > MAX_MANAGED_USERS:
+                message = (
+                    f"name and managed_by can have {MAX_MANAGER_LENGTH} characters together, and"
+                    f" {MAX_MANAGED_USERS} users can have managed_by"
+                )
+                self.errors[change.name] = KafkaError(ErrorCode.INVALID_REQUEST, message)
+            else:
+                self.written[change.name].append(records.UserManaged(change.name, manager))
+
     def change_acls(self, users: tuple[UserChange, ...]) -> None:
         """Changes the ACLs.
 
@@ -152,11 +176,15 @@ class _Batch:
 
     def delete_users(self, users: tuple[UserChange, ...]) -> None:
         for change in users:
-            if (change.credentials, change.acls, change.quotas) == ((), (), {}):
+            if _is_deletion(change):
                 deleted = records.CredentialDeleted(
                     change.name, int(ScramMechanism.SHA_256), user_deleted=True
                 )
                 self.written[change.name].append(deleted)
+
+
+def _is_deletion(change: UserChange) -> bool:
+    return (change.credentials, change.acls, change.quotas) == ((), (), {})
 
 
 def _check_acls(name: str, new: tuple[Acl, ...]) -> None:

@@ -24,6 +24,7 @@ def _read_user(found: Json) -> User:
         credentials={str(one["algorithm"]): _read_salt(one) for one in found["credentials"]},
         acls=frozenset(map(_read_acl, found["acls"])),
         quotas={str(name): float(value) for name, value in found["quotas"].items()},
+        managed_by=str(found.get("managed_by", "")),
     )
 
 
@@ -52,6 +53,8 @@ def write_change(change: UserChange) -> Json:
         found["acls"] = list(map(_write_acl, sorted(change.acls)))
     if change.quotas is not None:
         found["quotas"] = dict(change.quotas)
+    if change.managed_by is not None:
+        found["managed_by"] = change.managed_by
     return found
 
 

@@ -66,6 +66,7 @@ class Harness:
         self.store = self.admin.users_store
         self.randomness = certificates.seeded(1)
         self.starts = 0
+        self.marking_id = ""
         self.owners = frozenset({("BrokerCluster", KEY.name, "uid-of-the-cluster")})
         self.spec = {**SPEC, "tls": {"enabled": True}, "listeners": LISTENERS}
         self.start()
@@ -145,6 +146,7 @@ class Harness:
             self.ca.trusted,
             record_owners=self.owners,
             record_version=version,
+            marking_id=self.marking_id,
         )
 
     async def run(self, leader: str = LEADER) -> DeclaredResult:

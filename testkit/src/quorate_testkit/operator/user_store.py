@@ -9,6 +9,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Mapping
 
 from quorate_operator.facts import ChangeError, User, UserChange
+from quorate_operator.plan.access.changes import remove
 
 
 class UserStore:
@@ -50,5 +51,7 @@ class UserStore:
                 found = dataclasses.replace(found, acls=one.acls)
             if one.quotas is not None:
                 found = dataclasses.replace(found, quotas=dict(one.quotas))
+            if one.managed_by is not None or one == remove(one.name):
+                found = dataclasses.replace(found, managed_by=one.managed_by or "")
             self.put(one.name, found)
         return errors

@@ -189,3 +189,30 @@ def test_a_deleted_namespace_loses_its_finalizers_first_and_its_users_without_a_
             assert world.store.users().keys() == {"app"}
 
     asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("remaining", [(), ("app",)])
+def test_a_user_that_was_deleted_after_the_backup_is_deleted_from_the_restored_cluster(remaining):
+    async def scenario() -> None:
+        async with harness() as old:
+            old.marking_id = "old-id"
+            old.store.put("by-hand", BY_HAND)
+            for name in ("app", "former", "released"):
+                old.declare(name, acls=[RIGHT])
+            await old.settle()
+            old.remove("brokerusers", "released")
+            old.fake.objects[RECORD]["data"] = {"users": "app shop/app\nformer shop/former\n"}
+            await old.settle()
+        async with harness() as new:
+            new.marking_id = "new-id"
+            new.spec["bootstrap"] = {"recovery": {}}
+            for name, user in old.store.users().items():
+                new.store.put(name, user)
+            for name in remaining:
+                new.declare(name, acls=[RIGHT])
+            await new.settle()
+            marks = {name: one.managed_by for name, one in new.store.users().items()}
+            declared = {name: f"new-id shop/{name}" for name in remaining}
+            assert marks == {"by-hand": "", "released": "", **declared}
+
+    asyncio.run(scenario())

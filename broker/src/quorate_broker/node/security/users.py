@@ -52,7 +52,7 @@ class Users:
         return self._context.image.credentials.users
 
     def states(self) -> list[UserState]:
-        """Return every user that has its own credential, ACL or quota, sorted by name."""
+        """Return every user that has its own credential, ACL, quota or manager, sorted by name."""
         image = self._context.image
         acls: dict[str, list[Acl]] = {}
         for acl in sorted(image.acls):
@@ -66,8 +66,9 @@ class Users:
                 tuple(image.credentials.of(name).values()),
                 tuple(acls.get(name, ())),
                 image.client_quotas.get(Entity(user=name), {}),
+                image.user_managers.get(name, ""),
             )
-            for name in sorted({*image.credentials.users, *acls, *limited})
+            for name in sorted({*image.credentials.users, *acls, *limited, *image.user_managers})
         ]
 
     async def change(

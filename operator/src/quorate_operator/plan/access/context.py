@@ -51,6 +51,8 @@ class UsersContext(DeclaredContext[DeclaredUser]):
     """The contents of the ConfigMap that records which users the operator manages."""
     record_owners: Owners = frozenset()
     """The owners of the record's ConfigMap. Kubernetes keeps the record while any owner exists."""
+    marking_id: str = ""
+    """The cluster id for the marks of managed users, or "" if the brokers cannot store marks."""
     is_record_foreign: bool = False
     """Whether an unrelated ConfigMap already has the name of the record's ConfigMap."""
     granted: Mapping[str, str] = dataclasses.field(default_factory=dict)

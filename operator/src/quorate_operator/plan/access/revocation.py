@@ -13,19 +13,29 @@ A user that the operator manages is deleted from the brokers in these cases:
 
 The operator keeps a record of the users that it manages. Users that are not in the record are never
 deleted. A `BrokerUser` counts as gone only if the operator could list the resources in its
-namespace. This module does no I/O. Read next: `manifests/managed_users.py`, for the record.
+namespace.
+
+The record can be lost in a disaster, so the operator copies it to the brokers, as a *mark* on each
+user. Backups contain the marks. A mark with another cluster's id has come from a backup, and counts
+like an entry of the record.
+
+This module does no I/O. Read next: `manifests/managed_users.py`, for the record.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 
-from quorate_operator.facts import DeclaredUser
+from quorate_operator.facts import DeclaredUser, UserChange
 from quorate_operator.names import USER_FINALIZER
 from quorate_operator.plan.access import permissions
 from quorate_operator.plan.access.assessment import assess
 from quorate_operator.plan.access.context import UsersContext
 from quorate_operator.plan.declared.owners import find_owners, find_unlisted_namespaces
+
+MARKS_LEVEL: Final = 10
+"""The first feature level at which brokers store marks."""
 
 
 def find_holders(context: UsersContext) -> dict[str, str]:
@@ -36,8 +46,38 @@ def find_holders(context: UsersContext) -> dict[str, str]:
     """
     reported = {one.status.user_name: str(one) for one in context.declared if one.status.user_name}
     managing = {name: str(one) for name, one in find_owners(context).items() if one.is_managed}
-    found = {**reported, **context.record.holders, **managing, **context.granted}
+    restored = _find_restored_holders(context)
+    found = {**restored, **reported, **context.record.holders, **managing, **context.granted}
     return {name: holder for name, holder in found.items() if name not in context.revoked}
+
+
+def _find_restored_holders(context: UsersContext) -> dict[str, str]:
+    return {
+        name: holder
+        for name, (cluster_id, holder) in _read_marks(context).items()
+        if cluster_id != context.marking_id
+    }
+
+
+def _read_marks(context: UsersContext) -> dict[str, tuple[str, str]]:
+    users = context.users if context.users and context.marking_id else {}
+    words = {name: one.managed_by.split() for name, one in users.items()}
+    return {
+        name: (one[0], one[1]) for name, one in words.items() if len(one) == 2 and "/" in one[1]
+    }
+
+
+def find_mark_changes(context: UsersContext) -> list[UserChange]:
+    """Returns the changes that make the brokers' marks match the record."""
+    if context.users is None or not context.marking_id:
+        return []
+    present = {name: " ".join(mark) for name, mark in _read_marks(context).items()}
+    wanted = {name: f"{context.marking_id} {by}" for name, by in context.record.holders.items()}
+    return [
+        UserChange(name, managed_by=wanted.get(name, ""))
+        for name in sorted({*present, *wanted})
+        if present.get(name) != wanted.get(name)
+    ]
 
 
 def find_users_to_revoke(context: UsersContext) -> list[str]:

@@ -29,6 +29,7 @@ from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.status import BrokerClusterStatus, ListenerStatus
 from quorate_operator.names import STATUS_MANAGER, Key, selector_text
 from quorate_operator.plan import cluster_state, last_valid_spec
+from quorate_operator.plan.access.revocation import MARKS_LEVEL
 from quorate_operator.plan.actions import Action, TakePermit, Transfer
 from quorate_operator.plan.backups import recovery, schedule
 from quorate_operator.plan.blocked import Reason
@@ -110,12 +111,14 @@ class ManagedCluster:
     record_version: str = ""
     """The resource version of the ConfigMap that records the managed users, or "" if it is
     missing."""
+    marking_id: str = ""
+    """The cluster id for the marks of managed users, or "" if the brokers cannot store marks."""
 
     def has_record(self, plural: str) -> bool:
         """Whether the brokers may still have users whose `BrokerUser` is gone. Always False for
         topics.
         """
-        return plural == model.USER_PLURAL and bool(self.record_version)
+        return plural == model.USER_PLURAL and bool(self.record_version or self.spec.bootstrap)
 
     def basis(self, plural: str) -> tuple[object, ...]:
         """Returns a value that changes whenever the `BrokerTopic`s or `BrokerUser`s have to be
@@ -557,6 +560,7 @@ def _build_managed_state(context: ReconcileContext, status: BrokerClusterStatus)
         trusted,
         record_owners=managed_users.find_owners(observed.key, uid, observed.volumes),
         record_version=str(record["metadata"]["resourceVersion"]) if record else "",
+        marking_id=view.cluster_id if view and view.feature_level >= MARKS_LEVEL else "",
         brokers=sum(one.alive and not one.draining for one in view.members) if view else 0,
         capabilities=_find_capabilities(view) if view else (),
     )

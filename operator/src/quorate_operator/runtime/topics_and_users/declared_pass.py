@@ -126,7 +126,7 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
         """A hook for cluster-wide work that runs before the individual resources are checked."""
         return context
 
-    async def _finish(self, context: X) -> X:
+    async def _finish(self, context: X, leader: str) -> X:
         """A hook that runs after the changes were made. Returns the updated context."""
         return context
 
@@ -208,7 +208,7 @@ class DeclaredReconciler(abc.ABC, Generic[D, X, A]):
         changing = {str(one.declared): one for one in ready if one.changes}
         if changing:
             context = await self._change(context, leader, [*changing.values()])
-        context = await self._finish(context)
+        context = await self._finish(context, leader)
         owners = find_owners(context)
         final = [self._assess(context, owners, now) for now in held if now is not None]
         written = await self._each(

@@ -39,6 +39,7 @@ from quorate_operator.runtime.topics_and_users.user_record import UserRecord
 from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
 
 LOGGER: Final = logging.getLogger("quorate_operator.runtime.users")
+BATCH_USERS: Final = 1000
 BATCH_ACLS: Final = 5000
 """The maximum number of ACLs in a batch. Brokers accept requests of up to 4 MiB, and a typical ACL
 takes 150 bytes.
@@ -93,6 +94,7 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
             listeners=cluster.listeners,
             watched=tuple(filter(None, self._namespaces)),
             record_owners=cluster.record_owners,
+            marking_id=cluster.marking_id,
         )
         context = await self._with_users(await self._record.read(context), cluster.leader)
         if context.users is None:
@@ -134,16 +136,19 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
         context = dataclasses.replace(context, revoked=revoked, is_unfinished=bool(errors))
         return await self._with_users(context, leader)
 
-    async def _finish(self, context: UsersContext) -> UsersContext:
+    async def _finish(self, context: UsersContext, leader: str) -> UsersContext:
         if context.spec is None or context.is_paused:
             return context
         try:
-            return await self._record.write(context, revocation.find_holders(context))
+            context = await self._record.write(context, revocation.find_holders(context))
         except KubeError as error:
             LOGGER.warning("%s: cannot record its users: %s", context.key, error.message)
             if error.final:
                 self._secrets.versions.retry(context.key)
             return context if error.final else dataclasses.replace(context, is_unfinished=True)
+        errors = await self._ask(context.key, leader, revocation.find_mark_changes(context))
+        is_retried = any(one.retriable for one in errors.values())
+        return dataclasses.replace(context, is_unfinished=context.is_unfinished or is_retried)
 
     async def _change(
         self, context: UsersContext, leader: str, several: Sequence[UserAssessment]
@@ -248,4 +253,4 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
 
 
 def _count_acls(change: UserChange) -> int:
-    return len(change.acls or ()) + 1
+    return max(len(change.acls or ()) + 1, BATCH_ACLS // BATCH_USERS)
