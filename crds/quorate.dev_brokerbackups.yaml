@@ -77,6 +77,10 @@ spec:
                 description: Whether to upload all records, even those that an earlier backup has stored.
                   Use this after a verification has found damage. Defaults to false.
                 type: boolean
+              verify:
+                description: Whether the brokers read the backup back from the store before it counts
+                  as completed. Defaults to false.
+                type: boolean
             required:
             - clusterRef
           status:
@@ -159,6 +163,13 @@ spec:
                 format: int64
               uploadedBytes:
                 description: Bytes uploaded so far. Records from earlier backups are not uploaded again.
+                type: integer
+                format: int64
+              verified:
+                description: Set if the brokers have read the backup back from the store.
+                type: boolean
+              attempts:
+                description: Number of times that the backup was started. The limit is 3.
                 type: integer
                 format: int64
             default:

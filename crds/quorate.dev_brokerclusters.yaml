@@ -578,6 +578,14 @@ spec:
                           description: Whether output records and input offsets are committed in one transaction.
                             Defaults to false, which processes each record at least once.
                           type: boolean
+                        keepTimestamps:
+                          description: Whether results get the timestamp of their input record. Defaults
+                            to false.
+                          type: boolean
+                        decode:
+                          description: Whether `record.json()` returns the value decoded by its schema.
+                            Requires `schemaRegistry.enabled`. Defaults to false.
+                          type: boolean
                         startFrom:
                           description: Where to start in a partition without a committed offset. Defaults
                             to earliest.
@@ -640,8 +648,9 @@ spec:
                                 pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
                                 x-kubernetes-int-or-string: true
                         env:
-                          description: Environment variables of the function. A variable stays unset if
-                            the Secret or ConfigMap that it refers to is missing.
+                          description: Environment variables of the function. If a variable refers to
+                            a missing Secret, ConfigMap or key, the processor waits for it, unless the
+                            reference is `optional`. A changed value reloads the function.
                           type: array
                           items:
                             description: An environment variable, with either value or valueFrom.
@@ -1037,7 +1046,8 @@ spec:
                   rule: '!has(self.type) || self.type != ''ephemeral'' || !has(self.volumeAttributesClass)'
               objectStore:
                 description: Object store for backups and tiered topics. A change restarts the brokers
-                  one at a time, and moves no objects.
+                  one at a time, and moves no objects. While tiered topics have records in the store,
+                  the operator applies a new location only after you have confirmed it.
                 type: object
                 properties:
                   url:
@@ -1089,10 +1099,24 @@ spec:
                         WorkloadIdentity'
                       rule: has(self.secretName) == (self.source == 'Secret')
                   caSecretName:
-                    description: Name of a Secret whose key `ca.crt` has additional CAs for the endpoint.
+                    description: Name of a Secret with additional CAs for the endpoint, or with the endpoint's
+                      self-signed certificate.
                     type: string
                     maxLength: 253
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                  caSecretKey:
+                    description: Key of the certificates in that Secret. Defaults to `ca.crt`.
+                    type: string
+                    maxLength: 253
+                    pattern: ^[A-Za-z0-9_-][A-Za-z0-9_.-]*$
+                  takeOwnership:
+                    description: Makes a cluster that was started from copies of volumes the owner of
+                      the store. Stop the original cluster first. The value must be this BrokerCluster's
+                      `metadata.uid`, so it has no effect in a copy of the manifest. It acts once, and
+                      restarts no broker.
+                    type: string
+                    maxLength: 63
+                    pattern: ^[A-Za-z0-9_-]+$
                 required:
                 - url
                 x-kubernetes-validations:
@@ -1112,6 +1136,10 @@ spec:
                     pattern: ^(@hourly|@daily|@weekly|@monthly|[-0-9A-Za-z*,/]+( +[-0-9A-Za-z*,/]+){4})$
                   suspend:
                     description: Whether the schedule and the retention are suspended. Defaults to false.
+                    type: boolean
+                  verify:
+                    description: Whether the brokers read each scheduled backup back from the store before
+                      it counts as completed. Defaults to false.
                     type: boolean
                   retention:
                     description: Which scheduled backups stay in the store. A backup stays if either field
@@ -1135,14 +1163,21 @@ spec:
                 required:
                 - schedule
               bootstrap:
-                description: Initial contents of a new cluster. Cannot be added to an existing cluster.
+                description: Initial contents of a new cluster. Only `recovery.ifExists` allows adding
+                  this field to an existing cluster.
                 type: object
                 properties:
                   recovery:
-                    description: Creates the cluster from a backup. By default, the newest backup in the
-                      store is restored.
+                    description: Creates the cluster from a backup. By default, the newest backup of the
+                      cluster with this namespace and name is restored. If the choice is ambiguous, the
+                      status lists the candidates.
                     type: object
                     properties:
+                      ifExists:
+                        description: Whether to create an empty cluster if the store has no backup of
+                          this cluster. With this field, one manifest both creates and restores a cluster.
+                          Defaults to false.
+                        type: boolean
                       objectStore:
                         description: Store that has the backup. Defaults to `spec.objectStore`.
                         type: object
@@ -1196,11 +1231,16 @@ spec:
                                 with source: WorkloadIdentity'
                               rule: has(self.secretName) == (self.source == 'Secret')
                           caSecretName:
-                            description: Name of a Secret whose key `ca.crt` has additional CAs for the
-                              endpoint.
+                            description: Name of a Secret with additional CAs for the endpoint, or with
+                              the endpoint's self-signed certificate.
                             type: string
                             maxLength: 253
                             pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                          caSecretKey:
+                            description: Key of the certificates in that Secret. Defaults to `ca.crt`.
+                            type: string
+                            maxLength: 253
+                            pattern: ^[A-Za-z0-9_-][A-Za-z0-9_.-]*$
                         required:
                         - url
                         x-kubernetes-validations:
@@ -1224,6 +1264,18 @@ spec:
                         type: string
                         maxLength: 63
                         pattern: ^[A-Za-z0-9_-]+$
+                      clusterName:
+                        description: Consider only the backups of the cluster NAMESPACE/NAME.
+                        type: string
+                        maxLength: 320
+                        minLength: 1
+                      skipNewer:
+                        description: Confirms the choice of a backup that has been restored before, although
+                          the restored cluster has newer backups. The value is the name of the newest
+                          of these backups.
+                        type: string
+                        maxLength: 190
+                        pattern: ^[A-Za-z0-9][A-Za-z0-9_.-]*$
                       topics:
                         description: Names of the topics to restore. Defaults to all topics.
                         type: array
@@ -1237,6 +1289,12 @@ spec:
                     - message: 'backup cannot be combined with before or clusterId: remove one of the
                         fields'
                       rule: '!has(self.backup) || !(has(self.before) || has(self.clusterId))'
+                    - message: 'clusterName cannot be combined with backup or clusterId: remove one of
+                        the fields'
+                      rule: '!has(self.clusterName) || !(has(self.backup) || has(self.clusterId))'
+                    - message: 'ifExists cannot be combined with backup or before, because a mistake in
+                        these would create an empty cluster: remove one of the fields'
+                      rule: '!(has(self.ifExists) && self.ifExists) || !(has(self.backup) || has(self.before))'
                 required:
                 - recovery
               listeners:
@@ -2462,11 +2520,23 @@ spec:
               rule: '!has(self.bootstrap) || has(self.objectStore) || has(self.bootstrap.recovery.objectStore)'
             - message: 'bootstrap cannot be added to an existing cluster: restore the backup into a new
                 BrokerCluster'
-              rule: '!has(self.bootstrap) || has(oldSelf.bootstrap)'
+              rule: '!has(self.bootstrap) || has(oldSelf.bootstrap) || (has(self.bootstrap.recovery.ifExists)
+                && self.bootstrap.recovery.ifExists)'
+            - message: 'a directory as objectStore requires a volume that all brokers share: mount one
+                with template.container.volumeMounts, or use a bucket'
+              optionalOldSelf: true
+              rule: '!has(self.objectStore) || !self.objectStore.url.startsWith(''/'') || (has(self.template)
+                && has(self.template.container) && has(self.template.container.volumeMounts)) || (oldSelf.hasValue()
+                && has(oldSelf.value().objectStore) && oldSelf.value().objectStore.url == self.objectStore.url)'
             - message: 'the schema registry needs port 8081 and the port name registry: give the listener
                 another port or name'
               rule: '!(has(self.schemaRegistry) && has(self.schemaRegistry.enabled) && self.schemaRegistry.enabled)
                 || self.listeners.all(a, a.port != 8081 && a.name != ''registry'')'
+            - message: 'a processor with decode needs the schema registry: set schemaRegistry.enabled
+                to true'
+              rule: (has(self.schemaRegistry) && has(self.schemaRegistry.enabled) && self.schemaRegistry.enabled)
+                || !has(self.flanking) || !has(self.flanking.processors) || self.flanking.processors.all(a,
+                !has(a.decode) || !a.decode)
           status:
             description: Most recently observed status of the cluster.
             type: object
@@ -2901,13 +2971,42 @@ spec:
                     description: Why the store cannot be used, or why the last backup failed.
                     type: string
                     maxLength: 1024
+                  lastVerifiedTime:
+                    description: Point in time of the newest verified backup.
+                    type: string
+                    format: date-time
+                    maxLength: 40
+                  warning:
+                    description: Set if the store has backups of an unrelated cluster with the same name.
+                    type: string
+                    maxLength: 1024
+              objectStore:
+                description: The cluster's relation to its object store.
+                type: object
+                properties:
+                  state:
+                    description: '`Owner`: the brokers may write and delete. `NotOwner`: another copy
+                      of this cluster owns the store. `WrongStore`: a broker sees another store, or none.
+                      `Unverified`: a broker could not check the store yet. Older brokers report no state.'
+                    type: string
+                    enum:
+                    - Owner
+                    - NotOwner
+                    - WrongStore
+                    - Unverified
+                  holdsRecords:
+                    description: Whether tiered topics depend on records in the store.
+                    type: boolean
+                  ownershipTaken:
+                    description: Set once `spec.objectStore.takeOwnership` has been used.
+                    type: boolean
               recovery:
                 description: Progress of `spec.bootstrap.recovery`.
                 type: object
                 properties:
                   state:
                     description: 'State of the restore. One of Restoring, Completed, Skipped. `Skipped`:
-                      the volumes already contained a cluster.'
+                      the volumes already contained a cluster, or `ifExists` found no backup.'
                     type: string
                     enum:
                     - Restoring
@@ -2931,6 +3030,107 @@ spec:
                     description: Why a broker cannot continue. The broker keeps retrying.
                     type: string
                     maxLength: 1024
+                  candidates:
+                    description: Backups to choose from, while the choice is ambiguous or stale.
+                    type: array
+                    items:
+                      description: The newest backup of one cluster in the store.
+                      type: object
+                      properties:
+                        backup:
+                          description: Name of the backup.
+                          type: string
+                          maxLength: 253
+                          minLength: 1
+                        clusterId:
+                          description: ID of the cluster.
+                          type: string
+                          maxLength: 1024
+                        clusterName:
+                          description: Name of the cluster, if it is known.
+                          type: string
+                          maxLength: 1024
+                        cutAt:
+                          description: Point in time of the backed-up data.
+                          type: string
+                          format: date-time
+                          maxLength: 40
+                        topics:
+                          description: Number of topics in the backup.
+                          type: integer
+                          format: int64
+                        sizeBytes:
+                          description: Size of all records in the backup.
+                          type: integer
+                          format: int64
+                      required:
+                      - backup
+                      - clusterId
+                    maxItems: 100
+                    x-kubernetes-list-type: atomic
+                  warning:
+                    description: The brokers' warning, for example that newer backups exist.
+                    type: string
+                    maxLength: 1024
+                  reviewUntil:
+                    description: Time until which the operator updates `expiring` and `undeclaredUsers`.
+                    type: string
+                    format: date-time
+                    maxLength: 40
+                  updatedAt:
+                    description: Last time that `expiring` changed.
+                    type: string
+                    format: date-time
+                    maxLength: 40
+                  retentionHeldUntil:
+                    description: Time from which retention applies to the restored topics.
+                    type: string
+                    format: date-time
+                    maxLength: 40
+                  expiring:
+                    description: What retention will delete at `retentionHeldUntil`, largest first.
+                    type: array
+                    items:
+                      description: The records of one topic that are beyond its retention.
+                      type: object
+                      properties:
+                        topic:
+                          description: Name of the topic.
+                          type: string
+                          maxLength: 253
+                          minLength: 1
+                        records:
+                          description: Number of records.
+                          type: integer
+                          format: int64
+                        bytes:
+                          description: Size of the records.
+                          type: integer
+                          format: int64
+                      required:
+                      - topic
+                      - records
+                      - bytes
+                    maxItems: 100
+                    x-kubernetes-list-type: atomic
+                  undeclaredUsers:
+                    description: Restored users that have no BrokerUser, and keep their access.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 1024
+                    maxItems: 100
+                    x-kubernetes-list-type: atomic
+                  keptSettings:
+                    description: Retention settings from the backup that apply until `spec.config` sets
+                      them.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 253
+                      minLength: 1
+                    maxItems: 100
+                    x-kubernetes-list-type: atomic
                 required:
                 - state
               blockedBy:

@@ -21,4 +21,4 @@ spec:
       keepLast: 7
       keepFor: 30d
   bootstrap:
-    recovery: {} # the newest backup in objectStore
+    recovery: {} # the newest backup of this cluster in objectStore

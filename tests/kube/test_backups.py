@@ -97,7 +97,7 @@ class Site:
         manifest = yaml.safe_load((EXAMPLES / "backups" / example).read_text())
         spec = manifest["spec"]
         spec["objectStore"]["endpoint"] = f"http://{LOOPBACK}"
-        spec["backup"]["schedule"] = "0 0 29 2 *"
+        spec["backup"] |= {"schedule": "0 0 29 2 *", "verify": True}
         secure = {"name": "secure", "port": 9093, "tls": True, "authentication": {"type": "scram"}}
         spec["listeners"].append(secure)
         pod = {"containers": [relay(LOOPBACK, self.store)]}
@@ -174,7 +174,7 @@ def interrupt_the_restore(site: Site, operator: product.Operator) -> None:
 
 
 def check_the_retention(site: Site, first: str) -> None:
-    """A newer backup replaces the first one. Then the store is removed from the spec."""
+    """A newer backup replaces the first one."""
 
     def is_replaced() -> bool:
         found = site.orders.status()["backup"]
@@ -185,8 +185,25 @@ def check_the_retention(site: Site, first: str) -> None:
     often = {"schedule": "* * * * *", "retention": {"keepLast": 1, "keepFor": None}}
     site.kubectl.patch("bc", "orders", {"spec": {"backup": often}})
     eventually(is_replaced, deadline_s=WAIT_S, what="the first backup is deleted")
+
+
+def remove_the_store(site: Site) -> None:
+    """The store has records, so its removal waits for the command in the condition's message."""
+    owned = {"state": "Owner", "holdsRecords": True}
+    eventually(
+        lambda: site.orders.status()["objectStore"] == owned, deadline_s=WAIT_S, what="records"
+    )
     removed = dict.fromkeys(("objectStore", "backup", "bootstrap"))
     site.kubectl.patch("bc", "orders", {"spec": removed})
+    eventually(
+        lambda: site.orders.condition("Stalled")["reason"] == "StoreHoldsRecords",
+        deadline_s=WAIT_S,
+        what="the refusal",
+    )
+    assert (
+        "object.store.url" in site.kubectl.get("configmap", "orders-config")["data"]["quorate.toml"]
+    )
+    site.kubectl(*site.orders.condition("Stalled")["message"].partition("kubectl ")[2].split())
     eventually(lambda: "backup" not in site.orders.status(), deadline_s=WAIT_S, what="no backups")
 
 
@@ -205,10 +222,14 @@ def test_an_exactly_once_pipeline_goes_on_after_its_namespace_was_deleted(
     site = Site(kubectl, api, store, tmp_path)
     install.allow_secrets(kubectl)
     site.follow("backups", "create secret")
-    site.apply("cluster.yaml")
+    site.apply("cluster.yaml", bootstrap={"recovery": {"ifExists": True}})
     old_id = site.orders.settle()["clusterId"]
+    former = {**OF_ORDERS, "authentication": {"type": "scram-sha-512"}}
+    kubectl.apply(resource("BrokerUser", "former", former))
     credentials = site.declare()
-    assert site.wait_for_backups(1)["lastBackup"].startswith("orders-scheduled-")
+    scheduled = site.wait_for_backups(1)
+    assert scheduled["lastBackup"].startswith("orders-scheduled-")
+    assert scheduled["lastVerifiedTime"] == scheduled["lastBackupTime"]
     backup = back_up_during_the_pipeline(site)
     site.follow("disaster-recovery", "saved.json")
 
@@ -229,6 +250,8 @@ def test_an_exactly_once_pipeline_goes_on_after_its_namespace_was_deleted(
     assert (status["recovery"]["backup"], status["recovery"]["percent"]) == (backup, 100)
     assert status["clusterId"] != old_id
     assert site.declare() == credentials
+    logs = (kubectl("logs", f"orders-broker-{n}", "-c", "broker") for n in range(brokers))
+    assert "deleted user 'former'" in "".join(logs)
 
     found = site.pipeline("finish")
     assert 0 < found["rest"] < len(found["input"])
@@ -237,3 +260,4 @@ def test_an_exactly_once_pipeline_goes_on_after_its_namespace_was_deleted(
     first = site.wait_for_backups(1)["lastBackup"]  # in the store of its predecessor
     if brokers > 1:
         check_the_retention(site, first)
+    remove_the_store(site)

@@ -122,6 +122,8 @@ class View:
     """
     users_version: int = 0
     """A version that changes with credentials, ACLs or quotas. Older brokers report 0."""
+    store_holds_records: bool | None = None
+    """Whether tiered topics have records in the object store. Older brokers report None."""
 
     def member(self, node_id: int) -> Member | None:
         return next((one for one in self.members if one.node_id == node_id), None)
@@ -580,6 +582,10 @@ class Observed:
     step needs the status (`plan/network/peer_tls.py`)."""
     restores: Mapping[str, RestoreProgress] = dataclasses.field(default_factory=dict)
     """During a restore, maps the pod name of each responding broker to its progress."""
+    restored_users: Mapping[str, User] | None = None
+    """The brokers' users. They are fetched only during the review of a restore."""
+    store_states: frozenset[str] = frozenset()
+    """What the brokers that were asked report about the object store, such as "owner"."""
     unseen: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The kinds that could not be listed in this pass, with the API server's error messages."""
     is_outage: bool = False

@@ -52,6 +52,7 @@ PUBLISHED_ANNOTATION: Final = "quorate.dev/ca-published"
 """The time at which the current step of a CA rotation was published to clients. It is set on the
 CA's Secret.
 """
+STORE_CHANGE_ANNOTATION: Final = "quorate.dev/store-change"
 APPROVED_ANNOTATION: Final = "quorate.dev/approved"
 """Users set this annotation on a `BrokerCluster` to approve a revision for a `Supervised`
 rollout."""

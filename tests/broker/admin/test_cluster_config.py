@@ -12,6 +12,7 @@ from quorate_broker import config
 from quorate_broker.admin import app, probes
 from quorate_broker.admin.view import AppliedSettings, BrokerInfo, Overview, PartitionState
 from quorate_broker.cluster import commands
+from quorate_broker.cluster.image import Image
 
 
 class FakeView:
@@ -19,6 +20,7 @@ class FakeView:
 
     def __init__(self) -> None:
         self.settings = config.Settings(node_id=1)
+        self.image = Image()
         self.changes: list[commands.ChangeSettings] = []
         self.problems: dict[str, str] = {}
         self.levels: list[int] = []
@@ -201,6 +203,7 @@ def test_features_are_active_available_or_not() -> None:
         "share_groups": "unavailable",
         "append_journal": "unavailable",
         "tiered_storage": "unavailable",
+        "user_managers": "unavailable",
         "store_owner": "unavailable",
         "topic_restore": "unavailable",
     }

@@ -1,6 +1,7 @@
 """Backups and restores in whole reconciliations, with a fake API server and fake brokers."""
 
 import asyncio
+import dataclasses
 import datetime
 import functools
 
@@ -9,6 +10,7 @@ from prometheus_client import REGISTRY
 from quorate_broker import config
 from quorate_operator.clients.admin import AdminError
 from quorate_operator.clock import stamp
+from quorate_operator.facts import User
 from quorate_operator.model.backup_reports import Backup, Deletion, RestoreProgress, StoreListing
 from quorate_operator.runtime.backups import PassesWithBackups
 from quorate_operator.runtime.health import HealthMonitor
@@ -26,6 +28,7 @@ class World:
     def __init__(self, harness):
         self.harness, self.inner = harness, harness.reconciler
         self.known, self.outcome, self.errors, self.listings = {}, "completed", {}, 0
+        self.starts = 0
         put = harness.fake.store.put
 
         def put_with_time(plural, manifest):
@@ -53,12 +56,18 @@ class World:
             raise AdminError(self.errors["list"])
         return StoreListing(backups=[self.known[name] for name in self.stored], unreadable={})
 
-    async def ensure_backup(self, host, name, *, full):
-        state = self.outcome if name in self.known else "running"
-        error = "disk error" if state == "failed" else ""
-        self.known[name] = Backup(
-            name=name, cluster_id="id-1", state=state, cut_at=self.now, error=error
-        )
+    async def find_backup(self, host, name):
+        if self.outcome == "crash":
+            self.known.pop(name, None)
+        if name in self.known:
+            error = "disk error" if self.outcome == "failed" else ""
+            ended = {"state": self.outcome, "error": error, "cut_at": self.now}
+            self.known[name] = self.known[name].model_copy(update=ended)
+        return self.known.get(name)
+
+    async def start_backup(self, host, name, *, full, verify):
+        self.starts += 1
+        self.known[name] = Backup(name=name, cluster_id="id-1", state="running", verified=verify)
         return self.known[name]
 
     async def delete_backup(self, host, name):
@@ -244,6 +253,22 @@ def test_brokers_accept_the_settings_of_both_stores(tmp_path):
     check()
 
 
+def test_brokers_know_their_clusters_name_and_accept_an_optional_restore(tmp_path):
+    store = STORE | {"caSecretName": "server", "caSecretKey": "tls.crt"}
+    recovery = {"ifExists": True, "clusterName": "old/orders", "skipNewer": "b"}
+
+    @with_cluster(formed=False, objectStore=store, bootstrap={"recovery": recovery})
+    async def check(world, harness):
+        objects, file = harness.fake.objects, tmp_path / "quorate.toml"
+        file.write_text(objects["configmaps", "shop", "orders-config"]["data"][file.name])
+        found = config.load(file, {"QUORATE_POD_NAME": "orders-broker-0"})
+        assert (found.cluster_name, found.restore_cluster_name) == ("shop/orders", "old/orders")
+        assert (found.restore_if_exists, found.restore_skip_newer) == (True, "b")
+        assert found.restore_store.ca_file.endswith("/tls.crt")
+
+    check()
+
+
 def report(harness, **fields):
     harness.admin.restores = {f"orders-broker-{n}": RestoreProgress(**fields) for n in range(3)}
 
@@ -271,6 +296,8 @@ async def test_a_restore_shows_its_problem_and_its_progress(world, harness):
             "backup": "nightly",
             "backupTime": chosen["cut_at"],
             "percent": 100,
+            "reviewUntil": "2026-01-15T12:41:00Z",
+            **({"undeclaredUsers": []} if state == "none" else {}),
         }
 
 
@@ -279,3 +306,80 @@ async def test_a_restore_onto_volumes_that_hold_a_cluster_is_reported_as_skipped
     report(harness, state="none")
     await world.run(1)
     assert harness.status["recovery"]["state"] == "Skipped"
+
+
+@with_cluster(objectStore=STORE, backup=daily(keepLast=1))
+async def test_a_backup_that_kills_its_broker_is_given_up_until_the_next_time(world, harness):
+    world.outcome = "crash"
+    for starts in (3, 6, 9, 9):
+        await world.run(minutes=15)
+        assert (world.starts, set(world.states.values())) == (starts, {"Failed"})
+    assert "ran out of memory" in harness.status["backup"]["problem"]
+    world.outcome = "completed"
+    await world.run(2, days=1)
+    assert len(world.stored) == 1
+
+
+@with_cluster(objectStore=STORE, backup={"schedule": "@daily", "verify": True})
+async def test_a_schedule_verifies_and_a_lost_cluster_of_the_same_name_is_named(world, harness):
+    world.known["staging"] = Backup(name="staging", cluster_id="s", cluster_name="test/orders")
+    await world.run(3)
+    assert harness.status["backup"]["lastVerifiedTime"] == world.now
+    assert "warning" not in harness.status["backup"]
+    world.known["lost"] = Backup(name="lost", cluster_id="old", cluster_name="shop/orders")
+    await world.run(1)
+    assert harness.status["backup"]["warning"].endswith("clusterId: old")
+
+
+@with_cluster(formed=False, objectStore=STORE, bootstrap={"recovery": {}})
+async def test_a_doubtful_choice_stalls_at_once_and_lists_the_candidates(world, harness):
+    harness.says = [harness.scene.view(None, cluster_id="", members=())] * 3
+    several = [{"backup": name, "cluster_id": name} for name in "ab"]
+    for reason in ("ambiguous", "stale"):
+        error = "set restore.cluster.id"
+        report(harness, state="preparing", reason=reason, error=error, candidates=several)
+        await world.run(1)
+        assert harness.condition("Stalled")["reason"] == f"Restore{reason.title()}"
+        assert harness.condition("Stalled")["message"].endswith("set recovery.clusterId")
+        assert [one["clusterId"] for one in harness.status["recovery"]["candidates"]] == ["a", "b"]
+
+
+@with_cluster(objectStore=STORE, bootstrap={"recovery": {}})
+async def test_the_status_says_what_will_expire_and_which_users_nobody_declares(world, harness):
+    def expire(records):
+        expiring = [{"topic": "t", "records": records, "bytes": 100}]
+        held = {"retention_held_until": "2026-01-17T12:00:00Z", "expiring": expiring}
+        report(harness, state="completed", backup="nightly", cut_at=world.now, **held)
+
+    put = harness.admin.users_store.put
+    put("former", User(quotas={"producer_byte_rate": 1}))
+    put("managed", User(managed_by="old shop/managed"))
+    expire(10)
+    await world.run(2)
+    put("later", User(quotas={"producer_byte_rate": 1}))
+    expire(20)
+    for later, records in (({}, 30), ({"days": 2}, 60)):
+        await world.run(1, **later)
+        found = harness.status["recovery"]
+        assert found["expiring"] == [{"topic": "t", "records": records, "bytes": 300}]
+        assert found["undeclaredUsers"] == ["former"]
+        assert harness.condition("RestoreNeedsReview")["reason"] == "RecordsWillExpire"
+    await world.run(1, days=1)
+    assert harness.status["recovery"].keys() == {"state", "backup", "backupTime", "percent"}
+    assert not harness.condition("RestoreNeedsReview")
+
+
+@with_cluster(objectStore=STORE, bootstrap={"recovery": {}})
+async def test_the_retention_of_a_backup_stays_until_the_spec_sets_one(world, harness):
+    async def change_after(**spec):
+        harness.edit(**spec)
+        await world.run(2, days=2)
+        return [one for one in harness.admin.asked if one.startswith("configure")][-1]
+
+    restored = {"log.retention.ms": "-1", "num.partitions": "9"}
+    harness.says = [dataclasses.replace(harness.says[0], config=restored, config_version=1)] * 3
+    assert await change_after(config={}) == "configure {} without ['num.partitions']"
+    report(harness, state="completed", backup="nightly", cut_at=world.now)
+    for spec in ({}, {"bootstrap": None}):
+        assert await change_after(**spec) == "configure {} without ['num.partitions']"
+    assert "without ['log.retention.ms'" in await change_after(config={"log.retention.hours": 5})

@@ -25,6 +25,7 @@ GOOD_WHEN_FALSE = ("Reconciling", "Stalled")
 WARNINGS = (
     "Insecure",
     "DroppingRecords",
+    "RestoreNeedsReview",
     "TieredStorageFailing",
     "EvenBrokers",
     "Paused",
@@ -99,6 +100,7 @@ def status(cluster: Json) -> Json:
         "rollout",
         "storage",
         "backup",
+        "objectStore",
         "recovery",
         "blockedBy",
         "schemaRegistryUrl",

@@ -79,6 +79,12 @@ class Admin(Protocol):
     async def restore_progress(self, host: str) -> RestoreProgress | None:
         """Returns how much of a backup the broker has restored, or None without a response."""
 
+    async def store_state(self, host: str) -> str:
+        """Returns the broker's relation to the object store, or "" without a response."""
+
+    async def take_store(self, host: str) -> None:
+        """Makes the cluster the owner of its object store. Raises AdminError."""
+
     async def transfer(self, host: str, to: int) -> None:
         """Makes broker `to` the cluster leader (Kafka's controller). Raises AdminError."""
 
@@ -245,15 +251,27 @@ class HttpAdmin:
         except (AdminError, OSError, aiohttp.ClientError, ValueError):
             return None
 
+    async def store_state(self, host: str) -> str:
+        try:
+            return str((await self._get(host, "/v1/object_store"))["state"])
+        except (AdminError, OSError, aiohttp.ClientError, ValueError, KeyError, TypeError):
+            return ""
+
+    async def take_store(self, host: str) -> None:
+        status, found = await self._send("POST", host, "/v1/object_store/owner", {"force": False})
+        if status >= 300:
+            raise AdminError(_message(status, found))
+
     async def backups(self, host: str) -> StoreListing:
         return _parse(StoreListing, *await self._send("GET", host, "/v1/backups"))
 
-    async def ensure_backup(self, host: str, name: str, *, full: bool) -> Backup:
-        path = f"/v1/backups/{name}"
-        status, body = await self._send("GET", host, path)
-        if status == 404:  # a PUT alone would restart a backup that has failed
-            status, body = await self._send("PUT", host, f"{path}?full=true" if full else path)
-        return _parse(Backup, status, body)
+    async def find_backup(self, host: str, name: str) -> Backup | None:
+        status, body = await self._send("GET", host, f"/v1/backups/{name}")
+        return None if status == 404 else _parse(Backup, status, body)
+
+    async def start_backup(self, host: str, name: str, *, full: bool, verify: bool) -> Backup:
+        query = f"full={full}&verify={verify}".lower()
+        return _parse(Backup, *await self._send("PUT", host, f"/v1/backups/{name}?{query}"))
 
     async def delete_backup(self, host: str, name: str) -> Deletion:
         return _parse(Deletion, *await self._send("DELETE", host, f"/v1/backups/{name}"))

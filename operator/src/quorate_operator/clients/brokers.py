@@ -258,7 +258,7 @@ async def read_limited(content: aiohttp.StreamReader, limit: int) -> bytes:
 def parse(body: Any) -> View:
     """Parses a response of `/v1/watch`. Raises ValueError if the response is invalid."""
     try:
-        leader = body["leader"]
+        leader, holds = body["leader"], body.get("store_holds_records")
         return View(
             version=int(body["version"]),
             cluster_id=str(body["cluster_id"] or ""),
@@ -277,6 +277,7 @@ def parse(body: Any) -> View:
             departed=tuple(int(node_id) for node_id in body.get("departed") or ()),
             topics_version=int(body.get("topics_version") or 0),
             users_version=int(body.get("users_version") or 0),
+            store_holds_records=None if holds is None else bool(holds),
         )
     except (KeyError, TypeError) as error:
         raise ValueError(f"invalid response from /v1/watch: {error!r}") from error

@@ -25,8 +25,11 @@ class SecretVolume(NamedTuple):
 
 
 def broker_settings(spec: BrokerClusterSpec) -> Values:
-    """Returns the settings `object.store.*` and `restore.*`. A cluster without a store has none."""
-    found: dict[str, str | list[str] | None] = {}
+    """Returns the settings `object.store.*` and `restore.*`. A cluster without a store has none.
+
+    Older brokers reject settings that they do not know, so default values are left out.
+    """
+    found: dict[str, str | bool | list[str] | None] = {}
     for use, store in _stores(spec):
         keys, ca = _volumes(use, store)
         source = _SOURCES[store.credentials.source] if store.credentials else None
@@ -37,7 +40,7 @@ def broker_settings(spec: BrokerClusterSpec) -> Values:
             f"{use}.store.account": store.account,
             f"{use}.store.credentials.source": source,
             f"{use}.store.credentials.dir": keys.path if keys else None,
-            f"{use}.store.ca.file": f"{ca.path}/ca.crt" if ca else None,
+            f"{use}.store.ca.file": f"{ca.path}/{store.ca_secret_key or 'ca.crt'}" if ca else None,
         }
     if spec.bootstrap:
         recovery = spec.bootstrap.recovery
@@ -45,9 +48,12 @@ def broker_settings(spec: BrokerClusterSpec) -> Values:
             "restore.backup": recovery.backup,
             "restore.before": recovery.before,
             "restore.cluster.id": recovery.cluster_id,
-            "restore.topics": sorted(recovery.topics),
+            "restore.topics": sorted(recovery.topics) or None,
+            "restore.cluster.name": recovery.cluster_name,
+            "restore.if.exists": recovery.if_exists or None,
+            "restore.skip.newer": recovery.skip_newer,
         }
-    return {name: value for name, value in found.items() if value}
+    return {name: value for name, value in found.items() if value is not None}
 
 
 def secret_volumes(spec: BrokerClusterSpec) -> list[SecretVolume]:

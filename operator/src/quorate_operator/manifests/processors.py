@@ -15,7 +15,7 @@ import re
 from typing import Any, Final
 
 from quorate_operator.facts import Subject
-from quorate_operator.manifests import listeners, pods, security
+from quorate_operator.manifests import listeners, pods, schema_registry, security
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.listeners import Listener
 from quorate_operator.model.processors import Processor
@@ -137,6 +137,8 @@ def _build_arguments(one: Processor) -> list[str]:
         *(f"--input={topic}" for topic in dict.fromkeys(one.input)),
         *(f"--output={topic}" for topic in dict.fromkeys(one.output)),
         *(["--exactly-once"] if one.exactly_once else []),
+        *(["--keep-timestamps"] if one.keep_timestamps else []),
+        *(["--decode"] if one.decode else []),
         *(f"--{name}={value}" for name, value in options.items() if value is not None),
     ]
 
@@ -149,11 +151,14 @@ def _build_connection(one: Processor, subject: Subject) -> tuple[list[str], dict
         secret = {"secretName": names.processor_user(one.name), "optional": True}
         volume = {"secret": secret | {"defaultMode": 0o440}}
         return [f"--credentials-dir={DIR}/credentials"], {"credentials": volume}
-    servers = f"--bootstrap-servers={names.host(names.bootstrap)}:{listener.port}"
-    if not listener.tls:
-        return [servers], {}
+    arguments = [f"--bootstrap-servers={names.host(names.bootstrap)}:{listener.port}"]
+    if registry := schema_registry.service_url(subject.spec, names) if one.decode else "":
+        arguments.append(f"--registry={registry}")
+    if not (listener.tls or registry.startswith("https:")):
+        return arguments, {}
+    flag = "--ca-file" if listener.tls else "--registry-ca-file"
     trusted = {"configMap": {"name": names.trusted_ca, "optional": True}}
-    return [servers, f"--ca-file={DIR}/ca/ca.crt"], {"ca": trusted}
+    return [*arguments, f"{flag}={DIR}/ca/ca.crt"], {"ca": trusted}
 
 
 def _build_volumes(one: Processor) -> dict[str, Json]:

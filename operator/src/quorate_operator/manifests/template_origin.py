@@ -28,6 +28,7 @@ _NON_POD_FIELDS: Final[dict[str, Any]] = {
     "update_strategy": True,
     "disruption": True,
     "backup": True,
+    "object_store": {"take_ownership"},
     "metadata_version": True,
     "version": True,  # the digest contains the image instead
     "logging": True,  # logging and config are applied without a restart

@@ -37,6 +37,13 @@ class BrokerBackupSpec(Model):
             " after a verification has found damage. Defaults to false."
         ),
     )
+    verify: bool = Field(
+        default=False,
+        description=(
+            "Whether the brokers read the backup back from the store before it counts as completed."
+            " Defaults to false."
+        ),
+    )
 
 
 SPEC_RULE: Final = rule(
@@ -63,4 +70,10 @@ class BrokerBackupStatus(DeclaredStatus):
     uploaded_bytes: int | None = Field(
         default=None,
         description="Bytes uploaded so far. Records from earlier backups are not uploaded again.",
+    )
+    verified: bool | None = Field(
+        default=None, description="Set if the brokers have read the backup back from the store."
+    )
+    attempts: int | None = Field(
+        default=None, description="Number of times that the backup was started. The limit is 3."
     )

@@ -10,12 +10,17 @@ from typing import Annotated, Final, Literal
 from pydantic import ConfigDict, Field, field_validator
 
 from quorate_operator.model import cron
-from quorate_operator.model.base import Duration, Model, Name, rule, rules
+from quorate_operator.model.base import ATOMIC, Duration, Model, Name, new_rule, rule, rules
 
 Time = Annotated[str, Field(max_length=40, json_schema_extra={"format": "date-time"})]
 Message = Annotated[str, Field(max_length=1024)]
 _Word = Annotated[str, Field(max_length=63, pattern=r"^[A-Za-z0-9_-]+$")]
 _SecretName = Annotated[str, Field(max_length=253, pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$")]
+_BackupName = Annotated[str, Field(max_length=190, pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]*$")]
+_ClusterName = Annotated[str, Field(min_length=1, max_length=320)]
+MAX_LISTED: Final = 100
+"""The maximum number of topics or users in a list of `status.recovery`."""
+_KEY: Final = r"^[A-Za-z0-9_-][A-Za-z0-9_.-]*$"
 _FOLDER: Final = r"/[A-Za-z0-9_=-][A-Za-z0-9_.=-]*"
 _URL: Final = rf"^((s3|gs|az)://[a-z0-9][a-z0-9._-]*|{_FOLDER})({_FOLDER})*/?$"
 _ENDPOINT: Final = (
@@ -56,7 +61,8 @@ class StoreCredentials(Model):
 
 class ObjectStore(Model):
     """Object store for backups and tiered topics. A change restarts the brokers one at a time,
-    and moves no objects."""
+    and moves no objects. While tiered topics have records in the store, the operator applies a new
+    location only after you have confirmed it."""
 
     url: str = Field(
         max_length=400,
@@ -78,7 +84,13 @@ class ObjectStore(Model):
     credentials: StoreCredentials | None = None
     ca_secret_name: _SecretName | None = Field(
         default=None,
-        description="Name of a Secret whose key `ca.crt` has additional CAs for the endpoint.",
+        description=(
+            "Name of a Secret with additional CAs for the endpoint, or with the endpoint's"
+            " self-signed certificate."
+        ),
+    )
+    ca_secret_key: Annotated[str, Field(max_length=253, pattern=_KEY)] | None = Field(
+        default=None, description="Key of the certificates in that Secret. Defaults to `ca.crt`."
     )
 
     model_config = ConfigDict(
@@ -93,6 +105,19 @@ class ObjectStore(Model):
                 "an Azure container requires the name of its storage account: set account",
             ),
         )
+    )
+
+
+class OwnObjectStore(ObjectStore):
+    __doc__ = ObjectStore.__doc__
+
+    take_ownership: _Word | None = Field(
+        default=None,
+        description=(
+            "Makes a cluster that was started from copies of volumes the owner of the store. Stop"
+            " the original cluster first. The value must be this BrokerCluster's `metadata.uid`, so"
+            " it has no effect in a copy of the manifest. It acts once, and restarts no broker."
+        ),
     )
 
 
@@ -124,6 +149,13 @@ class BackupSchedule(Model):
         default=False,
         description="Whether the schedule and the retention are suspended. Defaults to false.",
     )
+    verify: bool = Field(
+        default=False,
+        description=(
+            "Whether the brokers read each scheduled backup back from the store before it counts as"
+            " completed. Defaults to false."
+        ),
+    )
     retention: BackupRetention | None = None
 
     @field_validator("schedule")
@@ -134,14 +166,20 @@ class BackupSchedule(Model):
 
 
 class Recovery(Model):
-    """Creates the cluster from a backup. By default, the newest backup in the store is restored."""
+    """Creates the cluster from a backup. By default, the newest backup of the cluster with this
+    namespace and name is restored. If the choice is ambiguous, the status lists the candidates."""
 
+    if_exists: bool = Field(
+        default=False,
+        description=(
+            "Whether to create an empty cluster if the store has no backup of this cluster. With"
+            " this field, one manifest both creates and restores a cluster. Defaults to false."
+        ),
+    )
     object_store: ObjectStore | None = Field(
         default=None, description="Store that has the backup. Defaults to `spec.objectStore`."
     )
-    backup: (
-        Annotated[str, Field(max_length=190, pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]*$")] | None
-    ) = Field(
+    backup: _BackupName | None = Field(
         default=None,
         description="Name of the backup in the store: the `status.backupName` of a BrokerBackup.",
     )
@@ -151,6 +189,16 @@ class Recovery(Model):
     )
     cluster_id: _Word | None = Field(
         default=None, description="Consider only the backups of the cluster with this ID."
+    )
+    cluster_name: _ClusterName | None = Field(
+        default=None, description="Consider only the backups of the cluster NAMESPACE/NAME."
+    )
+    skip_newer: _BackupName | None = Field(
+        default=None,
+        description=(
+            "Confirms the choice of a backup that has been restored before, although the restored"
+            " cluster has newer backups. The value is the name of the newest of these backups."
+        ),
     )
     topics: list[Annotated[str, Field(max_length=249, pattern=r"^[a-zA-Z0-9._-]+$")]] = Field(
         default=[],
@@ -164,13 +212,23 @@ class Recovery(Model):
             rule(
                 "!has(self.backup) || !(has(self.before) || has(self.clusterId))",
                 "backup cannot be combined with before or clusterId: remove one of the fields",
-            )
+            ),
+            rule(
+                "!has(self.clusterName) || !(has(self.backup) || has(self.clusterId))",
+                "clusterName cannot be combined with backup or clusterId: remove one of the fields",
+            ),
+            rule(
+                "!(has(self.ifExists) && self.ifExists) || !(has(self.backup) || has(self.before))",
+                "ifExists cannot be combined with backup or before, because a mistake in these"
+                " would create an empty cluster: remove one of the fields",
+            ),
         )
     )
 
 
 class ClusterBootstrap(Model):
-    """Initial contents of a new cluster. Cannot be added to an existing cluster."""
+    """Initial contents of a new cluster. Only `recovery.ifExists` allows adding this field to an
+    existing cluster."""
 
     recovery: Recovery
 
@@ -186,11 +244,42 @@ BACKUP_RULES: Final = (
         " bootstrap.recovery.objectStore",
     ),
     rule(
-        "!has(self.bootstrap) || has(oldSelf.bootstrap)",
+        "!has(self.bootstrap) || has(oldSelf.bootstrap)"
+        " || (has(self.bootstrap.recovery.ifExists) && self.bootstrap.recovery.ifExists)",
         "bootstrap cannot be added to an existing cluster: restore the backup into a new"
         " BrokerCluster",
     ),
+    new_rule(
+        "!has(self.objectStore) || !self.objectStore.url.startsWith('/') || (has(self.template)"
+        " && has(self.template.container) && has(self.template.container.volumeMounts))",
+        "a directory as objectStore requires a volume that all brokers share: mount one with"
+        " template.container.volumeMounts, or use a bucket",
+        "has(oldSelf.value().objectStore)"
+        " && oldSelf.value().objectStore.url == self.objectStore.url",
+    ),
 )
+
+
+StoreState = Literal["Owner", "NotOwner", "WrongStore", "Unverified"]
+
+
+class ObjectStoreStatus(Model):
+    """The cluster's relation to its object store."""
+
+    state: StoreState | None = Field(
+        default=None,
+        description=(
+            "`Owner`: the brokers may write and delete. `NotOwner`: another copy of this cluster"
+            " owns the store. `WrongStore`: a broker sees another store, or none. `Unverified`: a"
+            " broker could not check the store yet. Older brokers report no state."
+        ),
+    )
+    holds_records: bool | None = Field(
+        default=None, description="Whether tiered topics depend on records in the store."
+    )
+    ownership_taken: bool | None = Field(
+        default=None, description="Set once `spec.objectStore.takeOwnership` has been used."
+    )
 
 
 class BackupSummary(Model):
@@ -210,6 +299,32 @@ class BackupSummary(Model):
     problem: Message | None = Field(
         default=None, description="Why the store cannot be used, or why the last backup failed."
     )
+    last_verified_time: Time | None = Field(
+        default=None, description="Point in time of the newest verified backup."
+    )
+    warning: Message | None = Field(
+        default=None,
+        description="Set if the store has backups of an unrelated cluster with the same name.",
+    )
+
+
+class Candidate(Model):
+    """The newest backup of one cluster in the store."""
+
+    backup: Name = Field(description="Name of the backup.")
+    cluster_id: Message = Field(description="ID of the cluster.")
+    cluster_name: Message = Field(default="", description="Name of the cluster, if it is known.")
+    cut_at: Time | None = Field(default=None, description="Point in time of the backed-up data.")
+    topics: int = Field(default=0, description="Number of topics in the backup.")
+    size_bytes: int = Field(default=0, description="Size of all records in the backup.")
+
+
+class Expiring(Model):
+    """The records of one topic that are beyond its retention."""
+
+    topic: Name = Field(description="Name of the topic.")
+    records: int = Field(description="Number of records.")
+    bytes: int = Field(description="Size of the records.")
 
 
 class RecoveryStatus(Model):
@@ -218,7 +333,7 @@ class RecoveryStatus(Model):
     state: Literal["Restoring", "Completed", "Skipped"] = Field(
         description=(
             "State of the restore. One of Restoring, Completed, Skipped. `Skipped`: the volumes"
-            " already contained a cluster."
+            " already contained a cluster, or `ifExists` found no backup."
         )
     )
     backup: Name | None = Field(default=None, description="Name of the chosen backup.")
@@ -228,4 +343,39 @@ class RecoveryStatus(Model):
     percent: int = Field(default=0, description="Percentage of the records that is downloaded.")
     problem: Message | None = Field(
         default=None, description="Why a broker cannot continue. The broker keeps retrying."
+    )
+    candidates: list[Candidate] | None = Field(
+        default=None,
+        max_length=MAX_LISTED,
+        description="Backups to choose from, while the choice is ambiguous or stale.",
+        json_schema_extra=ATOMIC,
+    )
+    warning: Message | None = Field(
+        default=None, description="The brokers' warning, for example that newer backups exist."
+    )
+    review_until: Time | None = Field(
+        default=None,
+        description="Time until which the operator updates `expiring` and `undeclaredUsers`.",
+    )
+    updated_at: Time | None = Field(default=None, description="Last time that `expiring` changed.")
+    retention_held_until: Time | None = Field(
+        default=None, description="Time from which retention applies to the restored topics."
+    )
+    expiring: list[Expiring] | None = Field(
+        default=None,
+        max_length=MAX_LISTED,
+        description="What retention will delete at `retentionHeldUntil`, largest first.",
+        json_schema_extra=ATOMIC,
+    )
+    undeclared_users: list[Message] | None = Field(
+        default=None,
+        max_length=MAX_LISTED,
+        description="Restored users that have no BrokerUser, and keep their access.",
+        json_schema_extra=ATOMIC,
+    )
+    kept_settings: list[Name] | None = Field(
+        default=None,
+        max_length=MAX_LISTED,
+        description="Retention settings from the backup that apply until `spec.config` sets them.",
+        json_schema_extra=ATOMIC,
     )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate_operator.model.backup_fields import Time
+from quorate_operator.model.backup_fields import Candidate, Expiring, Time
 from quorate_operator.model.base import Model, Name
 
 
@@ -18,6 +18,10 @@ class Backup(Model):
     topics: int = 0
     size_bytes: int = 0
     uploaded_bytes: int = 0
+    verified: bool = False
+    cluster_name: str = ""
+    ancestors: tuple[str, ...] = ()
+    """The ids of the clusters that the cluster was restored from."""
 
 
 class StoreListing(Model):
@@ -39,3 +43,10 @@ class RestoreProgress(Model):
     total_bytes: int = 0
     restored_bytes: int = 0
     error: str = ""
+    reason: str = ""
+    """Is "ambiguous" or "stale" if the broker waits for a person to choose a backup."""
+    candidates: tuple[Candidate, ...] = ()
+    warning: str = ""
+    retention_held_until: Time | None = None
+    expiring: tuple[Expiring, ...] = ()
+    """What will expire in the partitions that this broker leads."""

@@ -23,7 +23,7 @@ from quorate_operator.model.backup_fields import (
     BACKUP_RULES,
     BackupSchedule,
     ClusterBootstrap,
-    ObjectStore,
+    OwnObjectStore,
 )
 from quorate_operator.model.base import BY_NAME, Model, Name, Resources, list_map, rule, rules
 from quorate_operator.model.config import Config, declare, has_none
@@ -37,7 +37,7 @@ from quorate_operator.model.pods import (
     Scheduling,
     Template,
 )
-from quorate_operator.model.processors import MAX_PROCESSORS, Processor
+from quorate_operator.model.processors import DECODE_RULE, MAX_PROCESSORS, Processor
 from quorate_operator.model.schema_registry import REGISTRY_RULE, REGISTRY_SETTINGS, SchemaRegistry
 from quorate_operator.model.security import (
     SECURITY_RULES,
@@ -315,7 +315,7 @@ class BrokerClusterSpec(Model):
         json_schema_extra=_CONFIG_SCHEMA,
     )
     storage: Storage
-    object_store: ObjectStore | None = None
+    object_store: OwnObjectStore | None = None
     backup: BackupSchedule | None = None
     bootstrap: ClusterBootstrap | None = None
     listeners: list[Listener] = Field(
@@ -422,6 +422,7 @@ class BrokerClusterSpec(Model):
             *SECURITY_RULES,
             *BACKUP_RULES,
             REGISTRY_RULE,
+            DECODE_RULE,
         )
     )
 

@@ -21,6 +21,12 @@ _TIME: Final[dict[str, Any]] = {"format": "date-time"}
 _Topic = Annotated[str, Field(min_length=1, max_length=249, pattern=r"^[a-zA-Z0-9._-]+$")]
 
 ProcessorState = Literal["Starting", "Running", "Degraded", "Failed", "Stopped", "Removing"]
+DECODE_RULE: Final = rule(
+    "(has(self.schemaRegistry) && has(self.schemaRegistry.enabled) && self.schemaRegistry.enabled)"
+    " || !has(self.flanking) || !has(self.flanking.processors)"
+    " || self.flanking.processors.all(a, !has(a.decode) || !a.decode)",
+    "a processor with decode needs the schema registry: set schemaRegistry.enabled to true",
+)
 
 
 class ProcessorSource(Model):
@@ -94,6 +100,17 @@ class Processor(Model):
         description=(
             "Whether output records and input offsets are committed in one transaction. Defaults"
             " to false, which processes each record at least once."
+        ),
+    )
+    keep_timestamps: bool = Field(
+        default=False,
+        description="Whether results get the timestamp of their input record. Defaults to false.",
+    )
+    decode: bool = Field(
+        default=False,
+        description=(
+            "Whether `record.json()` returns the value decoded by its schema. Requires"
+            " `schemaRegistry.enabled`. Defaults to false."
         ),
     )
     start_from: Literal["earliest", "latest"] | None = Field(

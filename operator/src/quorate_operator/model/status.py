@@ -15,7 +15,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
-from quorate_operator.model.backup_fields import BackupSummary, RecoveryStatus
+from quorate_operator.model.backup_fields import BackupSummary, ObjectStoreStatus, RecoveryStatus
 from quorate_operator.model.base import QUANTITY_PATTERN, Model, list_map
 from quorate_operator.model.processors import MAX_PROCESSORS, ProcessorStatus
 
@@ -410,6 +410,7 @@ class BrokerClusterStatus(Model):
     rollout: RolloutStatus | None = None
     storage: StorageStatus | None = None
     backup: BackupSummary | None = Field(default=None, exclude=True)  # see `runtime/backups.py`
+    object_store: ObjectStoreStatus | None = None
     recovery: RecoveryStatus | None = None
     blocked_by: list[Blocker] = Field(
         default=[], max_length=32, description="Reasons why operations are waiting."

@@ -358,7 +358,15 @@ class RaiseLevel:
         return f"raise the feature level to {self.level}"
 
 
-Call = Transfer | Decommission | Readmit | Configure | RaiseLevel
+@dataclasses.dataclass(frozen=True, slots=True)
+class TakeStore:
+    """Make the cluster the owner of its object store."""
+
+    def __str__(self) -> str:
+        return "take ownership of the object store"
+
+
+Call = Transfer | Decommission | Readmit | Configure | RaiseLevel | TakeStore
 """The actions that are calls to the brokers' Admin API."""
 Step = (
     TakePermit
@@ -390,5 +398,6 @@ Action = (
     | RemoveApprovals
     | Configure
     | RaiseLevel
+    | TakeStore
     | Step
 )

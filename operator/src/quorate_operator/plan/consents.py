@@ -1,9 +1,10 @@
 """Handles a user's one-time approvals (consents). The status shows an approval while it is set, and
 the operator removes the approval once it has been used.
 
-    annotation  what the operator may do      valid until
-    unbind      discard a volume              the broker is ready, or the volume is gone
-    approved    roll out a revision           every broker runs that revision
+    annotation    what the operator may do      valid until
+    unbind        discard a volume              the broker is ready, or the volume is gone
+    approved      roll out a revision           every broker runs that revision
+    store-change  use another object store      the new store is in effect
 
 Each approval is an annotation of the `BrokerCluster`. The operator removes a used annotation,
 because the annotation could otherwise approve an unrelated change weeks later. The spec field
@@ -18,10 +19,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate_operator.names import APPROVED_ANNOTATION, UNBIND_ANNOTATION
+from quorate_operator.names import APPROVED_ANNOTATION, STORE_CHANGE_ANNOTATION, UNBIND_ANNOTATION
 from quorate_operator.plan import cluster_state
 from quorate_operator.plan.actions import RemoveApprovals
 from quorate_operator.plan.context import ReconcileContext
+from quorate_operator.plan.object_store import changes
 from quorate_operator.plan.rollout import config, outdated
 from quorate_operator.plan.volumes import volumes
 
@@ -37,6 +39,7 @@ def plan_removal(context: ReconcileContext) -> Iterator[RemoveApprovals]:
         for name, value in (
             (UNBIND_ANNOTATION, _find_needed_claims(context)),
             (APPROVED_ANNOTATION, _find_needed_revision(context)),
+            (STORE_CHANGE_ANNOTATION, _find_needed_store_change(context)),
         )
         if value != context.annotation(name)
     }
@@ -68,6 +71,11 @@ def _may_be_needed(context: ReconcileContext, ordinal: int) -> bool:
 def _find_needed_revision(context: ReconcileContext) -> str:
     """Returns the approved revision, or "" once it has been rolled out."""
     return "" if _is_rolled_out(context) else context.annotation(APPROVED_ANNOTATION)
+
+
+def _find_needed_store_change(context: ReconcileContext) -> str:
+    code = context.annotation(STORE_CHANGE_ANNOTATION)
+    return code if code and changes.is_pending(context) else ""
 
 
 def _is_rolled_out(context: ReconcileContext) -> bool:

@@ -36,6 +36,8 @@ class ReconcileContext:
     """The spec's image if it failed to start on the brokers, or None."""
     unreadable: str = ""
     """Why the current spec is invalid. If this is set, `spec` is the last valid spec."""
+    store_refusal: tuple[str, str] | None = None
+    """The reason and message if `spec` has the previous object store instead of the requested."""
     _answers: dict[tuple[object, ...], Any] = dataclasses.field(
         default_factory=dict, init=False, repr=False, compare=False
     )

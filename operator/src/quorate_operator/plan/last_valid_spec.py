@@ -74,6 +74,7 @@ def _manifest(observed: Observed, spec: Json) -> Json:
                 }
             ],
         },
-        "revision": observed.generation,
+        # One generation has two specs if a change of the store is first refused, then confirmed.
+        "revision": max([observed.generation, *(one.generation + 1 for one in observed.specs)]),
         "data": {"spec": spec},
     }

@@ -19,6 +19,7 @@ from quorate_operator.plan.certificates import report
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import forming, scaling
 from quorate_operator.plan.network import pod_annotations
+from quorate_operator.plan.object_store import ownership
 from quorate_operator.plan.objects import children, name_conflicts
 from quorate_operator.plan.processors import suspension
 from quorate_operator.plan.rollout import config, levels, outdated, permit, pod_template, rollout
@@ -98,6 +99,7 @@ def _plan_all(context: ReconcileContext, desired: tuple[Json, ...]) -> Iterator[
     yield from volumes.plan_updates(context)
     yield from volumes.plan_node_loss_marks(context)
     yield from config.plan_changes(context, cluster)
+    yield from ownership.plan_takeover(context)
     yield from scaling.plan_scaling(context, cluster).steps
     if to_recreate:
         yield from volumes.plan_recreation(context)

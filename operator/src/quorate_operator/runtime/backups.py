@@ -56,8 +56,9 @@ class BackupAdmin(Protocol):
 
     async def backups(self, host: str) -> StoreListing: ...
 
-    async def ensure_backup(self, host: str, name: str, *, full: bool) -> Backup:
-        """Returns the state of a backup, and starts it if the brokers do not know it."""
+    async def find_backup(self, host: str, name: str) -> Backup | None: ...
+
+    async def start_backup(self, host: str, name: str, *, full: bool, verify: bool) -> Backup: ...
 
     async def delete_backup(self, host: str, name: str) -> Deletion: ...
 
@@ -225,11 +226,21 @@ class _Step:
 
     async def _take(self, one: DeclaredBackup, leader: str) -> None:
         assert one.spec is not None
-        found = await self._admin.ensure_backup(leader, one.declares, full=one.spec.full)
+        known = await self._admin.find_backup(leader, one.declares)
+        if known is None and (one.status.attempts or 0) >= requests.MAX_ATTEMPTS:
+            self.wait_s = POLL_S
+            await self._report(one, requests.GIVEN_UP)
+            return
+        if self._writes >= MAX_WRITES:  # the start could not be counted
+            self.wait_s = POLL_S
+            return
+        found = known or await self._admin.start_backup(
+            leader, one.declares, full=one.spec.full, verify=one.spec.verify
+        )
         age = self._now - datetime.datetime.fromisoformat(one.created)
         is_long = found.state == "running" and age > datetime.timedelta(minutes=1)
         self.wait_s = RETRY_S if is_long else POLL_S
-        await self._report(one, found)
+        await self._report(one, found, is_start=known is None)
         for other in list(self._requests.values()):
             if other.name != one.name and other.spec and not requests.is_finished(other):
                 await self._report(other, requests.pending("Waiting for an earlier backup."))
@@ -242,8 +253,10 @@ class _Step:
         WRITES.labels(what).inc()
         return True
 
-    async def _report(self, one: DeclaredBackup, found: Backup | Problem) -> None:
-        after = requests.build_status(one, found, self._now)
+    async def _report(
+        self, one: DeclaredBackup, found: Backup | Problem, *, is_start: bool = False
+    ) -> None:
+        after = requests.build_status(one, found, self._now, is_start=is_start)
         if after.dump() == one.status.dump() or not self._may_write("status"):
             return
         metadata = {"name": one.name, "resourceVersion": one.resource_version}
@@ -262,9 +275,10 @@ class _Step:
         WRITES.labels("status").inc()
         status = {"backup": after.written()} if after else {}
         written = await self._write(model.KIND, {"name": self._key.name}, status)
-        if after and after.problem and not (before and before.problem):
-            event = Event("Warning", PROBLEM, "Backup", after.problem)
-            await self._emit(model.KIND, written, event)
+        old, new = before or BackupSummary(), after or BackupSummary()
+        for was, note in ((old.problem, new.problem), (old.warning, new.warning)):
+            if note and not was:
+                await self._emit(model.KIND, written, Event("Warning", PROBLEM, "Backup", note))
 
     async def _write(self, kind: str, metadata: Json, status: Json) -> Json:
         manifest = {

@@ -130,6 +130,7 @@ FEATURE_DESCRIPTIONS = {
     "storage_care": "[Deleted topics](../guides/deleted-topics.md) can be restored.",
     "client_metrics": "Clients can push their metrics to the brokers (KIP-714).",
     "tiered_storage": "Topics can use tiered storage.",
+    "user_managers": "Backups record which users the operator manages.",
     "store_owner": "Brokers recognize the cluster's object store and its owner.",
     "topic_restore": "A topic can be restored from a backup into a running cluster.",
     "append_journal": "Small writes to different partitions share one disk sync, by using the "

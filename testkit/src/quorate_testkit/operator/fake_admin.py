@@ -53,6 +53,7 @@ class FakeAdmin:
     """The pod of each request for the security status, in order."""
     credentials: dict[str, Credentials] = dataclasses.field(default_factory=dict)
     processor_facts: ProcessorFacts = dataclasses.field(default_factory=ProcessorFacts)
+    object_store: str = "owner"
 
     def sign_in(self, domain: str, credentials: Credentials) -> None:
         self.credentials[domain] = credentials
@@ -80,6 +81,13 @@ class FakeAdmin:
 
     async def restore_progress(self, host: str) -> RestoreProgress | None:
         return self.restores.get(host.partition(".")[0])
+
+    async def store_state(self, host: str) -> str:
+        return self.object_store
+
+    async def take_store(self, host: str) -> None:
+        self._note("take the store")
+        self.object_store = "owner"
 
     async def processors(self, host: str) -> ProcessorFacts:
         self.asked.append("processors")

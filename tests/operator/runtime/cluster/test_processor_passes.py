@@ -250,3 +250,15 @@ def test_a_container_that_cannot_run_is_suspended_and_retried(scene, state, rest
         assert entry(harness).get("reason", "") == trouble
 
     run(story, OWN)
+
+
+def test_a_processor_that_decodes_gets_the_address_of_the_registry():
+    async def story(harness: ReconcileHarness) -> None:
+        wanted = {
+            "--decode",
+            "--keep-timestamps",
+            "--registry=http://orders-registry.shop.svc:8081",
+        }
+        assert wanted <= {*pod_spec(harness)["containers"][1]["args"]}
+
+    run(story, ALERTS | {"decode": True, "keepTimestamps": True}, schemaRegistry={"enabled": True})

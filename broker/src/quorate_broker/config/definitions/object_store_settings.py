@@ -77,7 +77,8 @@ class ObjectStoreSettings(ShareGroupSettings):
     cluster_name: str = string(
         "cluster.name",
         "",
-        "A name that is stored in the cluster's backups. A restore prefers backups with this name",
+        "A name that is stored in the cluster's backups. A restore prefers backups with this name."
+        " Under the operator, it is NAMESPACE/NAME",
     )
     memory_limit_bytes: int = row(
         "memory.limit.bytes",

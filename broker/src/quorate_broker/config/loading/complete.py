@@ -17,6 +17,9 @@ from quorate_broker.config.loading import unused_security
 from quorate_broker.config.settings import SETTINGS, Settings
 
 POD_ORDINAL = re.compile(r".*-(\d{1,5})")
+POD_ADDRESS = re.compile(
+    r"(?P<name>[^.]+)-broker-\d+\.(?P=name)-brokers\.(?P<space>[^.]+)\.svc:\d+"
+)
 HOUR_MS = 3_600_000
 FIRST_FLANKING_ID = 101
 LAST_BROKER_ID = 99
@@ -67,6 +70,7 @@ def complete(
         node_id=node_id,
         listeners=tuple(listeners),
         rpc_advertised_address=rpc,
+        cluster_name=settings.cluster_name or _name_on_kubernetes(rpc),
         rpc_ssl_keystore_location=_fill_path(settings.rpc_ssl_keystore_location, pod, node_id),
         rpc_ssl_keystore_key_location=_fill_path(
             settings.rpc_ssl_keystore_key_location, pod, node_id
@@ -157,6 +161,15 @@ def _check_stores(settings: Settings) -> Iterator[Inconsistency]:
     for prefix, location in stores.items():
         for name, text in location.problems().items() if location else ():
             yield Inconsistency(f"{prefix}.{name}", text)
+
+
+def _name_on_kubernetes(rpc_address: str) -> str:
+    """Return NAMESPACE/NAME for a broker that the operator runs, and "" for any other.
+
+    The operator does not set `cluster.name`, because older brokers would reject their file.
+    """
+    found = POD_ADDRESS.fullmatch(rpc_address)
+    return f"{found['space']}/{found['name']}" if found else ""
 
 
 def _parse_inconsistency(problem: str) -> Inconsistency:

@@ -1,1 +1,1 @@
-"""Plans backups and reports restores. Read next: `requests`, `schedule` and `recovery`."""
+"""Plans backups and reports restores. Read next: `requests`, `schedule`, `recovery`, `review`."""

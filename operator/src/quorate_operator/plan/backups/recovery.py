@@ -8,9 +8,11 @@ This module does no I/O.
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterable
 from typing import Final
 
-from quorate_operator.model.backup_fields import RecoveryStatus
+from quorate_operator.model.backup_fields import MAX_LISTED, RecoveryStatus
 from quorate_operator.model.backup_reports import RestoreProgress
 from quorate_operator.plan import cluster_state
 from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT
@@ -18,6 +20,17 @@ from quorate_operator.plan.context import ReconcileContext, memoize
 
 RESTORING: Final = "Restoring"
 FAILING: Final = "RestoreFailing"
+_QUESTIONS: Final = {"ambiguous": "RestoreAmbiguous", "stale": "RestoreStale"}
+_FIELDS: Final = {
+    "restore.backup": "backup",
+    "restore.before": "before",
+    "restore.cluster.id": "clusterId",
+    "restore.cluster.name": "clusterName",
+    "restore.if.exists": "ifExists",
+    "restore.skip.newer": "skipNewer",
+    "restore.topics": "topics",
+}
+_SETTING: Final = re.compile("|".join(map(re.escape, _FIELDS)))
 
 
 def is_pending(context: ReconcileContext) -> bool:
@@ -30,28 +43,52 @@ def is_pending(context: ReconcileContext) -> bool:
 @memoize
 def build_status(context: ReconcileContext) -> RecoveryStatus | None:
     if not is_pending(context):
-        return context.previous.recovery if context.spec.bootstrap else None
+        last = context.previous.recovery
+        has_effects = last is not None and bool(last.review_until or last.kept_settings)
+        return last if context.spec.bootstrap or has_effects else None
     cluster, reports = cluster_state.derive(context), context.observed.restores
     before = context.previous.recovery or RecoveryStatus(state=RESTORING)
     backup, time = next(
         ((one.backup, one.cut_at) for one in reports.values() if one.backup and one.cut_at),
         (before.backup, before.backup_time),
     )
+    warning = _first(one.warning for one in reports.values()) or before.warning
     states = {one.state for one in reports.values()}
     is_formed = cluster.leader and context.names.broker_pod(cluster.leader.node_id) in reports
     if is_formed and states == {"none"} and not backup:
         return RecoveryStatus(state="Skipped")
     if is_formed and states <= {"none", "completed"}:
-        return RecoveryStatus(state="Completed", backup=backup, backup_time=time, percent=100)
+        return RecoveryStatus(
+            state="Completed", backup=backup, backup_time=time, percent=100, warning=warning
+        )
     percent = sum(map(_percent, reports.values())) // max(cluster.brokers, len(reports), 1)
+    candidates = next((one.candidates for _, one in sorted(reports.items()) if one.reason), ())
     problems = (f"{pod}: {one.error}" for pod, one in sorted(reports.items()) if one.error)
     return RecoveryStatus(
         state=RESTORING,
         backup=backup,
         backup_time=time,
         percent=percent if len(reports) >= cluster.brokers else max(percent, before.percent),
-        problem=next(problems, "")[:MESSAGE_LIMIT] or None,
+        problem=_first(problems),
+        candidates=list(candidates[:MAX_LISTED]) or None,
+        warning=warning,
     )
+
+
+def _first(messages: Iterable[str]) -> str | None:
+    """Returns the first of the brokers' messages, with fields of the spec instead of settings."""
+    message = next(filter(None, messages), "")
+    message = _SETTING.sub(lambda name: f"recovery.{_FIELDS[name[0]]}", message)
+    return message[:MESSAGE_LIMIT] or None
+
+
+def find_question(context: ReconcileContext) -> tuple[str, str] | None:
+    """Returns a reason and a message if the brokers wait for a person to choose a backup."""
+    for _, one in sorted(context.observed.restores.items()):
+        if one.reason in _QUESTIONS:
+            head = "Choose one of status.recovery.candidates in spec.bootstrap.recovery"
+            return _QUESTIONS[one.reason], f"{head}: {_first([one.error])}"
+    return None
 
 
 def _percent(report: RestoreProgress) -> int:

@@ -24,6 +24,13 @@ from quorate_operator.plan.status.events import Event
 
 COMPLETED, FAILED, RUNNING = "Completed", "Failed", "Running"
 NOT_IN_STORE: Final = Problem("NotInStore", "The cluster's object store does not have this backup.")
+MAX_ATTEMPTS: Final = 3
+"""A broker that restarts forgets its running backup. The backup itself may be the cause."""
+GIVEN_UP: Final = Problem(
+    FAILED,
+    f"The backup was interrupted {MAX_ATTEMPTS} times by a restart or a change of the leader. Check"
+    " whether the brokers ran out of memory, and raise resources.limits.memory if so.",
+)
 
 
 def pending(message: str) -> Problem:
@@ -48,7 +55,7 @@ def choose_next(several: Iterable[DeclaredBackup]) -> DeclaredBackup | None:
 
 
 def build_status(
-    one: DeclaredBackup, found: Backup | Problem, now: datetime.datetime
+    one: DeclaredBackup, found: Backup | Problem, now: datetime.datetime, *, is_start: bool
 ) -> BrokerBackupStatus:
     """Builds the status. `found` is the brokers' report, or the reason why there is none."""
     status, problem = one.status, found if isinstance(found, Problem) else _find_problem(found)
@@ -61,8 +68,12 @@ def build_status(
             topics=found.topics,
             size_bytes=found.size_bytes,
             uploaded_bytes=found.uploaded_bytes,
+            verified=found.verified or None,
+            attempts=(status.attempts or 0) + is_start or None,
         )
     message = problem.message if problem else "The backup is complete."
+    if not problem and one.spec and one.spec.verify and not status.verified:
+        message += " It is not verified, because the brokers' version is too old for that."
     several = list(conditions.build_for(one, problem, message, now, success=COMPLETED))
     return status.model_copy(update={"observed_generation": one.generation, "conditions": several})
 

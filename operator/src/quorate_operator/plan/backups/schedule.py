@@ -34,6 +34,8 @@ from quorate_operator.plan.declared.owners import Problem
 RETRY_AFTER: Final = datetime.timedelta(minutes=15)
 """The minimum delay before a failed scheduled backup is retried."""
 KEPT_FAILURES: Final = 3
+"""The number of failed resources that are kept. After so many failures, the schedule waits for its
+next time."""
 MAX_CLOCK_SKEW: Final = datetime.timedelta(minutes=1)
 """The tolerance for clock differences. A backup that was taken up to this long before a scheduled
 time counts as the backup for that time."""
@@ -100,8 +102,11 @@ def is_due(target: BackupTarget, several: Sequence[DeclaredBackup], now: datetim
     if target.schedule is None or requests.choose_next(scheduled):
         return False
     last = _find_last_schedule_time(target, several)
-    if last is None or _parse_time(last) < cron.parse(target.schedule.schedule).last_until(now):
+    due = cron.parse(target.schedule.schedule).last_until(now)
+    if last is None or _parse_time(last) < due:
         return True
+    if sum(_parse_time(one.created) >= due for one in scheduled) >= KEPT_FAILURES:
+        return False
     has_failed = bool(scheduled) and requests.state(scheduled[-1]) == requests.FAILED
     return has_failed and now - _parse_time(last) >= RETRY_AFTER
 
@@ -113,6 +118,7 @@ def _find_last_schedule_time(target: BackupTarget, several: Sequence[DeclaredBac
 
 
 def build_request(target: BackupTarget, now: datetime.datetime) -> Json:
+    verify = {"verify": True} if target.schedule and target.schedule.verify else {}
     return {
         "apiVersion": f"{model.GROUP}/{model.VERSION}",
         "kind": model.BACKUP_KIND,
@@ -121,7 +127,7 @@ def build_request(target: BackupTarget, now: datetime.datetime) -> Json:
             "namespace": target.key.namespace,
             "ownerReferences": [ownership.owner_reference(target.key, target.uid)],
         },
-        "spec": {"clusterRef": {"name": target.key.name}},
+        "spec": {"clusterRef": {"name": target.key.name}, **verify},
     }
 
 
@@ -162,7 +168,13 @@ def summarize(
     if listing is not None:
         own = target.own(listing)
         name, time = (own[-1].name, own[-1].cut_at) if own else (None, None)
-        summary = BackupSummary(last_backup=name, last_backup_time=time, stored=len(own))
+        summary = BackupSummary(
+            last_backup=name,
+            last_backup_time=time,
+            stored=len(own),
+            last_verified_time=next((one.cut_at for one in own[::-1] if one.verified), None),
+            warning=_find_namesake(target, listing),
+        )
         problem = problem or next(iter(listing.unreadable.values()), "")
     for one in reversed(several):
         ready, is_newer = (
@@ -179,6 +191,22 @@ def summarize(
             "problem": problem[:MESSAGE_LIMIT] or None,
         }
     )
+
+
+def _find_namesake(target: BackupTarget, listing: StoreListing) -> str | None:
+    """Warns if the cluster was created empty, although the store has backups under its name."""
+    own = target.own(listing)
+    if any(one.ancestors for one in own) or (target.spec.bootstrap and not own):
+        return None
+    for one in reversed(listing.backups):
+        is_related = target.cluster_id in (one.cluster_id, *one.ancestors)
+        if one.cluster_name == str(target.key) and not is_related:
+            return (
+                f"This cluster was not restored from the backup {one.name} of another cluster with"
+                " the same name. If you meant to restore it, create the cluster again with"
+                f" bootstrap.recovery.clusterId: {one.cluster_id}"
+            )[:MESSAGE_LIMIT]
+    return None
 
 
 def find_deadline(

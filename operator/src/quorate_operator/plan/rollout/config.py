@@ -21,6 +21,7 @@ from quorate_operator.facts import Member
 from quorate_operator.model.security import is_node_setting
 from quorate_operator.names import node_id
 from quorate_operator.plan.actions import Configure
+from quorate_operator.plan.backups import review
 from quorate_operator.plan.blocked import Blocked, Reason
 from quorate_operator.plan.cluster_state import ClusterState
 from quorate_operator.plan.context import ReconcileContext, memoize
@@ -34,7 +35,7 @@ def plan_changes(context: ReconcileContext, cluster: ClusterState) -> Iterator[C
     asked = context.spec.shared_config.items()
     wanted = {name: text for name, text in asked if not is_node_setting(name)}
     put = {name: text for name, text in wanted.items() if view.config.get(name) != text}
-    drop = tuple(sorted(view.config.keys() - wanted.keys()))
+    drop = tuple(sorted(view.config.keys() - wanted.keys() - {*review.find_kept_settings(context)}))
     if put or drop:
         yield Configure(put, drop)
 

@@ -8,7 +8,8 @@
 - RacksKnown is present only with rack awareness, and CertificatesReady only with TLS.
 - ProcessorsReady is present only with processors.
 - Scaled=False and the warnings Drift, Insecure, DroppingRecords, EvenBrokers, Mutated, NameTaken,
-  TieredStorageFailing, Paused and ConsentGiven are present only while they apply.
+  TieredStorageFailing, RestoreNeedsReview, Paused and ConsentGiven are present only while
+  they apply.
 
 Messages contain no counters and no times, so that the status changes only when the cluster's state
 changes.
@@ -22,7 +23,7 @@ from typing import Final
 
 from quorate_operator.model.status import Node
 from quorate_operator.plan import consents
-from quorate_operator.plan.backups import recovery
+from quorate_operator.plan.backups import recovery, review
 from quorate_operator.plan.blocked import Blocked, Reason, describe_blockers
 from quorate_operator.plan.certificates import report
 from quorate_operator.plan.cluster_state import ClusterState
@@ -352,6 +353,7 @@ def _find_warnings(context: ReconcileContext, passed: ExecutionResult) -> list[V
         found.append(drops)
     if failure := tiered_storage.find_warning(context):
         found.append(failure)
+    found += review.find_warnings(context)
     if context.spec.replicas % 2 == 0:
         message = "Use an odd number of brokers: four tolerate no more failures than three."
         found.append(Verdict("EvenBrokers", "True", "EvenBrokerCount", message))

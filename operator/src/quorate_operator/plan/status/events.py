@@ -51,6 +51,7 @@ def find_events(before: BrokerClusterStatus, after: BrokerClusterStatus) -> Iter
         ("Stalled", "Reconcile"),
         ("Drift", "Observe"),
         ("DroppingRecords", "Observe"),
+        ("RestoreNeedsReview", "Observe"),
         ("TieredStorageFailing", "Observe"),
     ):
         now, was = after.condition(name), before.condition(name)

@@ -272,6 +272,8 @@ def _check_stalled(
             f"The spec is invalid, and the last valid one stays in effect: {context.unreadable}"
         )
         return Verdict("Stalled", "True", "InvalidSpec", message[:MESSAGE_LIMIT])
+    if question := context.store_refusal or recovery.find_question(context):
+        return Verdict("Stalled", "True", *question)
     if passed.refused:
         return Verdict("Stalled", "True", "Refused", join_message("", passed.refused))
     stuck = [one for one in held if one.reason in NEEDS_MANUAL_ACTION]

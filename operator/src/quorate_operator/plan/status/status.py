@@ -31,13 +31,14 @@ from quorate_operator.model.status import (
 )
 from quorate_operator.names import selector_text
 from quorate_operator.plan import cluster_state
-from quorate_operator.plan.backups import recovery
+from quorate_operator.plan.backups import review
 from quorate_operator.plan.blocked import Blocked, Reason, describe_blockers
 from quorate_operator.plan.cluster_state import ClusterState
 from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT, ExecutionResult, Verdict
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.declared.conditions import FAILED
 from quorate_operator.plan.network import addresses
+from quorate_operator.plan.object_store import ownership
 from quorate_operator.plan.processors import status as processor_status
 from quorate_operator.plan.rollout import levels, rollout
 from quorate_operator.plan.rollout.rollout import Rollout
@@ -93,7 +94,8 @@ def build_status(
         updated_text=f"{updated}/{context.spec.replicas}",
         rollout=_rollout(context, cluster, restarts),
         storage=_storage(context),
-        recovery=recovery.build_status(context),
+        object_store=ownership.build_status(context),
+        recovery=review.build_status(context),
         blocked_by=_as_status(blockers.find_blockers(context, cluster, passed.config_refused)),
         listeners=_listeners(context),
         schema_registry_url=schema_registry.service_url(context.spec, context.names) or None,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from quorate_operator.plan.condition_inputs import Verdict, join_message
 from quorate_operator.plan.context import ReconcileContext
+from quorate_operator.plan.object_store import changes, location, ownership
 from quorate_operator.plan.status import disks
 
 
@@ -17,6 +18,18 @@ def find_warning(context: ReconcileContext) -> Verdict | None:
         for pod, member in disks.own_reports(context)
         if member.tiered_storage_error
     )
+    status = ownership.build_status(context)
+    if status and status.state == "NotOwner":
+        uid = context.observed.cluster["metadata"]["uid"]
+        again = " (remove the field first, because it was used)" if status.ownership_taken else ""
+        message = (
+            "Another copy of this cluster owns the object store, so this one neither writes nor"
+            " deletes there. If the other copy has stopped for good, set"
+            f" spec.objectStore.takeOwnership to {uid}{again}."
+        )
+        return Verdict("TieredStorageFailing", "True", "NotOwner", message)
+    if problem := location.find_volume_problem(context.spec):
+        return Verdict("TieredStorageFailing", "True", changes.NOT_SHARED, problem)
     if not found:
         return None
     head = (

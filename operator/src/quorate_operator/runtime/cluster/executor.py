@@ -56,6 +56,7 @@ from quorate_operator.plan.actions import (
     RevokePermit,
     SetSuspension,
     TakePermit,
+    TakeStore,
     Transfer,
 )
 from quorate_operator.plan.condition_inputs import ExecutionResult
@@ -130,7 +131,7 @@ class PlanExecutor:
         """Executes an action. Returns the new version of the `BrokerCluster`, if it was written."""
         observed = context.observed
         match action:
-            case Transfer() | Decommission() | Readmit() | Configure() | RaiseLevel():
+            case Transfer() | Decommission() | Readmit() | Configure() | RaiseLevel() | TakeStore():
                 BROKER_CALLS.labels(type(action).__name__).inc()
                 await self._call(context, action)
             case Apply(manifest, _, onto):
@@ -236,6 +237,8 @@ class PlanExecutor:
                 await self._admin.transfer(context.names.pod_host(pod), to)
             case Configure(put, drop):
                 await self._admin.configure(context.names.pod_host(leader_pod(context)), put, drop)
+            case TakeStore():
+                await self._admin.take_store(context.names.pod_host(leader_pod(context)))
             case RaiseLevel(level):
                 await self._admin.raise_level(context.names.pod_host(leader_pod(context)), level)
             case Decommission(node_id, leave):

@@ -31,11 +31,12 @@ from quorate_operator.names import STATUS_MANAGER, Key, selector_text
 from quorate_operator.plan import cluster_state, last_valid_spec
 from quorate_operator.plan.access.revocation import MARKS_LEVEL
 from quorate_operator.plan.actions import Action, TakePermit, Transfer
-from quorate_operator.plan.backups import recovery, schedule
+from quorate_operator.plan.backups import schedule
 from quorate_operator.plan.blocked import Reason
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import loss, scaling
 from quorate_operator.plan.network import peer_tls, pod_annotations, routes
+from quorate_operator.plan.object_store import changes as store_changes
 from quorate_operator.plan.objects import admission_changes, children
 from quorate_operator.plan.objects.manifest_inputs import build_subject
 from quorate_operator.plan.planner import (
@@ -57,6 +58,7 @@ from quorate_operator.runtime.cluster import (
     processors,
     refused_pods,
     security_statuses,
+    stores,
     volume_nodes,
 )
 from quorate_operator.runtime.cluster.certificates import CertificateIssuer
@@ -241,17 +243,17 @@ class Reconciler:
         except pydantic.ValidationError as error:
             if last_valid_spec.KIND in observed.unseen:
                 return await self._report_list_failure(observed)
-            before, now = _previous_status(observed), stamp(observed.now)
-            status = status_plan.report_invalid_spec(
-                before, now, observed.generation, _describe_validation_error(error)
-            )
-            await self._report(observed, before, status, _version(observed))
-            return Result(exists=True, pods=observed.pods, outcome="invalid")
+            return await self._report_invalid(observed, _describe_validation_error(error))
+        if store_changes.is_blind(context):
+            return await self._report_list_failure(observed)
+        if problem := store_changes.find_creation_problem(context):
+            return await self._report_invalid(observed, problem)
+        context = store_changes.keep_if_unsafe(context)
         try:
             # Issue certificates first, because the pods and the operator's Admin API calls need
             # them.
             context = await self._certificates.update(context)
-            context = await self._with_restores(context)
+            context = await stores.observe(self._admin, context)
             context = await self._with_refused_pods(
                 await self._with_volume_nodes(await self._with_node_labels(context))
             )
@@ -272,18 +274,6 @@ class Reconciler:
         if not pod:
             return context
         return with_survey(context, await self._admin.survey(context.names.pod_host(pod)))
-
-    async def _with_restores(self, context: ReconcileContext) -> ReconcileContext:
-        """Adds the progress of each broker while a backup is being restored."""
-        if not recovery.is_pending(context):
-            return context
-        pods = sorted(context.observed.views)
-        reports = await asyncio.gather(
-            *(self._admin.restore_progress(context.names.pod_host(pod)) for pod in pods)
-        )
-        found = {pod: one for pod, one in zip(pods, reports, strict=True) if one is not None}
-        observed = dataclasses.replace(context.observed, restores=found)
-        return dataclasses.replace(context, observed=observed)
 
     async def _with_node_labels(self, context: ReconcileContext) -> ReconcileContext:
         """Adds the labels of Kubernetes nodes, which are needed only while a pod lacks its rack."""
@@ -393,7 +383,7 @@ class Reconciler:
             or routes.find_unaccepted_routes(context)
             or peer_tls.is_changing(context)
             or authorizer.is_changing(context)
-            or recovery.is_pending(context)
+            or stores.needs_polling(context)
             or processor_status.needs_polling(status)
         )
         on_purpose = rollout.INTENTIONAL_WAITS & reasons
@@ -474,6 +464,13 @@ class Reconciler:
             is_outage=any(one.is_outage for one in said.values() if isinstance(one, KubeError)),
             absent=absent,
         )
+
+    async def _report_invalid(self, observed: Observed, why: str) -> Result:
+        """Reports that there is no spec to act on, and changes nothing else."""
+        before, now = _previous_status(observed), stamp(observed.now)
+        status = status_plan.report_invalid_spec(before, now, observed.generation, why)
+        await self._report(observed, before, status, _version(observed))
+        return Result(exists=True, pods=observed.pods, outcome="invalid")
 
     async def _report_list_failure(self, observed: Observed) -> Result:
         """Reports that essential objects could not be listed, and changes nothing else."""

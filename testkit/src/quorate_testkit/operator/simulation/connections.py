@@ -117,6 +117,12 @@ class ModelAdmin:
     async def restore_progress(self, host: str) -> RestoreProgress | None:
         raise AssertionError("the operator asks about a restore that no spec has requested")
 
+    async def store_state(self, host: str) -> str:
+        raise AssertionError("the simulated brokers have no object store")
+
+    async def take_store(self, host: str) -> None:
+        raise AssertionError("the simulated brokers have no object store")
+
     async def processors(self, host: str) -> ProcessorFacts:
         raise AssertionError("no simulated cluster has processors, so the operator must not ask")
 

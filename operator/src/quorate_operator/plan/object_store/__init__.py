@@ -1,0 +1,1 @@
+"""Protects the object store. Read next: `location`, `changes` and `ownership`."""
