@@ -26,7 +26,8 @@ async def test_equal_schemas_share_an_id_and_every_route_finds_them(r: Registry)
     assert [await r.register("a", one) for one in (V1, V2, spaced(V1))] == [1, 2, 1]
     assert await r.register("b", spaced(V2)) == 2
     guid = guid_of(V2.encode())
-    version = {"subject": "a", "version": 2, "id": 2, "guid": guid, "schema": V2}
+    content = {"guid": guid, "schema": V2, "ts": (await r.get("/schemas/ids/2"))["ts"]}
+    version = {"subject": "a", "version": 2, "id": 2, **content}
     assert await r.post("/subjects/a?normalize=False", schema=spaced(V2)) == version
     for url, expected in {
         "/": {},
@@ -37,8 +38,8 @@ async def test_equal_schemas_share_an_id_and_every_route_finds_them(r: Registry)
         "/subjects/a/versions/latest": version,
         "/subjects/a/versions/-1": version,
         "/subjects/a/versions/1/schema": json.loads(V1),
-        "/schemas/ids/2?subject=": {"guid": guid, "schema": V2},
-        "/schemas/ids/2?subject=other&fetchMaxId=true": {"guid": guid, "schema": V2, "maxId": 2},
+        "/schemas/ids/2?subject=": content,
+        "/schemas/ids/2?subject=other&fetchMaxId=true": {**content, "maxId": 2},
         "/schemas/ids/1/schema": json.loads(V1),
         "/schemas/ids/2/subjects": ["a", "b"],
         "/schemas/ids/1/versions": [{"subject": "a", "version": 1}],

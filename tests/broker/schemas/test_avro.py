@@ -55,14 +55,30 @@ def test_defaults_documentation_and_properties_make_another_schema() -> None:
     assert len({AVRO.fingerprint(record(a=("int", one))) for one in extras}) == len(extras)
 
 
-def test_normalization_sorts_properties_and_checks_defaults() -> None:
+def test_normalization_sorts_properties() -> None:
     first, second = record(a=("int", {"x": 1, "y": 2})), record(a=("int", {"y": 2, "x": 1}))
     assert AVRO.parse(first) != AVRO.parse(second)
     assert AVRO.parse(first, normalize=True) == AVRO.parse(second, normalize=True)
-    wrong = record(note=("string", {"default": None}))
-    assert '"default":null' in AVRO.parse(wrong)
-    with pytest.raises(InvalidSchemaError, match=r"Order\.note must have the type string"):
-        AVRO.parse(wrong, normalize=True)
+
+
+@pytest.mark.parametrize(
+    ("kind", "valid", "invalid"),
+    [
+        ("string", "", None),
+        ("int", 1, "1"),
+        ("double", "1.5", "much"),
+        (PRICE, "0", 0),
+        (["null", "int"], 1, {"int": 1}),
+        (array("boolean"), [True], [1]),
+        (record("Item", a="int"), {"a": 1, "other": 2}, {}),
+    ],
+)
+def test_a_default_must_match_its_type(kind: object, valid: object, invalid: object) -> None:
+    good, bad = (record(v=(kind, {"default": one})) for one in (valid, invalid))
+    assert AVRO.check(record(), AVRO.parse(good)) == []
+    assert AVRO.broken_rules(record(), bad) == "READER_FIELD_MISSING_DEFAULT_VALUE"
+    with pytest.raises(InvalidSchemaError, match=r"default of Order\.v must have the type"):
+        AVRO.parse(bad)
 
 
 def test_a_type_can_leave_the_enclosing_namespace() -> None:

@@ -104,7 +104,7 @@ def test_text_and_descriptor_have_the_same_stored_text(text: str) -> None:
 
 
 def test_every_built_in_file_can_be_imported_and_printed_without_loss() -> None:
-    files = built_in.files()
+    files = {k: v for k, v in built_in.files().items() if k.startswith(built_in.IN_CLIENTS)}
     assert {"google/type/money.proto", "google/protobuf/any.proto"} < files.keys()
     assert len(descriptor(HEAD + "".join(f'import "{x}";' for x in files)).dependency) == len(files)
     for name, text in files.items():
@@ -152,11 +152,11 @@ def test_a_change_in_an_indirect_reference_is_found() -> None:
 def test_an_import_is_never_read_from_disk(
     tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "item.proto").write_text(HEAD)
+    (tmp_path / "item.proto").write_text(HEAD + "message Item {}")
     monkeypatch.chdir(tmp_path)
     for name in ("item.proto", f"{tmp_path}/item.proto", 'item" ".proto', r"\x69tem.proto"):
-        with pytest.raises(InvalidSchemaError, match="the import"):
-            PROTOBUF.parse(HEAD + f'import /* a comment */ "{name}";')
+        with pytest.raises(InvalidSchemaError, match=r"[Ii]mport"):
+            PROTOBUF.parse(order("Item item = 1;") + f'import /* a comment */ "{name}";')
 
 
 @pytest.mark.parametrize(

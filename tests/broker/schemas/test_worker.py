@@ -108,7 +108,7 @@ def test_a_worker_that_does_not_respond_in_time_is_ended() -> None:
 
 
 def test_a_request_is_stopped_at_the_limit_of_cpu_time() -> None:
-    slow = Schema(SchemaType.JSON, json.dumps({"patternProperties": {"^(a+)+$": {}}}))
+    slow = Schema(SchemaType.JSON, json.dumps({"patternProperties": {"^(a|a)+$": {}}}))
 
     async def scenario(engine: WorkerEngine) -> None:
         with pytest.raises(InvalidSchemaError, match="more than 1 s of CPU time"):

@@ -73,7 +73,9 @@ def _call_of(scope: Scope, body: bytes) -> Call:
     raw: bytes = scope["raw_path"].strip(b"/")
     try:
         path = tuple(unquote_to_bytes(part).decode() for part in raw.split(b"/"))
-        query = tuple(parse_qsl(scope["query_string"].decode(), errors="strict"))
+        query = tuple(
+            parse_qsl(scope["query_string"].decode(), keep_blank_values=True, errors="strict")
+        )
     except UnicodeDecodeError:
         raise RegistryError(400, "The URL is not percent-encoded UTF-8") from None
     return Call("GET" if scope["method"] == "HEAD" else scope["method"], path, query, body)

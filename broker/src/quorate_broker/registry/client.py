@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from quorate_broker.registry import names, references
+from quorate_broker.registry import errors, names, references
 from quorate_broker.registry.calls import Backend, Call, Caller
 from quorate_broker.registry.errors import RegistryError
 from quorate_broker.registry.records import Content
@@ -64,7 +64,11 @@ class RegistryClient:
         return await self._resolve(await self.get("schemas", "guids", guid))
 
     async def by_version(self, subject: str, version: int | str = "latest") -> Found:
-        return await self._resolve(await self.get("subjects", subject, "versions", version))
+        """A version in another context does not count, because its id has another meaning."""
+        found = await self.get("subjects", subject, "versions", version)
+        if names.context_of(found.get("subject", subject)) != names.context_of(subject):
+            raise errors.no_subject(subject)
+        return await self._resolve(found)
 
     async def register(
         self, subject: str, text: str, schema_type: str = "AVRO", references: Sequence[object] = ()

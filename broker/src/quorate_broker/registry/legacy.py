@@ -24,6 +24,7 @@ _FIELDS: dict[Operation, tuple[str, ...]] = {
     lookups.by_id: (*_CONTENT, "maxId"),
     listings.schemas: _VERSION,
     configuration.get_config: ("compatibilityLevel",),
+    configuration.put_config: ("compatibility",),
 }
 
 

@@ -3,6 +3,8 @@
 A *context* is a namespace with its own ids. The subject `:.test:orders` is in the context `.test`,
 and a subject without such a prefix is in the default context. The prefix alone, `:.test:`, stands
 for the whole context in configurations and modes. The empty name stands for the whole registry.
+So does the *global context*, which has no subjects. The empty name takes precedence over it in the
+default context, because Confluent's registry uses that name for the default context alone.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ from __future__ import annotations
 DEFAULT_CONTEXT = "."
 ALL_CONTEXTS = ":*:"
 GLOBAL = ""
+GLOBAL_CONTEXT = ":.__GLOBAL:"
 
 
 def split(subject: str) -> tuple[str, str]:
@@ -39,7 +42,9 @@ def is_subject(name: str) -> bool:
 
 def scopes(subject: str) -> tuple[str, ...]:
     """Return the names whose configuration and mode apply to a subject, the most specific first."""
-    return subject, qualify("", context_of(subject)), GLOBAL
+    if subject == GLOBAL_CONTEXT:
+        return (subject,)
+    return tuple(dict.fromkeys((subject, qualify("", context_of(subject)), GLOBAL_CONTEXT, GLOBAL)))
 
 
 def has_prefix(subject: str, prefix: str) -> bool:

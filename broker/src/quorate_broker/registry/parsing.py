@@ -44,10 +44,10 @@ class Parser:
         self.engine = engine
         self._fingerprints: BoundedMap[tuple[str, int, bool], str] = BoundedMap(MAX_FINGERPRINTS)
 
-    async def validate(self, schema: Schema, normalize: bool) -> str:
+    async def validate(self, schema: Schema, normalize: bool, strict: bool) -> str:
         """Return the text to store."""
         try:
-            return await self.engine.parse(schema, normalize=normalize)
+            return await self.engine.parse(schema, normalize=normalize, strict=strict)
         except InvalidSchemaError as error:
             raise _invalid(schema, error) from None
 
@@ -82,4 +82,4 @@ class Parser:
 
 
 def _invalid(schema: Schema, error: InvalidSchemaError) -> RegistryError:
-    return RegistryError(Code.INVALID_SCHEMA, f"Invalid {schema.type.name} schema. Error: {error}")
+    return RegistryError(Code.INVALID_SCHEMA, f"Invalid schema of type {schema.type}: {error}")

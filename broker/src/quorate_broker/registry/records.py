@@ -13,13 +13,14 @@ Compaction compares the bytes of keys, so the order of a key's fields is fixed. 
 from __future__ import annotations
 
 import enum
-import hashlib
 import uuid
 from typing import Annotated, NamedTuple
 
 import msgspec
 
+from quorate_broker.registry import contracts, guids
 from quorate_broker.registry.contracts import Metadata, RuleSet
+from quorate_broker.schemas.protobuf import tokens
 
 MAX_NUMBER = (1 << 31) - 1
 LATEST = -1
@@ -75,20 +76,34 @@ class Content(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", g
         return self.schema_type or "AVRO"
 
     def without_defaults(self) -> Content:
-        """Return the canonical form, so that equivalent contents compare as equal."""
+        """Omit the type AVRO and an empty list of references."""
         schema_type = None if self.type == "AVRO" else self.type
         references = self.references or None
         return Content(self.schema, schema_type, references, self.metadata, self.rule_set)
 
+    def canonical(self) -> Content:
+        """Return the form in which equivalent contents compare as equal."""
+        return msgspec.structs.replace(
+            self.without_defaults(),
+            metadata=contracts.merge_metadata(self.metadata),
+            rule_set=contracts.canonical_rules(self.rule_set),
+        )
+
     def compute_guid(self) -> str:
-        digest = hashlib.md5(self.schema.encode(), usedforsecurity=False)
-        for one in self.references or ():
-            digest.update((one.name + one.subject).encode() + one.version.to_bytes(4, signed=True))
-        if self.metadata is not None:
-            digest.update("".join(self.metadata.texts()).encode())
-        if self.rule_set is not None:
-            digest.update(msgspec.json.encode(self.rule_set, order="sorted"))
-        return str(uuid.UUID(bytes=digest.digest()))
+        return guids.compute(self._text_and_references(), self.metadata, self.rule_set)
+
+    def compute_guids(self) -> list[str]:
+        """Return the GUID, followed by the one that earlier versions of Quorate computed."""
+        if self.metadata is None and self.rule_set is None:
+            return [self.compute_guid()]
+        former = guids.compute_former(self._text_and_references(), self.metadata, self.rule_set)
+        return [self.compute_guid(), former]
+
+    def _text_and_references(self) -> bytes:
+        return self.schema.encode() + b"".join(
+            (one.name + one.subject).encode() + one.version.to_bytes(4, signed=True)
+            for one in self.references or ()
+        )
 
 
 class SchemaValue(Content, frozen=True, kw_only=True):
@@ -108,17 +123,26 @@ class Version(msgspec.Struct, frozen=True, gc=False):
     is_deleted: bool = False
     unknown: dict[str, msgspec.Raw] | None = None
     """The fields that another registry has added. They are kept when the record is rewritten."""
+    other_guids: tuple[str, ...] = ()
+    """The GUIDs that Confluent's registry or an earlier version of Quorate gave to this schema."""
+    timestamp_ms: int | None = None
 
     @classmethod
-    def decode(cls, key: Key, value: bytes) -> Version:
+    def decode(cls, key: Key, value: bytes, timestamp_ms: int | None) -> Version:
         """Raises ValueError."""
         if not key.subject or not 0 < (key.version or 0) <= MAX_NUMBER:
             raise ValueError("the key lacks a subject or a valid version")
         found, fields = _SCHEMA_VALUE.decode(value), _FIELDS.decode(value)
         content = found.without_defaults()
-        guid = found.guid or content.compute_guid()
+        known = [found.guid or _stored_digest(fields), *content.compute_guids()]
+        if content.type == "PROTOBUF" and "e+" in content.schema:  # stored by an earlier version
+            text = tokens.without_plus_signs(content.schema)
+            content = msgspec.structs.replace(content, schema=text)
+            known.append(content.compute_guid())
+        guid, *others = dict.fromkeys(filter(None, known))
         unknown = {name: raw.copy() for name, raw in fields.items() if name not in _KNOWN} or None
-        return cls(key.subject, key.version or 0, found.id, guid, content, found.deleted, unknown)
+        place = key.subject, key.version or 0, found.id
+        return cls(*place, guid, content, found.deleted, unknown, tuple(others), timestamp_ms)
 
     @property
     def key(self) -> Key:
@@ -129,8 +153,20 @@ class Version(msgspec.Struct, frozen=True, gc=False):
         place = {"subject": self.subject, "version": self.number, "id": self.id, "guid": self.guid}
         return {**place, **msgspec.to_builtins(self.content)}
 
+    def to_response(self) -> dict[str, object]:
+        return self.describe() | ({"ts": self.timestamp_ms} if self.timestamp_ms else {})
+
     def to_entry(self, is_deleted: bool = False) -> Entry:
         return Entry(self.key, {**self.describe(), **(self.unknown or {}), "deleted": is_deleted})
+
+
+def _stored_digest(fields: dict[str, msgspec.Raw]) -> str | None:
+    """Return the GUID in the field `md5`. Confluent's registry writes that field if it has
+    encrypted some of the metadata."""
+    try:
+        return str(uuid.UUID(bytes=msgspec.json.decode(fields["md5"], type=bytes)))
+    except (KeyError, ValueError):
+        return None
 
 
 class Config(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
@@ -140,7 +176,9 @@ class Config(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     alias: str | None = None
     normalize: bool | None = None
     validate_fields: bool | None = None
+    validate_new_schemas: bool | None = None
     validate_rules: bool | None = None
+    compatibility_policy: str | None = None
     compatibility_group: str | None = None
     default_metadata: Metadata | None = None
     override_metadata: Metadata | None = None

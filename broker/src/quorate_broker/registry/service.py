@@ -25,7 +25,7 @@ from quorate_broker.registry import audit_lines, legacy, routes
 from quorate_broker.registry.calls import Call, Caller, Reply
 from quorate_broker.registry.entry import Statistics
 from quorate_broker.registry.errors import Code, RegistryError
-from quorate_broker.registry.operations import lookups
+from quorate_broker.registry.operations import lookups, query
 from quorate_broker.registry.operations.request import Change, Request
 from quorate_broker.registry.parsing import Parser
 from quorate_broker.registry.permissions import Permissions
@@ -89,6 +89,7 @@ class Service:
         try:
             self._check_authenticated(caller)
             operation, parameters = routes.find(call)
+            query.check(call)
             request = Request(call, parameters, permissions, self._parser, self._store.state)
             if not (operation is lookups.by_id and self._may_use_lease(request)):
                 await self._store.catch_up()

@@ -57,6 +57,7 @@ class State:
         self.by_id: Index[tuple[str, int]] = Index()
         """The versions by context and id."""
         self.by_guid: Index[str] = Index()
+        self.by_other_guid: Index[str] = Index()
         self.referrers: Index[Key] = Index()
         """For the key of a version, the versions that refer to it."""
         self.configs: dict[str, Config] = {}
@@ -128,13 +129,13 @@ class State:
                 key = Key(KeyType.NOOP, names.qualify(records.HIGHEST_ID, context))
                 yield Entry(key, records.HighestIdValue(highest))
 
-    def apply(self, record: Record) -> None:
+    def apply(self, record: Record, timestamp_ms: int | None = None) -> None:
         """Apply one record. Raises ValueError for an invalid record, which changes nothing."""
         key, value = msgspec.json.decode(record.key or b"", type=Key), record.value
         subject = key.subject or names.GLOBAL
         match key.keytype:
             case KeyType.SCHEMA:
-                self._put(key, Version.decode(key, value) if value else None)
+                self._put(key, Version.decode(key, value, timestamp_ms) if value else None)
             case KeyType.CONFIG if value:
                 self.configs[subject] = msgspec.json.decode(value, type=Config)
             case KeyType.CONFIG:
@@ -182,6 +183,8 @@ class State:
         self.by_subject.update(version.subject, key, value)
         self.by_id.update((context, version.id), key, value)
         self.by_guid.update(version.guid, key, value)
+        for guid in version.other_guids:
+            self.by_other_guid.update(guid, key, value)
         for target in {(names.qualify(one.subject, context), one.version) for one in references}:
             self.referrers.update(Key(KeyType.SCHEMA, *target), key, value)
 

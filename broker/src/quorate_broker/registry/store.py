@@ -140,7 +140,7 @@ def _apply(state: State, chunk: Chunk) -> None:
             skipped.append((header.base_offset, error))
         for record in records:
             try:
-                state.apply(record)
+                state.apply(record, max(0, header.newest_ms))
             except (ValueError, RecursionError) as error:
                 skipped.append((header.base_offset + record.offset_delta, error))
     if skipped:

@@ -18,6 +18,7 @@ from quorate_broker.schemas.executor import Executor
 from quorate_broker.schemas.model import (
     Decoded,
     Failure,
+    Form,
     Incompatibility,
     InvalidSchemaError,
     Schema,
@@ -30,7 +31,11 @@ BATCH_RECORDS = 500
 BATCH_BYTES = 256 << 10
 CACHED_TEXTS = 256
 CACHED_TEXT_CHARACTERS = 32 << 10
-_RENDERED_FORMATS = {SchemaType.AVRO: "resolved", SchemaType.PROTOBUF: "serialized"}
+_FORMS = {
+    SchemaType.AVRO: (Form.RESOLVED,),
+    SchemaType.PROTOBUF: (Form.SERIALIZED, Form.IGNORE_EXTENSIONS, Form.MAPS_LAST),
+    SchemaType.JSON: (Form.ROUNDED,),
+}
 
 
 class SchemaEngine(abc.ABC):
@@ -39,10 +44,11 @@ class SchemaEngine(abc.ABC):
     def __init__(self) -> None:
         self._texts: BoundedMap[bytes, str] = BoundedMap(CACHED_TEXTS)
 
-    async def parse(self, schema: Schema, *, normalize: bool = False) -> str:
-        """Validate a new schema, and return the text to store. Equal schemas have equal texts."""
+    async def parse(self, schema: Schema, *, normalize: bool = False, strict: bool = True) -> str:
+        """Validate a new schema, and return the text to store. `strict` checks Avro's names and
+        defaults."""
         _check_size(schema)
-        return await self._text(requests.Parse(schema, normalize))
+        return await self._text(requests.Parse(schema, normalize, strict))
 
     async def fingerprint(self, schema: Schema, *, normalize: bool = False) -> str:
         """Return a digest that is equal for equal schemas, however their texts are written.
@@ -53,7 +59,7 @@ class SchemaEngine(abc.ABC):
         return await self._text(requests.Fingerprint(schema, normalize))
 
     async def check(
-        self, new: Schema, old: Schema, *, backward: bool, forward: bool
+        self, new: Schema, old: Schema, *, backward: bool, forward: bool, lenient: bool = False
     ) -> list[Incompatibility]:
         """Check that the new schema reads old records (backward), or the reverse (forward)."""
         if not (backward or forward):
@@ -63,14 +69,21 @@ class SchemaEngine(abc.ABC):
             return [Incompatibility("SCHEMA_TYPE_CHANGED", "schemaType", message)]
         _check_size(new)
         _check_size(old)
-        return await self._call(requests.Check(new, old, backward, forward), list[Incompatibility])
+        return await self._call(
+            requests.Check(new, old, backward, forward, lenient), list[Incompatibility]
+        )
 
     async def render(self, schema: Schema, format: str) -> str:  # noqa: A002
-        """Return the schema in the form that the REST API's parameter `format` asks for."""
-        if _RENDERED_FORMATS.get(schema.type) != format.lower():
+        """Return the schema in a `Form`, or unchanged if its format has no such form."""
+        if format.lower() not in _FORMS[schema.type]:
             return schema.text
         _check_size(schema)
-        return await self._text(requests.Render(schema))
+        return await self._text(requests.Render(schema, Form(format.lower())))
+
+    async def field_names(self, schema: Schema) -> list[str]:
+        """Return the names of the fields at the top level."""
+        _check_size(schema)
+        return await self._call(requests.FieldNames(schema), list[str])
 
     async def decode(
         self, schema: Schema, payloads: Sequence[bytes], *, tagged_unions: bool = False

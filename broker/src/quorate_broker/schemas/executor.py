@@ -43,13 +43,15 @@ class Executor:
         schema = self._load(request.schema)
         match request:
             case requests.Parse(normalize=normalize):
-                schema.validate(normalize=normalize)
+                schema.validate(strict=request.strict)
                 return _storable(schema.text(normalize=normalize))
             case requests.Fingerprint(normalize=normalize):
                 identity = f"{request.schema.type} {schema.identity(normalize=normalize)}"
                 return hashlib.sha256(identity.encode()).hexdigest()
             case requests.Render():
-                return schema.render()
+                return schema.render(request.form)
+            case requests.FieldNames():
+                return schema.field_names()
             case requests.Check():
                 found = itertools.islice(self._check(schema, request), model.MAX_INCOMPATIBILITIES)
                 return [_shortened(one) for one in found]
@@ -60,13 +62,13 @@ class Executor:
                 return _convert(documents, lambda one: [schema.encode(one, message=message)])
 
     def _check(self, new: ParsedSchema, request: requests.Check) -> Iterator[Incompatibility]:
-        new.validate(normalize=False)
+        new.validate(strict=False)
         try:
             old = self._load(request.old)
             if request.backward:
-                yield from new.incompatibilities(old, BACKWARD)
+                yield from new.incompatibilities(old, BACKWARD, lenient=request.lenient)
             if request.forward:
-                yield from old.incompatibilities(new, FORWARD)
+                yield from old.incompatibilities(new, FORWARD, lenient=request.lenient)
         except InvalidSchemaError as error:
             raise InvalidSchemaError(
                 f"an earlier version is invalid ({error}); "

@@ -20,6 +20,21 @@ class SchemaType(enum.StrEnum):
     JSON = "JSON"
 
 
+class Form(enum.StrEnum):
+    """An alternative form of a schema's text."""
+
+    RESOLVED = "resolved"
+    """Avro, with its references inlined."""
+    SERIALIZED = "serialized"
+    """A Protobuf descriptor in base64."""
+    IGNORE_EXTENSIONS = "ignore_extensions"
+    """Protobuf without extensions and custom options."""
+    MAPS_LAST = "maps_last"
+    """Protobuf whose message indexes do not count the entry types of maps."""
+    ROUNDED = "rounded"
+    """A JSON schema whose numbers are doubles, as earlier versions of Quorate stored it."""
+
+
 @dataclass(frozen=True, slots=True)
 class Dependency:
     """The name of a reference, and the text of the schema that it points to."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple, Protocol, Self
 
-from quorate_broker.schemas.model import Decoded, Incompatibility
+from quorate_broker.schemas.model import Decoded, Form, Incompatibility
 
 
 class RecordError(Exception):
@@ -24,7 +24,7 @@ FORWARD = Roles(reader="the old schema", writer="the new schema")
 
 
 class ParsedSchema(Protocol):
-    def validate(self, *, normalize: bool) -> None:
+    def validate(self, *, strict: bool) -> None:
         """Apply the checks that only new schemas must pass. Raises InvalidSchemaError."""
 
     def text(self, *, normalize: bool) -> str:
@@ -33,10 +33,15 @@ class ParsedSchema(Protocol):
     def identity(self, *, normalize: bool) -> str:
         """Return a text that is the same for all schemas that a look-up treats as equal."""
 
-    def render(self) -> str:
-        """Return the format's alternative form: resolved Avro, or a Protobuf descriptor."""
+    def render(self, form: Form) -> str:
+        """Return one of the alternative forms that this format has."""
 
-    def incompatibilities(self, writer: Self, roles: Roles) -> Iterable[Incompatibility]:
+    def field_names(self) -> list[str]:
+        """Return the names of the fields at the top level."""
+
+    def incompatibilities(
+        self, writer: Self, roles: Roles, *, lenient: bool
+    ) -> Iterable[Incompatibility]:
         """List the reasons why this schema cannot read the writer's records."""
 
     def decode(self, payload: bytes, *, tagged_unions: bool) -> Decoded:

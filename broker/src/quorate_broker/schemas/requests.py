@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate_broker.schemas.model import Schema
+from quorate_broker.schemas.model import Form, Schema
 
 LENGTH_BYTES = 4
 MAX_RESULT_BYTES = 32 << 20
@@ -13,6 +13,7 @@ MAX_RESULT_BYTES = 32 << 20
 class Parse(msgspec.Struct, tag=True):
     schema: Schema
     normalize: bool
+    strict: bool
 
 
 class Fingerprint(msgspec.Struct, tag=True):
@@ -22,6 +23,11 @@ class Fingerprint(msgspec.Struct, tag=True):
 
 class Render(msgspec.Struct, tag=True):
     schema: Schema
+    form: Form
+
+
+class FieldNames(msgspec.Struct, tag=True):
+    schema: Schema
 
 
 class Check(msgspec.Struct, tag=True):
@@ -29,6 +35,7 @@ class Check(msgspec.Struct, tag=True):
     old: Schema
     backward: bool
     forward: bool
+    lenient: bool
 
 
 class Decode(msgspec.Struct, tag=True):
@@ -43,7 +50,7 @@ class Encode(msgspec.Struct, tag=True):
     message: str
 
 
-Request = Parse | Fingerprint | Render | Check | Decode | Encode
+Request = Parse | Fingerprint | Render | FieldNames | Check | Decode | Encode
 
 
 class Reply(msgspec.Struct):

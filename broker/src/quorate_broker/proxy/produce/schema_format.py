@@ -148,8 +148,8 @@ class Conversion:
 
     async def _look_up(self, subject: str, text: str) -> int | None:
         body = {"schema": text, "schemaType": self._type}
-        try:
-            return int((await self._client.post("subjects", subject, body=body))["id"])
+        try:  # the prefix excludes other contexts, whose ids have other meanings
+            return int((await self._client.post("subjects", f":.:{subject}", body=body))["id"])
         except RegistryError as error:
             if error.status != 404:
                 raise

@@ -1,8 +1,8 @@
-"""The schema in the body of a request, and the search for it among the versions of a subject."""
+"""The schema in the body of a request. Read next: `matching`."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import dataclasses
 from dataclasses import dataclass
 
 import msgspec
@@ -11,8 +11,8 @@ from quorate_broker.registry import contracts, names, parsing
 from quorate_broker.registry.contracts import Metadata, RuleSet
 from quorate_broker.registry.errors import Code, RegistryError
 from quorate_broker.registry.operations.request import Request, check_size
-from quorate_broker.registry.records import LATEST, Config, Content, Number, Reference, Version
-from quorate_broker.schemas.model import Schema
+from quorate_broker.registry.records import LATEST, Config, Content, Number, Reference
+from quorate_broker.schemas.model import Form, Schema
 from quorate_broker.security.principal import Operation
 
 
@@ -24,6 +24,10 @@ class Body(msgspec.Struct, frozen=True, rename="camel"):
     rule_set: RuleSet | None = None
     id: Number | None = None
     version: Number | None = None
+    guid: str | None = None
+    schema_tags_to_add: object = None
+    schema_tags_to_remove: object = None
+    propagate_schema_tags: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,25 +42,34 @@ class Candidate:
     schema: Schema
     normalize: bool
 
-    async def find(self, request: Request, versions: Sequence[Version]) -> Version | None:
-        """Return the latest of these versions that has this schema."""
-        wanted = self.content
-        similar = [one for one in reversed(versions) if self._may_equal(one.content)]
-        for one in similar:
-            if (one.content.schema, one.content.references) == (wanted.schema, wanted.references):
-                return one
-        return await request.parser.find_equal(request.state, self.schema, similar, self.normalize)
+    @property
+    def is_descriptor(self) -> bool:
+        return self.content.type == "PROTOBUF" and not any(x in self.content.schema for x in ";{")
 
-    def _may_equal(self, other: Content) -> bool:
-        """Compare everything except the text. A part that the request omits is not compared."""
-        body, own = self.body, self.content
-        may_be_inlined = own.type == "AVRO" and not own.references
-        return (
-            own.schema_type == other.schema_type
-            and (may_be_inlined or set(own.references or ()) == set(other.references or ()))
-            and (body.metadata is None or other.metadata in (own.metadata, body.metadata))
-            and (body.rule_set is None or other.rule_set in (own.rule_set, body.rule_set))
+    async def validate(self, request: Request) -> str:
+        """Apply the checks for a new version, and return the text to store."""
+        if self.config.validate_rules is not False:
+            contracts.check_rules(self.body.rule_set)
+        is_strict = self.config.validate_new_schemas is not False
+        return await request.parser.validate(self.schema, self.normalize, is_strict)
+
+    async def in_form(self, request: Request, form: Form) -> Candidate:
+        text = await request.parser.engine.render(self.schema, form)
+        return dataclasses.replace(
+            self,
+            content=msgspec.structs.replace(self.content, schema=text),
+            schema=dataclasses.replace(self.schema, text=text),
         )
+
+    async def as_indexed(self, request: Request) -> Candidate:
+        """Return the schema to which the client's Protobuf message indexes refer.
+
+        A Java serializer sends text, and skips the entry types of maps if it asks for
+        normalization. Serializers that send a descriptor always count them.
+        """
+        if request.flag("normalize") and "map_entry" in self.content.schema:
+            return await self.in_form(request, Form.MAPS_LAST)
+        return self
 
 
 async def read(request: Request, subject: str) -> Candidate:
@@ -64,12 +77,16 @@ async def read(request: Request, subject: str) -> Candidate:
     check_size(
         "the references, metadata and rules", (body.references, body.metadata, body.rule_set)
     )
+    if body.schema_tags_to_add or body.schema_tags_to_remove or body.propagate_schema_tags:
+        problem = "This registry does not edit tags: write them into the schema or its metadata"
+        raise RegistryError(Code.INVALID_SCHEMA, problem)
     normalize = request.flag("normalize") or bool(config.normalize)
+    keeps_order = not normalize or ((body.id or 0) > 0 and not request.flag("normalize"))
     latest = request.state.version(subject, LATEST)
     previous = latest.content if latest else Content("")
     if body.schema and body.schema.strip():
         references = [_pin(request, subject, one) for one in body.references or ()]
-        ordered = sorted(set(references)) if normalize else references
+        ordered = references if keeps_order else sorted(set(references))
         content = Content(body.schema, (body.schema_type or "").upper(), tuple(ordered))
     elif latest and (body.metadata or body.rule_set):
         content = previous

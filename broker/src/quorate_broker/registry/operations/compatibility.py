@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from quorate_broker.registry import errors, parsing
+from quorate_broker.registry import contracts, errors, parsing
 from quorate_broker.registry.operations import candidates
 from quorate_broker.registry.operations.candidates import Candidate
 from quorate_broker.registry.operations.request import Request
 from quorate_broker.registry.records import LATEST, Content, Version
-from quorate_broker.schemas.model import InvalidSchemaError
+from quorate_broker.schemas.model import InvalidSchemaError, shorten
 
 
 class Level(NamedTuple):
@@ -39,34 +39,63 @@ async def check(request: Request) -> object:
         if found is None and request.number != LATEST:
             raise errors.no_version(request.number)
         versions = [found] if found else []
-    candidate = await candidates.read(request, subject)
-    await request.parser.validate(candidate.schema, candidate.normalize)
-    problems = await find_problems(request, candidate, versions)
+    try:
+        candidate = await candidates.read(request, subject)
+        await candidate.validate(request)
+        problems = await find_problems(request, candidate, versions)
+    except errors.RegistryError as error:
+        if error.code != errors.Code.INVALID_SCHEMA or not request.flag("verbose"):
+            raise
+        problems = [error.message]
     verdict = {"is_compatible": not problems}
     return {**verdict, "messages": problems} if request.flag("verbose") else verdict
 
 
 async def find_problems(request: Request, new: Candidate, versions: list[Version]) -> list[str]:
     """Describe the incompatibilities with the most recent incompatible version."""
+    if new.config.validate_fields and (problems := await _check_reserved(request, new, versions)):
+        return problems
     name = new.config.compatibility_level or ""
     level = LEVELS.get(name, LEVELS["BACKWARD"])
     if not (level.backward or level.forward):
         return []
-    key = new.config.compatibility_group
-    if key and (group := _property(new.content, key)) is not None:
-        versions = [one for one in versions if _property(one.content, key) == group]
+    if key := new.config.compatibility_group:
+        group = contracts.property_of(new.content.metadata, key)
+        versions = [x for x in versions if contracts.property_of(x.content.metadata, key) == group]
+    is_lenient = new.config.compatibility_policy == "LENIENT"
     for old in reversed(versions if level.transitive else versions[-1:]):
         schema = await parsing.resolve(request.state, old.content, old.subject)
         try:
             found = await request.parser.engine.check(
-                new.schema, schema, backward=level.backward, forward=level.forward
+                new.schema,
+                schema,
+                backward=level.backward,
+                forward=level.forward,
+                lenient=is_lenient,
             )
         except InvalidSchemaError as error:
             return [f"The schema cannot be compared with version {old.number}: {error}"]
         if found:
-            return [*map(str, found), f"Compared with version {old.number} at the level {name}"]
+            return [
+                *map(str, found),
+                f"{{oldSchemaVersion: {old.number}}}",
+                f"{{oldSchema: '{shorten(old.content.schema)}'}}",
+                f"{{compatibility: '{name}'}}",
+            ]
     return []
 
 
-def _property(content: Content, key: str) -> str | None:
-    return (content.metadata.properties or {}).get(key) if content.metadata else None
+async def _check_reserved(request: Request, new: Candidate, versions: list[Version]) -> list[str]:
+    """A reserved name must stay reserved, and no field may have it."""
+    reserved = _reserved_names(new.content)
+    dropped = _reserved_names(versions[-1].content) - reserved if versions else set()
+    fields = await request.parser.engine.field_names(new.schema) if reserved else []
+    return [
+        *(f"The name '{x}' was removed from {contracts.RESERVED}" for x in sorted(dropped)),
+        *(f"The field '{x}' has a name in {contracts.RESERVED}" for x in fields if x in reserved),
+    ]
+
+
+def _reserved_names(content: Content) -> set[str]:
+    listed = contracts.property_of(content.metadata, contracts.RESERVED) or ""
+    return {name.strip() for name in listed.split(",")} - {""}

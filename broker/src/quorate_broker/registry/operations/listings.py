@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 import msgspec
 
 from quorate_broker.registry import errors, names
 from quorate_broker.registry.errors import RegistryError
 from quorate_broker.registry.operations.request import Request
+from quorate_broker.registry.records import Version
 from quorate_broker.schemas.model import SchemaType
 
 MAX_LISTED_BYTES = 32 << 20
@@ -24,7 +25,7 @@ async def types(request: Request) -> object:
 
 async def contexts(request: Request) -> object:
     found = {names.DEFAULT_CONTEXT, *map(names.context_of, _subjects(request, names.ALL_CONTEXTS))}
-    return request.page(sorted(found))
+    return request.page(sorted(x for x in found if x.startswith(request.text("contextPrefix"))))
 
 
 async def subjects(request: Request) -> object:
@@ -47,15 +48,19 @@ async def versions(request: Request) -> object:
 
 async def schemas(request: Request) -> object:
     with_deleted, first = request.flag("deleted"), -1 if request.flag("latestOnly") else 0
+    aliases = _aliases(request) if request.flag("aliases") else {}
+    rule_type = request.text("ruleType")
     found = [
         one
-        for subject in _subjects(request, "")
+        for subject in sorted({*_subjects(request, ""), *aliases})
         for one in request.state.versions(subject, with_deleted)[first:]
+        if not rule_type or _has_rule(one, rule_type)
     ]
     encoded, size = [], 0
     for one in request.page(found):
-        more = {"deleted": one.is_deleted} if with_deleted else {}
-        encoded.append(msgspec.json.encode(one.describe() | more))
+        more: dict[str, object] = {"deleted": one.is_deleted} if with_deleted else {}
+        more |= {"aliases": aliases[one.subject]} if one.subject in aliases else {}
+        encoded.append(msgspec.json.encode(one.to_response() | more))
         size += len(encoded[-1])
         if size > MAX_LISTED_BYTES:
             problem = f"The list has more than {MAX_LISTED_BYTES} bytes"
@@ -70,15 +75,34 @@ async def referrers(request: Request) -> object:
     return request.page(sorted(ids))
 
 
+def _has_rule(version: Version, rule_type: str) -> bool:
+    rule_set = version.content.rule_set
+    return rule_set is not None and any(rule.type == rule_type for rule in rule_set.rules())
+
+
+def _aliases(request: Request) -> dict[str, list[str]]:
+    """Return the aliases that have the requested prefix, by the subject that they stand for."""
+    found: dict[str, list[str]] = {}
+    for alias in _with_prefix(request, request.state.configs, ""):
+        if (target := request.follow_alias(alias)) != alias and request.permissions.sees(target):
+            found.setdefault(target, []).append(alias)
+    return found
+
+
 def _subjects(request: Request, default_prefix: str) -> list[str]:
-    prefix = request.text("subjectPrefix") or default_prefix
+    return _with_prefix(request, request.state.by_subject, default_prefix)
+
+
+def _with_prefix(request: Request, subjects: Iterable[str], default_prefix: str) -> list[str]:
+    prefix = next(iter(request.values("subjectPrefix")), default_prefix)
     if "context" in request.parameters:
         prefix = request.qualify(prefix.removeprefix(names.ALL_CONTEXTS))
-    found = (one for one in request.state.by_subject if names.has_prefix(one, prefix))
+    found = (one for one in subjects if names.has_prefix(one, prefix))
     return sorted(filter(request.permissions.sees, found))
 
 
 def _filter_of(request: Request) -> Callable[[bool], bool]:
     """Return a predicate that decides from an item's soft-deleted flag whether to list the item."""
-    only_deleted, with_deleted = request.flag("deletedOnly"), request.flag("deleted")
+    only_deleted = request.flag("deletedOnly")
+    with_deleted = request.flag("deleted") or request.flag("deletedAsNegative")
     return lambda is_deleted: is_deleted if only_deleted else with_deleted or not is_deleted

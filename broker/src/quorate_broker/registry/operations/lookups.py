@@ -8,13 +8,19 @@ from collections.abc import Iterable, Iterator
 from quorate_broker.registry import errors, names, parsing
 from quorate_broker.registry.errors import Code, RegistryError
 from quorate_broker.registry.operations.request import Request, to_integer
-from quorate_broker.registry.records import Version
+from quorate_broker.registry.records import Reference, Version
 from quorate_broker.security.principal import Operation
 
 
 async def describe(request: Request, version: Version) -> dict[str, object]:
     """Return the response for a version, with the schema in the requested format."""
-    found = version.describe() | {"schema": await _render(request, version)}
+    found = version.to_response() | {"schema": await _render(request, version)}
+    if version.content.references and request.text("referenceFormat").lower() == "qualified":
+        context = names.context_of(version.subject)
+        found["references"] = [
+            Reference(one.name, names.qualify(one.subject, context), one.version)
+            for one in version.content.references
+        ]
     return found | {"deleted": version.is_deleted} if request.flag("deleted") else found
 
 
@@ -26,17 +32,28 @@ async def _render(request: Request, version: Version) -> str:
 
 
 async def by_version(request: Request) -> object:
-    return await describe(request, request.version(request.flag("deleted")))
+    return await describe(request, _find_version(request))
 
 
 async def text_by_version(request: Request) -> object:
-    return (await _render(request, request.version(request.flag("deleted")))).encode()
+    return (await _render(request, _find_version(request))).encode()
+
+
+def _find_version(request: Request) -> Version:
+    state, with_deleted = request.state, request.flag("deleted")
+    if found := state.version(request.subject(), request.number, with_deleted):
+        return found
+    others = (state.version(one, request.number, with_deleted) for one in request.namesakes())
+    return next(filter(None, others), None) or request.version(with_deleted)
 
 
 async def by_metadata(request: Request) -> object:
     """Find the latest version that has all the given properties."""
     subject = request.subject()
-    wanted = set(zip(request.values("key"), request.values("value"), strict=False))
+    keys, values = request.values("key"), request.values("value")
+    if len(keys) != len(values):
+        raise RegistryError(400, "Each parameter key needs exactly one parameter value")
+    wanted = set(zip(keys, values, strict=True))
     versions = request.state.versions(subject, request.flag("deleted"))
     for one in reversed(versions):
         if one.content.metadata and wanted <= set((one.content.metadata.properties or {}).items()):
@@ -45,9 +62,11 @@ async def by_metadata(request: Request) -> object:
 
 
 async def by_id(request: Request) -> object:
-    version = next(_versions_of_id(request))
-    found = await describe(request, version)
-    for field in ("subject", "version", "id"):  # several subjects may share the id
+    version, subject = next(_versions_of_id(request)), _id_and_subject(request)[1]
+    in_subject = request.state.by_subject[names.qualify(subject, names.context_of(version.subject))]
+    named = [x for x in in_subject if x.id == version.id and request.permissions.sees(x.subject)]
+    found = await describe(request, max(named, key=lambda one: one.number, default=version))
+    for field in ("id",) if named else ("subject", "version", "id"):  # subjects may share the id
         del found[field]
     if request.flag("fetchMaxId"):
         found["maxId"] = request.state.highest_ids[names.context_of(version.subject)]
@@ -121,7 +140,8 @@ def _versions_of_id(request: Request) -> Iterator[Version]:
 
 def _versions_of_guid(request: Request) -> Iterator[Version]:
     guid = request.parameters["guid"].lower()
-    return _visible(request, request.state.by_guid[guid], guid)
+    versions = [*request.state.by_guid[guid], *request.state.by_other_guid[guid]]
+    return _visible(request, versions, guid)
 
 
 def _visible(request: Request, versions: Iterable[Version], name: object) -> Iterator[Version]:

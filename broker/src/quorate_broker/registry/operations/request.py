@@ -96,6 +96,17 @@ class Request:
         self.permissions.require(operation, subject)
         return subject
 
+    def namesakes(self) -> list[str]:
+        """Return the readable subjects of the same name in the other contexts, unless the request
+        names a context. A look-up tries them if its own subject has no match."""
+        subject = self.subject()
+        has_prefix = any(one.startswith(":.") for one in (subject, self.parameters["subject"]))
+        if has_prefix or "context" in self.parameters:
+            return []
+        contexts = sorted(self.state.highest_ids.keys() - {names.DEFAULT_CONTEXT})
+        others = (names.qualify(subject, context) for context in contexts)
+        return [x for x in others if x in self.state.by_subject and self.permissions.sees(x)]
+
     @property
     def number(self) -> int:
         """The version in the path."""
@@ -136,6 +147,8 @@ def check_name(subject: str, may_be_empty: bool = False) -> None:
         problem = "it contains a control character"
     elif name in ("__GLOBAL", "__EMPTY") or not (name or may_be_empty):
         problem = "the name is reserved"
+    elif name and subject.startswith(names.GLOBAL_CONTEXT):
+        problem = "the global context has only a configuration and a mode"
     else:
         return
     message = f"The specified subject {subject[:100]!r} is not valid: {problem}"

@@ -21,6 +21,7 @@ from avro.schema import (
     UnionSchema,
 )
 
+from quorate_broker.schemas.avro import defaults
 from quorate_broker.schemas.avro.names import type_name
 from quorate_broker.schemas.model import Incompatibility
 from quorate_broker.schemas.parsed import Roles
@@ -105,9 +106,10 @@ class Comparison:
             path = f"{reader.fullname}.{field.name}"
             if found := [name for name in (field.name, *_aliases(field)) if name in written]:
                 self._pending.append((field.type, written[found[0]].type, path))
-            elif not field.has_default:
+            elif not defaults.is_usable(field):
+                default = "an invalid default" if field.has_default else "no default"
                 message = (
-                    f"the field '{field.name}' has no default in {self._reader}, "
+                    f"the field '{field.name}' has {default} in {self._reader}, "
                     f"and is missing in {self._writer}"
                 )
                 yield Incompatibility("READER_FIELD_MISSING_DEFAULT_VALUE", path, message)

@@ -7,11 +7,13 @@ check the names of fields. With full names, the two libraries agree.
 
 from __future__ import annotations
 
+import math
 from typing import Any
 
 from avro.constants import NAMED_TYPES, PRIMITIVE_TYPES
 from avro.schema import SCHEMA_RESERVED_PROPS, Schema
 
+from quorate_broker.schemas import numbers
 from quorate_broker.schemas.json_text import quote
 from quorate_broker.schemas.model import InvalidSchemaError
 
@@ -91,6 +93,7 @@ class Qualifier:
         return list(branches.values())
 
     def _definition(self, node: dict[str, Any], namespace: str) -> dict[str, Any]:
+        _drop_unused(node)
         own_namespace = node.pop("namespace", None)
         if isinstance(own_namespace, str) and own_namespace.isprintable():
             namespace = own_namespace
@@ -119,6 +122,7 @@ class Qualifier:
             field["aliases"] = _strings(field.get("aliases", []), f"the aliases of {place}")
             if (order := str(field.pop("order", "ascending")).lower()) != "ascending":
                 field["order"] = order
+            _simplify_field(field)
         return fields
 
 
@@ -133,6 +137,27 @@ def check(definitions: Definitions) -> None:
                     f"the name {quote(word)} in {full_name} is invalid; "
                     "use letters, digits and underscores, and do not start with a digit"
                 )
+
+
+def _drop_unused(node: dict[str, Any]) -> None:
+    """Remove the keys of a named type that a Java client omits when it sends the schema back."""
+    own = {"enum": "symbols", "fixed": "size"}.get(node["type"], "fields")
+    for key in {"fields", "symbols", "size", "items", "values"} - {own}:
+        node.pop(key, None)
+    for key in ("doc", "default") if node["type"] == "enum" else ("doc",):
+        if not isinstance(node.get(key), str):
+            node.pop(key, None)
+
+
+def _simplify_field(field: dict[str, Any]) -> None:
+    """Like Java's parser, drop a `doc` that is not text, and unquote a float's default."""
+    if not isinstance(field.get("doc"), str):
+        field.pop("doc", None)
+    kind = field["type"]["type"] if isinstance(field["type"], dict) else field["type"]
+    if kind in ("float", "double") and isinstance(default := field.get("default"), str):
+        digits = default.strip().rstrip("fFdD")
+        if numbers.TEXT.fullmatch(digits) and math.isfinite(float(digits)):
+            field["default"] = float(digits)
 
 
 def _properties(node: dict[str, Any]) -> dict[str, Any]:

@@ -29,6 +29,9 @@ class Printer:
     def text(self, document: object) -> str:
         return json_text.write(self._type(document, ""))
 
+    def identity(self, document: object) -> str:
+        return json_text.identity(self._type(document, ""))
+
     def _type(self, node: Any, namespace: str) -> object:
         if isinstance(node, list):
             return [self._type(branch, namespace) for branch in node]
@@ -66,6 +69,7 @@ class Printer:
         return self._ordered(field, _FIELD_KEYS)
 
     def _aliases(self, aliases: list[str]) -> dict[str, object]:
+        aliases = list(dict.fromkeys(aliases))
         return {"aliases": sorted(aliases) if self._normalize else aliases} if aliases else {}
 
     def _ordered(self, node: dict[str, Any], keys: tuple[str, ...]) -> dict[str, object]:

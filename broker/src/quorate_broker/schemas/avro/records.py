@@ -6,7 +6,6 @@ because it does not report a union's branch, which Avro's JSON encoding needs.
 
 from __future__ import annotations
 
-import decimal
 import io
 import json
 import math
@@ -18,9 +17,10 @@ from typing import Any
 import avro.errors
 import msgspec
 from avro.io import BinaryDecoder, BinaryEncoder
-from avro.schema import DecimalLogicalSchema, Schema, make_avsc_object
+from avro.schema import Schema, make_avsc_object
 
-from quorate_broker.schemas import json_text
+from quorate_broker.schemas import json_text, numbers
+from quorate_broker.schemas.avro import decimals
 from quorate_broker.schemas.avro.names import RECORDS, short_name, type_name
 from quorate_broker.schemas.model import MAX_DEPTH, shorten
 from quorate_broker.schemas.parsed import RecordError
@@ -30,11 +30,8 @@ FREE_VALUES = 20_000
 VALUES_PER_BYTE = 10
 """The maximum number of decoded values per byte of payload. A null takes no bytes, so a tiny record
 could otherwise contain billions of values."""
-MAX_DECIMAL_DIGITS = 1000
-_EXACT = decimal.Context(prec=MAX_DECIMAL_DIGITS, traps=[decimal.Inexact, decimal.InvalidOperation])
 _JSON = msgspec.json.Encoder(decimal_format="number")
 _FLOAT = struct.Struct("<f")
-_NOT_FINITE = ("NaN", "Infinity", "-Infinity")
 _STRING = make_avsc_object("string")
 _NUMBERS = (int, float, Decimal)
 _JSON_TYPES: dict[str, tuple[type, ...]] = {
@@ -48,6 +45,8 @@ _JSON_TYPES: dict[str, tuple[type, ...]] = {
 }
 _ROUNDING = {"double": 1, "float": 2}
 """In a union, the types that can round a number are tried last."""
+_BINARY = {"double": 1, "float": 1, "bytes": 2, "fixed": 2}
+"""In a union, a string stays text if it can."""
 
 
 def decode(schema: Schema, payload: bytes, *, tagged_unions: bool) -> bytes:
@@ -61,14 +60,10 @@ def decode(schema: Schema, payload: bytes, *, tagged_unions: bool) -> bytes:
 
 
 def encode(schema: Schema, document: bytes) -> bytes:
-    payload = to_binary(schema, json_text.read_record(document, Decimal), type_name(schema))
-    return BinaryDecoder(io.BytesIO(payload)).read_bytes() if schema.type == "bytes" else payload
-
-
-def to_binary(schema: Schema, value: object, path: str) -> bytes:
     output = io.BytesIO()
-    _Writer(output).write(schema, value, path)
-    return output.getvalue()
+    _Writer(output).write(schema, json_text.read_record(document, Decimal), type_name(schema))
+    payload = output.getvalue()
+    return BinaryDecoder(io.BytesIO(payload)).read_bytes() if schema.type == "bytes" else payload
 
 
 def _shortest_float(decoder: BinaryDecoder) -> float:
@@ -132,9 +127,11 @@ class _Reader:
         return self.binary(schema, self._input.read_bytes())
 
     def binary(self, schema: Any, data: bytes) -> object:
-        if self._is_tagged or not _is_decimal(schema) or len(data) > MAX_DECIMAL_DIGITS:
+        if not decimals.is_decimal(schema) or len(data) > decimals.MAX_DIGITS:
             return data.decode("latin-1")
-        return _EXACT.scaleb(int.from_bytes(data, signed=True), -schema.scale)
+        if self._is_tagged:
+            return decimals.to_string(schema, data)
+        return decimals.to_number(schema, data)
 
     def _choose(self, choices: list[Any]) -> Any:
         index = self._input.read_long()
@@ -156,7 +153,9 @@ class _Reader:
 
 
 class _Writer:
-    def __init__(self, output: io.BytesIO) -> None:
+    def __init__(self, output: io.BytesIO, *, is_default: bool = False) -> None:
+        """In a default, a union's value never names its branch, and a decimal is always bytes."""
+        self._is_default = is_default
         self._buffer = output
         self._output = BinaryEncoder(output)
 
@@ -169,6 +168,11 @@ class _Writer:
             self._record(schema, value, path)
         elif schema.type in ("array", "map"):
             self._collection(schema, value, path)
+        elif decimals.is_text(schema, value) and not self._is_default:
+            raise RecordError(
+                f"{path} is a decimal, but has the text {json_text.quote(value)}; send a number "
+                "without quotes, or bytes that begin with \\u0000 (\\u00ff if negative)"
+            )
         else:
             try:
                 self._scalar(schema, value)
@@ -178,7 +182,8 @@ class _Writer:
     def _union(self, branches: list[Schema], value: object, path: str) -> None:
         first_error = None
         start = self._buffer.tell()
-        for index, content in _candidates(branches, value):
+        in_order = ((index, value) for index in range(len(branches)))
+        for index, content in in_order if self._is_default else _candidates(branches, value):
             self._output.write_long(index)
             try:
                 return self.write(branches[index], content, path)
@@ -189,12 +194,13 @@ class _Writer:
 
     def _record(self, schema: Any, value: dict[str, object], path: str) -> None:
         fields = schema.fields_dict
-        if unknown := value.keys() - fields.keys():
+        if not self._is_default and (unknown := value.keys() - fields.keys()):
             raise RecordError(f"{path} has no field {json_text.quote(min(unknown))} in the schema")
         for name, field in fields.items():
             if name not in value and not field.has_default:
                 raise RecordError(f"{path}.{name} is missing, and has no default")
-            self.write(field.type, value.get(name, field.default), f"{path}.{name}")
+            writer = self if name in value else _Writer(self._buffer, is_default=True)
+            writer.write(field.type, value.get(name, field.default), f"{path}.{name}")
 
     def _collection(self, schema: Any, value: Any, path: str) -> None:
         if value:
@@ -216,61 +222,60 @@ class _Writer:
                 value.to_bytes(4 if schema.type == "int" else 8, signed=True)  # checks the range
                 self._output.write_long(value)
             case "float":
-                self._output.write_float(_to_float(value))
+                self._output.write_float(_to_float(value, is_single=True))
             case "double":
-                self._output.write_double(_to_float(value))
+                self._output.write_double(_to_float(value, is_single=False))
             case "string":
                 self._output.write_utf8(value)
             case "enum":
                 self._output.write_long(schema.symbols.index(value))
             case "bytes":
-                self._output.write_bytes(_to_bytes(schema, value, None))
+                self._output.write_bytes(self._to_bytes(schema, value, None))
             case "fixed":
-                self._output.write(_to_bytes(schema, value, schema.size))
+                self._output.write(self._to_bytes(schema, value, schema.size))
+
+    def _to_bytes(self, schema: Any, value: str | float | Decimal, size: int | None) -> bytes:
+        if isinstance(value, str):
+            data = value.encode("latin-1")
+        else:
+            data = decimals.from_number(schema, value, size)
+        is_limited = decimals.is_decimal(schema) and not self._is_default
+        if size not in (None, len(data)) or (
+            is_limited and not decimals.fits_precision(schema, data)
+        ):
+            raise ValueError(value)
+        return data
 
 
 def _candidates(branches: list[Schema], value: object) -> Iterator[tuple[int, object]]:
     """List the branches that could hold the value, starting with one that the value names."""
     if isinstance(value, dict) and len(value) == 1:
         ((tag, content),) = value.items()
-        for index, name in enumerate(map(type_name, branches)):
-            if tag in (name, short_name(name)):
-                yield index, content
+        names = [type_name(one) for one in branches]
+        tags = names if tag in names else map(short_name, names)
+        yield from ((index, content) for index, name in enumerate(tags) if name == tag)
+    ranks = _BINARY if isinstance(value, str) else _ROUNDING
     fitting = [index for index, one in enumerate(branches) if _has_json_type(one, value)]
-    for index in sorted(fitting, key=lambda index: _ROUNDING.get(branches[index].type, 0)):
+    for index in sorted(fitting, key=lambda index: ranks.get(branches[index].type, 0)):
         yield index, value
 
 
 def _has_json_type(schema: Schema, value: object) -> bool:
     kind = type(value)
-    return kind in _JSON_TYPES[schema.type] or (kind in _NUMBERS and _is_decimal(schema))
+    return kind in _JSON_TYPES[schema.type] or (kind in _NUMBERS and decimals.is_decimal(schema))
 
 
-def _is_decimal(schema: object) -> bool:
-    return isinstance(schema, DecimalLogicalSchema)
-
-
-def _to_float(value: str | float | Decimal) -> float:
-    number = float(value)
-    if value not in _NOT_FINITE and (isinstance(value, str) or math.isinf(number)):
+def _to_float(value: str | float | Decimal, *, is_single: bool) -> float:
+    if not isinstance(value, str):
+        return numbers.to_float(value, is_single=is_single)
+    if value not in numbers.NOT_FINITE:
         raise ValueError(value)
-    return number
-
-
-def _to_bytes(schema: Any, value: str | float | Decimal, size: int | None) -> bytes:
-    if isinstance(value, str):
-        if size not in (None, len(value)):
-            raise ValueError(value)
-        return value.encode("latin-1")
-    unscaled = int(_EXACT.quantize(_EXACT.scaleb(Decimal(str(value)), schema.scale), 1))
-    if len(str(abs(unscaled))) > schema.precision:
-        raise ValueError(value)
-    return unscaled.to_bytes(size or unscaled.bit_length() // 8 + 1, signed=True)
+    return float(value)
 
 
 def _mismatch(expected: list[Any], value: object, path: str) -> RecordError:
     types = " or ".join(
-        f"decimal({one.precision}, {one.scale})" if _is_decimal(one) else type_name(one)
+        f"decimal({one.precision}, {one.scale})" if decimals.is_decimal(one) else type_name(one)
         for one in expected
     )
     return RecordError(f"{path} must have the type {types}, but is {json_text.quote(value)}")

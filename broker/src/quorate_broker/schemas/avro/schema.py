@@ -12,10 +12,10 @@ import avro.name
 import avro.schema
 
 from quorate_broker.schemas import json_text
-from quorate_broker.schemas.avro import compatibility, names, records
+from quorate_broker.schemas.avro import compatibility, defaults, names, records
 from quorate_broker.schemas.avro.printer import Printer
-from quorate_broker.schemas.model import Decoded, Incompatibility, InvalidSchemaError, Schema
-from quorate_broker.schemas.parsed import RecordError, Roles
+from quorate_broker.schemas.model import Decoded, Form, Incompatibility, InvalidSchemaError, Schema
+from quorate_broker.schemas.parsed import Roles
 
 _STRING_OR_COMMENT = re.compile(r'("(?:[^"\\]|\\.)*+"?)|//[^\n]*|/\*.*?(?:\*/|\Z)', re.DOTALL)
 
@@ -65,31 +65,36 @@ class AvroSchema:
             raise _innermost(error) from None
         return document, root
 
-    def validate(self, *, normalize: bool) -> None:
-        """Like Confluent's registry, check defaults only in schemas that are normalized."""
-        names.check(self._own_definitions)
-        if not normalize:
+    def validate(self, *, strict: bool) -> None:
+        if not strict:
             return
+        names.check(self._own_definitions)
         for name in self._own_definitions:
             named = self._types.names[name]
             for field in named.fields if isinstance(named, avro.schema.RecordSchema) else ():
-                try:
-                    if field.has_default:
-                        records.to_binary(field.type, field.default, f"{name}.{field.name}")
-                except RecordError as error:
-                    raise InvalidSchemaError(f"a default is invalid: {error}") from None
+                if field.has_default and not defaults.matches(field.type, field.default):
+                    raise InvalidSchemaError(
+                        f"the default of {name}.{field.name} must have the type "
+                        f"{names.type_name(field.type)}, but is {json_text.quote(field.default)}; "
+                        "correct it, or set validateNewSchemas to false in the configuration"
+                    )
 
     def text(self, *, normalize: bool) -> str:
         return Printer({}, normalize=normalize).text(self._document)
 
     def identity(self, *, normalize: bool) -> str:
         """Return the text with all references inlined, which is how Java's serializer sends it."""
-        return Printer(self._definitions, normalize=normalize).text(self._document)
+        return Printer(self._definitions, normalize=True).identity(self._document)
 
-    def render(self) -> str:
-        return self.identity(normalize=False)
+    def render(self, form: Form) -> str:
+        return Printer(self._definitions, normalize=False).text(self._document)
 
-    def incompatibilities(self, writer: Self, roles: Roles) -> Iterable[Incompatibility]:
+    def field_names(self) -> list[str]:
+        return [field.name for field in getattr(self._root, "fields", ())]
+
+    def incompatibilities(
+        self, writer: Self, roles: Roles, *, lenient: bool
+    ) -> Iterable[Incompatibility]:
         return compatibility.Comparison(roles).run(self._root, writer._root)
 
     def decode(self, payload: bytes, *, tagged_unions: bool) -> Decoded:

@@ -19,7 +19,9 @@ Findings = list[Incompatibility]
 
 
 class Comparison:
-    def __init__(self, roles: Roles) -> None:
+    def __init__(self, roles: Roles, *, lenient: bool) -> None:
+        """A lenient comparison skips the properties that only one of the schemas defines."""
+        self._is_lenient = lenient
         self._roles = roles
         self._results: dict[tuple[Subschema, Subschema], Findings] = {}
         self._reused: set[tuple[Subschema, Subschema]] = set()
@@ -105,6 +107,8 @@ class Comparison:
             if name in read and name in written:
                 yield from self.run(read[name], written[name])
                 continue
+            if self._is_lenient:
+                continue
             label = f"the property '{name}'"
             if name in read:
                 sources = writer.schemas_of_property(name)
@@ -121,7 +125,10 @@ class Comparison:
         for pattern, schema in reader.entries("patternProperties").items():
             if pattern in written:
                 yield from self.run(schema, written[pattern])
-        yield from self._additional("properties", reader.other_properties, writer.other_properties)
+        if not self._is_lenient:
+            yield from self._additional(
+                "properties", reader.other_properties, writer.other_properties
+            )
 
     def _items(self, reader: Subschema, writer: Subschema) -> Iterator[Incompatibility]:
         (read, other_read), (written, other_written) = reader.items, writer.items

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import operator
 import re
 from collections.abc import Iterator
+from typing import Any
 
 from quorate_broker.schemas import json_text
 from quorate_broker.schemas.json_schema import drafts
@@ -62,8 +64,8 @@ class Constraints:
         if written is None:
             yield self._changed("const" if "const" in self._reader.keywords else "enum", "ADDED")
             return
-        allowed = set(map(_comparable, read))
-        if missing := [value for value in written if _comparable(value) not in allowed]:
+        allowed = set(map(json_text.identity, read))
+        if missing := [value for value in written if json_text.identity(value) not in allowed]:
             reader, writer = self._roles
             message = f"{reader} lacks the values {json_text.quote(missing)} of {writer}"
             yield Incompatibility("ENUM_ARRAY_NARROWED", self._reader.path, message)
@@ -119,18 +121,13 @@ class Constraints:
 
 def _tightest(schema: Subschema, keyword: str) -> tuple[float, bool, str] | None:
     """Return a bound's rank (higher is tighter), whether it is exclusive, and its keyword."""
-    sign = 1 if keyword.startswith("min") else -1
+    rank: Any = (lambda x: x) if keyword.startswith("min") else operator.neg
     exclusive_keyword = _EXCLUSIVE.get(keyword, "")
     inclusive, exclusive = schema.keywords.get(keyword), schema.keywords.get(exclusive_keyword)
     if isinstance(exclusive, bool):  # draft 4
         exclusive = inclusive if exclusive else None
     bounds = ((inclusive, False, keyword), (exclusive, True, exclusive_keyword))
-    return max(((sign * x, flag, key) for x, flag, key in bounds if x is not None), default=None)
-
-
-def _comparable(value: object) -> object:
-    """Return a form of the value for comparing by JSON's rules: 1 equals 1.0, but not true."""
-    return value if type(value) in (int, float) else json_text.write(value, sort_keys=True)
+    return max(((rank(x), flag, key) for x, flag, key in bounds if x is not None), default=None)
 
 
 def _describe(types: frozenset[str]) -> str:

@@ -19,7 +19,7 @@ import referencing.exceptions
 import regex
 from jsonschema.protocols import Validator
 
-from quorate_broker.schemas import json_text
+from quorate_broker.schemas import json_text, numbers
 from quorate_broker.schemas.json_schema import drafts
 from quorate_broker.schemas.json_schema.subschema import Subschema
 from quorate_broker.schemas.model import InvalidSchemaError, Schema
@@ -36,13 +36,15 @@ _MAP_OF_SCHEMAS = ("properties", "patternProperties", "dependencies", "dependent
 
 class Documents:
     def __init__(self, schema: Schema) -> None:
-        root = json_text.read_schema(schema.text)
+        root = json_text.read_schema(schema.text, numbers.Exact)
         self._draft = drafts.of(root)
         self._validated: dict[int, drafts.Draft] = {}
         self._subschemas: dict[int, Subschema] = {}
         self._unlinked: collections.deque[tuple[Subschema, Any, Any]] = collections.deque()
         self._named = {
-            re.sub(r"^(\.{0,2}/)+|#.*", "", one.name): self._load(json_text.read_schema(one.text))
+            re.sub(r"^(\.{0,2}/)+|#.*", "", one.name): self._load(
+                json_text.read_schema(one.text, numbers.Exact)
+            )
             for one in schema.dependencies
         }
         resource = self._load(root)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import sys
 from collections.abc import Iterator
 from fractions import Fraction
 from typing import Any
@@ -15,6 +16,7 @@ from jsonschema import ValidationError
 from jsonschema.protocols import Validator
 
 from quorate_broker.schemas.model import InvalidSchemaError
+from quorate_broker.schemas.numbers import Exact
 
 Draft = type[Validator]
 
@@ -87,8 +89,9 @@ def _specification(uri: str) -> referencing.Specification[Any]:
 
 
 def for_records(draft: Draft) -> Draft:
+    _use_unicode_patterns()
     extend: Any = jsonschema.validators.extend
-    extended: Draft = extend(draft, {"pattern": _pattern, "multipleOf": _multiple_of})
+    extended: Draft = extend(draft, {"multipleOf": _multiple_of})
     return extended
 
 
@@ -98,11 +101,17 @@ def is_multiple(number: float, step: float) -> bool:
 
 
 def _multiple_of(_: Validator, step: float, value: Any, __: object) -> Iterator[ValidationError]:
-    if type(value) in (int, float) and not is_multiple(value, step):
+    if type(value) in (int, Exact) and not is_multiple(value, step):
         yield ValidationError(f"{value} is not a multiple of {step}")
 
 
-def _pattern(_: Validator, pattern: str, value: object, __: object) -> Iterator[ValidationError]:
-    """Check `pattern` with the module `regex`, which supports Unicode properties, unlike `re`."""
-    if isinstance(value, str) and not regex.search(pattern, value):
-        yield ValidationError(f"{value!r} does not match {pattern!r}")
+@functools.cache
+def _use_unicode_patterns() -> None:
+    """Make the library match with the module `regex`, because `re` lacks Unicode properties.
+
+    The library has no setting for this. Replacing the keyword `pattern` would not be enough: three
+    more keywords match property names, and a reference in another draft gets a standard validator.
+    """
+    for name, module in list(sys.modules.items()):
+        if name.startswith("jsonschema.") and hasattr(module, "re"):
+            vars(module)["re"] = regex

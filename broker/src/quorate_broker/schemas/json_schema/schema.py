@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 import functools
-import re
 from collections.abc import Iterable
 from typing import Self
 
 import msgspec
+import regex
 from referencing.exceptions import Unresolvable
 
-from quorate_broker.schemas import json_text
+from quorate_broker.schemas import json_text, numbers
 from quorate_broker.schemas.json_schema import compatibility, drafts
 from quorate_broker.schemas.json_schema.documents import Documents
-from quorate_broker.schemas.model import Decoded, Incompatibility, Schema
+from quorate_broker.schemas.model import Decoded, Form, Incompatibility, Schema
 from quorate_broker.schemas.parsed import RecordError, Roles
 
 
 class JsonSchema:
     def __init__(self, schema: Schema) -> None:
         self._schema = schema
-        self._json = json_text.read_schema(schema.text)
+        self._json = json_text.read_schema(schema.text, numbers.Exact)
 
     @functools.cached_property
     def _documents(self) -> Documents:
@@ -28,32 +28,40 @@ class JsonSchema:
         neither lookups nor decoding need it."""
         return Documents(self._schema)
 
-    def validate(self, *, normalize: bool) -> None:
+    def validate(self, *, strict: bool) -> None:
         _ = self._documents
 
     def text(self, *, normalize: bool) -> str:
-        return json_text.write(self._json, sort_keys=normalize)
+        return json_text.write_exact(self._json, sort_keys=normalize)
 
     def identity(self, *, normalize: bool) -> str:
-        return self.text(normalize=True)
+        return json_text.identity(self._json)
 
-    def render(self) -> str:
-        return self._schema.text
+    def render(self, form: Form) -> str:
+        return json_text.write(self._json)
 
-    def incompatibilities(self, writer: Self, roles: Roles) -> Iterable[Incompatibility]:
-        return compatibility.Comparison(roles).run(self._documents.root, writer._documents.root)
+    def field_names(self) -> list[str]:
+        return list(self._documents.root.keywords.get("properties", ()))
+
+    def incompatibilities(
+        self, writer: Self, roles: Roles, *, lenient: bool
+    ) -> Iterable[Incompatibility]:
+        comparison = compatibility.Comparison(roles, lenient=lenient)
+        return comparison.run(self._documents.root, writer._documents.root)
 
     def decode(self, payload: bytes, *, tagged_unions: bool) -> Decoded:
         """Decode a record without validating it, as deserializers do by default."""
-        json_text.read_record(payload)
+        json_text.read_record(payload, str, is_input=False)
         return Decoded(_compact(payload))
 
     def encode(self, document: bytes, *, message: str) -> bytes:
-        errors = self._documents.validator.iter_errors(json_text.read_record(document))
+        errors = self._documents.validator.iter_errors(
+            json_text.read_record(document, numbers.Exact)
+        )
         try:
             if error := next(iter(errors), None):
                 raise RecordError(f"the record breaks its JSON schema {drafts.describe(error)}")
-        except (re.error, Unresolvable) as failure:
+        except (regex.error, Unresolvable) as failure:
             raise RecordError(f"cannot apply the JSON schema: {failure}") from None
         return _compact(document)
 

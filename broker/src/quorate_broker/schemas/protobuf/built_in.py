@@ -9,10 +9,10 @@ from __future__ import annotations
 import functools
 from pathlib import Path
 
-import grpc_tools
-from google.type import date_pb2
-
 META = "confluent/meta.proto"
+IN_CLIENTS = ("google/protobuf/", "google/type/", "confluent/")
+"""The folders whose files are also built into Confluent's clients."""
+_COMMON = ("type", "api", "rpc")
 _CONFLUENT = {
     META: """
         package confluent;
@@ -42,12 +42,20 @@ _CONFLUENT = {
 }
 
 
+def is_built_in(name: str) -> bool:
+    """Whether the name is in a built-in folder. This function loads no library."""
+    return name.startswith((*IN_CLIENTS, *(f"google/{one}/" for one in _COMMON)))
+
+
 @functools.cache
 def files() -> dict[str, str]:
     """Return the texts by their import names. No name from a schema is ever used as a path."""
+    import grpc_tools
+    from google.type import date_pb2
+
     folders = {
         "google/protobuf": Path(grpc_tools.__file__).parent / "_proto/google/protobuf",
-        "google/type": Path(date_pb2.__file__).parent,
+        **{f"google/{name}": Path(date_pb2.__file__).parents[1] / name for name in _COMMON},
     }
     google = {
         f"{prefix}/{file.name}": file.read_text(encoding="utf-8")

@@ -52,7 +52,8 @@ class Comparison:
         for pair in self._pending:
             if pair not in visited:
                 visited.add(pair)
-                read, written = self._reader.messages[pair[0]], self._writer.messages[pair[1]]
+                read = self._reader.with_wire_types(pair[0])
+                written = self._writer.with_wire_types(pair[1])
                 yield from self._fields(read, written, pair[0][1:])
                 yield from self._removed_members(read, written, pair[0][1:])
                 yield from self._merged_members(read, written, pair[0][1:])
@@ -120,7 +121,8 @@ class Comparison:
 
 
 def _type(field: Field) -> str:
-    return field.type_name[1:] or scalar_name(field.type)
+    name = field.type_name[1:] or scalar_name(field.type)
+    return f"{name} (as a group, or DELIMITED)" if field.type == Field.TYPE_GROUP else name
 
 
 def _label(field: Field | None) -> str:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import collections
 import functools
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from google.protobuf import descriptor_pool, message_factory
+from google.protobuf import descriptor_pool, message_factory, text_encoding
 from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 from google.protobuf.message import Message
 
 from quorate_broker.schemas.model import InvalidSchemaError
+from quorate_broker.schemas.protobuf import escaping
 
 MAX_FIELD_NUMBER = 2**29 - 1
 
@@ -20,19 +22,43 @@ MAX_FIELD_NUMBER = 2**29 - 1
 class FileSet:
     """A schema's file, which is the last one, and all files that it imports."""
 
-    def __init__(self, files: Sequence[FileDescriptorProto]) -> None:
+    def __init__(self, files: Sequence[FileDescriptorProto], *, links_root: bool = True) -> None:
+        """Without `links_root`, the schema's file is not checked, and can only be printed."""
         self.root = files[-1]
+        self._files = files
         self.messages = {name: message for file in files for name, message in messages(file)}
         self._symbols = {symbol for file in files for symbol in _symbols(file)}
         self.pool: Any = descriptor_pool.DescriptorPool()
         try:
-            for file in files:
-                self.pool.Add(file)
+            for file in files if links_root else files[:-1]:
+                self.pool.Add(_with_distinct_json_names(file))
         except (TypeError, ValueError) as error:
             raise InvalidSchemaError(f"the Protobuf schema is invalid: {error}") from None
 
     def new_message(self, name: str) -> Message:
         return message_factory.GetMessageClass(self.pool.FindMessageTypeByName(name[1:]))()
+
+    def with_extensions(self, options: Message) -> Any:
+        """Return the options as a message of a type that knows the schema's custom options."""
+        data, name = options.SerializeToString(), f".{options.DESCRIPTOR.full_name}"
+        if data and name in self.messages:
+            options = self.new_message(name)
+            options.ParseFromString(data)
+        return options
+
+    def with_wire_types(self, name: str) -> DescriptorProto:
+        """Return a message in which the fields that an edition encodes as DELIMITED are groups."""
+        message = DescriptorProto.FromString(self.messages[name].SerializeToString())
+        linked = self.pool.FindMessageTypeByName(name[1:]).fields_by_number
+        for field in message.field:
+            field.type = linked[field.number].type
+        return message
+
+    @functools.cached_property
+    def has_escaped_values(self) -> bool:
+        owners: list[Any] = [*self._files, *self.messages.values()]
+        names = (x.name for owner in owners for enum in owner.enum_type for x in enum.value)
+        return any(escaping.restore(name) != name for name in names)
 
     def map_entry(self, field: Field) -> DescriptorProto | None:
         message = self.messages.get(field.type_name)
@@ -99,6 +125,11 @@ def oneof_of(field: Field) -> int | None:
     return field.oneof_index if is_member else None
 
 
+def quote(value: Any) -> str:
+    """Return the literal for a string or for bytes."""
+    return f'"{text_encoding.CEscape(value, as_utf8=isinstance(value, str))}"'
+
+
 def camel_case(name: str) -> str:
     return re.sub("_+(.?)", lambda match: match[1].upper(), name)
 
@@ -115,13 +146,31 @@ def normalized(original: FileDescriptorProto) -> FileDescriptorProto:
         message.field.sort(key=lambda field: field.number)
         message.reserved_range.sort(key=lambda numbers: numbers.start)
         message.reserved_name.sort()
-        move_map_entries_last(message)
         enums += message.enum_type
     for enum in enums:
         default = enum.value[0].number  # the first value is the default, so it stays first
         enum.value.sort(key=lambda value: (value.number != default, value.number))
         enum.reserved_range.sort(key=lambda numbers: numbers.start)
         enum.reserved_name.sort()
+    return file
+
+
+def set_imports(file: FileDescriptorProto, names: Sequence[str]) -> None:
+    """Remove or reorder imports. The public and the weak ones are lists of indexes."""
+    for indexes in (file.public_dependency, file.weak_dependency):
+        marked = {file.dependency[index] for index in indexes}
+        indexes[:] = [index for index, name in enumerate(names) if name in marked]
+    file.dependency[:] = names
+
+
+def _with_distinct_json_names(original: FileDescriptorProto) -> FileDescriptorProto:
+    """Give fields whose JSON names collide, such as `line_1` and `line1`, their own names."""
+    file = FileDescriptorProto.FromString(original.SerializeToString())
+    for _, message in messages(file):
+        names = [escaping.restore(x.json_name or camel_case(x.name)) for x in message.field]
+        counts = collections.Counter(names)
+        for field, name in zip(message.field, names, strict=True):
+            field.json_name = name if counts[name] == 1 else escaping.restore(field.name)
     return file
 
 

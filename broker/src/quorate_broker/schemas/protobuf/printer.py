@@ -10,13 +10,13 @@ import itertools
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from google.protobuf import descriptor_pb2, text_encoding, text_format
+from google.protobuf import descriptor_pb2, text_format
 from google.protobuf.descriptor_pb2 import DescriptorProto, EnumDescriptorProto
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 from google.protobuf.message import Message
 
-from quorate_broker.schemas.protobuf import descriptors
-from quorate_broker.schemas.protobuf.descriptors import MAX_FIELD_NUMBER, FileSet, oneof_of
+from quorate_broker.schemas.protobuf import descriptors, escaping, opaque_options, tokens
+from quorate_broker.schemas.protobuf.descriptors import MAX_FIELD_NUMBER, FileSet, oneof_of, quote
 
 Lines = list[str]
 _VISIBILITY = {
@@ -26,7 +26,8 @@ _VISIBILITY = {
 
 
 class Printer:
-    def __init__(self, files: FileSet, *, normalize: bool) -> None:
+    def __init__(self, files: FileSet, *, normalize: bool, with_extensions: bool = True) -> None:
+        self._with_extensions = with_extensions
         self._files = files
         self._normalize = normalize
         self._file = descriptors.normalized(files.root) if normalize else files.root
@@ -48,14 +49,18 @@ class Printer:
             self._extensions(file.extension, scope),
             _flat(self._service(service, scope) for service in file.service),
         )
-        return "\n".join(lines) + "\n"
+        return tokens.without_plus_signs(escaping.restore("\n".join(lines))) + "\n"
 
     def _imports(self) -> Lines:
         file = self._file
         kinds = dict.fromkeys(file.public_dependency, "public ")
         kinds |= dict.fromkeys(file.weak_dependency, "weak ")
-        lines = [f"import {kinds.get(n, '')}{_quote(x)};" for n, x in enumerate(file.dependency)]
-        for_options = [f"import option {_quote(name)};" for name in file.option_dependency]
+        lines = [
+            f"import {kinds.get(n, '')}{quote(x)};"
+            for n, x in enumerate(file.dependency)
+            if x != opaque_options.FILE
+        ]
+        for_options = [f"import option {quote(name)};" for name in file.option_dependency]
         return (sorted(lines) if self._normalize else lines) + for_options
 
     def _types(
@@ -91,7 +96,7 @@ class Printer:
                 _block(f"oneof {oneof.name}", self._option_lines(oneof.options, name), lines)
                 for oneof, lines in oneofs
             ),
-            ranges,
+            ranges if self._with_extensions else [],
             self._types(message.nested_type, message.enum_type, name),
             self._extensions(message.extension, name),
         )
@@ -147,10 +152,10 @@ class Printer:
     def _field_options(self, field: Field, scope: str) -> Iterator[str]:
         if field.HasField("default_value"):
             value = field.default_value  # bytes are already escaped
-            quoted = {Field.TYPE_STRING: _quote(value), Field.TYPE_BYTES: f'"{value}"'}
+            quoted = {Field.TYPE_STRING: quote(value), Field.TYPE_BYTES: f'"{value}"'}
             yield f"default = {quoted.get(field.type, value)}"
         if field.json_name and field.json_name != descriptors.camel_case(field.name):
-            yield f"json_name = {_quote(field.json_name)}"
+            yield f"json_name = {quote(field.json_name)}"
         yield from self._options(field.options, scope)
 
     def _enum(self, enum: EnumDescriptorProto, scope: str) -> Lines:
@@ -166,13 +171,14 @@ class Printer:
         )
 
     def _reserved(self, ranges: list[str], names: Iterable[str]) -> Lines:
-        words = list(names if self._syntax == "editions" else map(_quote, names))
+        words = list(names if self._syntax == "editions" else map(quote, names))
         return [f"reserved {', '.join(items)};" for items in (ranges, words) if items]
 
     def _extensions(self, fields: Iterable[Field], scope: str) -> Lines:
         return _flat(
             _block(f"extend {self._name(name, scope)}", _flat(self._field(x, scope) for x in group))
             for name, group in itertools.groupby(fields, lambda field: field.extendee)
+            if self._with_extensions
         )
 
     def _service(self, service: descriptor_pb2.ServiceDescriptorProto, package: str) -> Lines:
@@ -192,12 +198,15 @@ class Printer:
         return [f"option {option};" for option in self._options(options, scope)]
 
     def _options(self, options: Message, scope: str) -> list[str]:
-        data, options_type = options.SerializeToString(), f".{options.DESCRIPTOR.full_name}"
-        if data and options_type in self._files.messages:  # this type knows the custom options
-            options = self._files.new_message(options_type)
-            options.ParseFromString(data)
         found = []
-        for field, value in options.ListFields():
+        for field, value in self._files.with_extensions(options).ListFields():
+            if field.is_extension and not (
+                self._with_extensions or field.file.package == "confluent"
+            ):
+                continue
+            if field.file.name == opaque_options.FILE:
+                found += opaque_options.unpack(value)
+                continue
             name = field.name
             if field.is_extension:
                 name = f"({self._files.option_name(f'.{field.full_name}', scope)})"
@@ -209,14 +218,10 @@ def _value(field: Any, value: Any) -> str:
     if isinstance(value, Message):
         return f"{{ {text_format.MessageToString(value, as_one_line=True, as_utf8=True)} }}"
     if isinstance(value, str | bytes):
-        return _quote(value)
+        return quote(value)
     if field.enum_type and value in field.enum_type.values_by_number:
         return str(field.enum_type.values_by_number[value].name)
     return str(value).lower()
-
-
-def _quote(value: Any) -> str:
-    return f'"{text_encoding.CEscape(value, as_utf8=isinstance(value, str))}"'
 
 
 def _range(first: int, last: int, maximum: int) -> str:

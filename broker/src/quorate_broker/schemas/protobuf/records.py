@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import io
 import itertools
+from decimal import Decimal
+from typing import Any
 
 from google.protobuf import json_format
 from google.protobuf.message import Error
@@ -16,7 +18,7 @@ from google.protobuf.message import Error
 from quorate_broker.schemas import json_text
 from quorate_broker.schemas.model import Decoded
 from quorate_broker.schemas.parsed import RecordError
-from quorate_broker.schemas.protobuf import descriptors
+from quorate_broker.schemas.protobuf import any_values, descriptors, escaping, json_input
 from quorate_broker.schemas.protobuf.descriptors import FileSet
 from quorate_broker.schemas.protobuf.sources import MAX_NESTING
 
@@ -26,6 +28,8 @@ _LIBRARY_ERRORS = (Error, json_format.Error, ValueError, TypeError, OverflowErro
 class Converter:
     def __init__(self, files: FileSet) -> None:
         self._files = files
+        self._types: Any = any_values.Types(files.pool)
+        self._checker = json_input.Checker(self._types)
         self._package = descriptors.scope_of(files.root)
         self._paths: dict[str, tuple[int, ...]] = {}
         counters: dict[str, itertools.count[int]] = {}
@@ -42,21 +46,24 @@ class Converter:
         message = self._files.new_message(name)
         try:
             message.ParseFromString(stream.read())
+            self._types.wrap_unknown(message)
             value = json_format.MessageToDict(
-                message, always_print_fields_with_no_presence=True, descriptor_pool=self._files.pool
+                message, always_print_fields_with_no_presence=True, descriptor_pool=self._types
             )
         except _LIBRARY_ERRORS as error:
             raise RecordError(f"the record is not a valid {name[1:]}: {error}") from None
-        return Decoded(json_text.write(value).encode(), name[1:])
+        text = json_text.write(value)
+        if self._files.has_escaped_values:
+            text = escaping.restore(text)
+        return Decoded(text.encode(), escaping.restore(name[1:]))
 
     def encode(self, document: bytes, wanted: str) -> bytes:
-        name = self._full_name(wanted) if wanted else self._name_at((0,))
+        name = self._full_name(escaping.escape(wanted)) if wanted else self._name_at((0,))
         message = self._files.new_message(name)
-        value = json_text.read_record(document)
-        if not isinstance(value, dict) and self._package != ".google.protobuf":
-            raise RecordError(f"{name[1:]} must be a JSON object, but is {json_text.quote(value)}")
+        value = json_text.read_record(document, Decimal)
+        value = self._checker.message(message.DESCRIPTOR, value, name[1:])
         try:
-            json_format.ParseDict(value, message, descriptor_pool=self._files.pool)
+            json_format.ParseDict(value, message, descriptor_pool=self._types)
             data = message.SerializeToString(deterministic=True)
         except _LIBRARY_ERRORS as error:
             reason = " ".join(str(error).split())

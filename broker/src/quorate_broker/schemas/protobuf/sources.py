@@ -7,6 +7,9 @@ nested message with `option map_entry = true`.
 The position of such an entry type matters, because records identify a nested message by its index.
 A declared entry type keeps its position. The entry types of `map<…>` fields come last, so that the
 indexes count only the messages that the text shows.
+
+An import without a reference counts as an empty file, because it may declare only options. If
+protoc rejects the files, it gets them a second time as `lenient` rewrites them.
 """
 
 from __future__ import annotations
@@ -19,13 +22,22 @@ from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
 
 from quorate_broker.schemas.json_text import BYTE_ORDER_MARK
 from quorate_broker.schemas.model import InvalidSchemaError
-from quorate_broker.schemas.protobuf import built_in, descriptors, protoc
+from quorate_broker.schemas.protobuf import (
+    built_in,
+    descriptors,
+    escaping,
+    lenient,
+    opaque_options,
+    protoc,
+    tokens,
+)
 
 ROOT = "default"
 """The file name in the descriptors that Confluent's registry returns."""
+MAX_MISSING_IMPORTS = 100
 MAX_NESTING = 31
 """The maximum nesting depth of messages in protoc. Here it also applies to option values."""
-_STRING = r"""(?:"(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?)"""
+_STRING = tokens.STRING
 _COMMENT = re.compile(rf"({_STRING})|//[^\n]*|/\*(?s:.*?)\*/|(/\*(?s:.*))")
 _IMPORT = re.compile(rf"{_STRING}|\bimport\b\s*+\w*+\s*+((?:{_STRING}\s*+)++)")
 _MAP_ENTRY = re.compile(rf"({_STRING})|\boption\s++map_entry\s*+=\s*+true")
@@ -44,19 +56,41 @@ def compile_text(text: str, references: Mapping[str, str]) -> list[FileDescripto
     for name in pending:
         if not _IMPORT_NAME.fullmatch(name):
             raise InvalidSchemaError(f'the import "{name}" must be a relative path without : or =')
-        if name not in available:
-            raise InvalidSchemaError(
-                f'the import "{name}" is not among the references; '
-                "register that file, and add a reference with this name"
-            )
         if name not in texts:
-            texts[name] = _prepare(available[name])
+            texts[name] = _prepare(available.get(name, 'syntax = "proto3";'))
             pending += _imports(texts[name])
-    files = protoc.run(texts, ROOT)
+    missing = sorted(texts.keys() - available.keys() - {ROOT})
+    if len(missing) > MAX_MISSING_IMPORTS:
+        raise InvalidSchemaError(
+            f"{len(missing):,} imports have no reference, but the limit is {MAX_MISSING_IMPORTS}"
+        )
+    try:
+        files = protoc.run(texts, ROOT)
+    except InvalidSchemaError:
+        files = _compile_leniently(texts, {ROOT, *references} - standard.keys(), missing)
     for file in files:
         for _, message in descriptors.messages(file):
             _restore_map_entries(message)
     return files
+
+
+def _compile_leniently(
+    texts: Mapping[str, str], own: set[str], missing: list[str]
+) -> list[FileDescriptorProto]:
+    rewritten = {name: lenient.rewrite(x) if name in own else x for name, x in texts.items()}
+    rewritten[opaque_options.FILE] = opaque_options.SOURCE
+    rewritten |= {name: built_in.files()[name] for name in _imports(opaque_options.SOURCE)}
+    try:
+        return protoc.run(rewritten, ROOT)
+    except InvalidSchemaError as error:
+        problem = escaping.restore(str(error))
+    if missing and "not defined" in problem:
+        names = " or ".join(f'"{name}"' for name in missing)
+        problem += (
+            f" If the type is in the import {names}, register that file, "
+            "and add a reference with its name"
+        )
+    raise InvalidSchemaError(problem)
 
 
 def _imports(text: str) -> list[str]:
@@ -67,6 +101,7 @@ def _prepare(text: str) -> str:
     """Adapt the text to protoc, without changing its line numbers."""
     text = text.removeprefix(BYTE_ORDER_MARK)
     text = _COMMENT.sub(lambda one: one[1] or one[2] or " " + "\n" * one[0].count("\n"), text)
+    text = re.sub(_STRING, lambda one: tokens.with_valid_escapes(one[0]), text)
     code = re.sub(_STRING, "", text)
     steps = (1 if bracket in "{<" else -1 for bracket in re.findall("[{}<>]", code))
     if max(itertools.accumulate(steps), default=0) > MAX_NESTING:

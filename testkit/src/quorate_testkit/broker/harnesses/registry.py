@@ -78,6 +78,16 @@ class Registry:
         topic = context.image.topics[SCHEMAS_TOPIC]
         await context.batch_appender.append(context, topic, 0, built, -1, 5_000)
 
+    async def copy_in(self, subject: str, schema_id: int, **fields: object) -> None:
+        """Writes a subject's first version, as the copy of another registry's topic does."""
+        await self.get("/subjects")  # creates the topic
+        place = {"subject": subject, "version": 1}
+        key, value = (
+            {"keytype": "SCHEMA", **place, "magic": 1},
+            {**place, "id": schema_id, **fields},
+        )
+        await self.produce((json.dumps(key).encode(), json.dumps(value).encode()))
+
     async def leader(self) -> int:
         return await self.cluster.leader(SCHEMAS_TOPIC, list(self.cluster.nodes))
 

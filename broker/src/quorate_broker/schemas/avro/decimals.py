@@ -1,0 +1,54 @@
+"""Converts Avro's decimals, which JSON can give as numbers or as strings of bytes.
+
+In Avro's JSON encoding, the string "09" is the bytes 0x30 0x39, and so the number 12345. A person
+who writes that string means 9. Strings that read as text are therefore refused, and never written.
+"""
+
+from __future__ import annotations
+
+import decimal
+import re
+from decimal import Decimal
+from typing import Any
+
+from avro.schema import DecimalLogicalSchema
+
+MAX_DIGITS = 1000
+_EXACT = decimal.Context(prec=MAX_DIGITS, traps=[decimal.Inexact, decimal.InvalidOperation])
+_TEXT = re.compile(r"|[-+$£. ]?\d[.% ]?|\d\d|[\w .,'+/=$£¥%()\xa0-]{3,}|[\d.-]{3,}\s+", re.ASCII)
+
+
+def is_decimal(schema: object) -> bool:
+    return isinstance(schema, DecimalLogicalSchema)
+
+
+def is_text(schema: Any, value: object) -> bool:
+    """Whether the type holds a number, and the value is a string that may not mean bytes."""
+    return (
+        schema.type in ("bytes", "fixed")
+        and schema.props.get("logicalType") in ("decimal", "big-decimal")
+        and isinstance(value, str)
+        and bool(_TEXT.fullmatch(value))
+    )
+
+
+def to_number(schema: Any, data: bytes) -> Decimal:
+    return _EXACT.scaleb(int.from_bytes(data, signed=True), -schema.scale)
+
+
+def to_string(schema: Any, data: bytes) -> str:
+    """Return Avro's JSON encoding. If that reads as text, extend the number's sign by one byte."""
+    text = data.decode("latin-1")
+    if schema.type == "bytes" and is_text(schema, text):
+        return ("\0" if text < "\x80" else "\xff") + text
+    return text
+
+
+def from_number(schema: Any, value: float | Decimal, size: int | None) -> bytes:
+    """Raises ArithmeticError if the number would have to be rounded."""
+    unscaled = int(_EXACT.quantize(_EXACT.scaleb(Decimal(str(value)), schema.scale), 1))
+    return unscaled.to_bytes(size or unscaled.bit_length() // 8 + 1, signed=True)
+
+
+def fits_precision(schema: Any, data: bytes) -> bool:
+    return bool(len(str(abs(int.from_bytes(data, signed=True)))) <= schema.precision)

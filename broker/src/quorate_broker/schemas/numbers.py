@@ -1,0 +1,58 @@
+"""The numbers of JSON, which can have more digits and a wider range than a double."""
+
+from __future__ import annotations
+
+import math
+import operator
+import re
+import struct
+from collections.abc import Callable
+from decimal import Decimal
+from typing import Any
+
+MAX_EXPONENT = 4_000
+NOT_FINITE = ("NaN", "Infinity", "-Infinity")
+TEXT = re.compile(r"[-+]?(\d++\.?\d*+|\.\d++)([eE][-+]?\d{1,9})?", re.ASCII)
+_SINGLE = struct.Struct("<f")
+
+
+def to_float(value: float | Decimal, *, is_single: bool = False) -> float:
+    """Round to the nearest float. Raises OverflowError if that would give infinity or zero."""
+    number = float(value)
+    if is_single:
+        (number,) = _SINGLE.unpack(_SINGLE.pack(number))
+    if math.isinf(number) or (value and not number):
+        raise OverflowError(value)
+    return number
+
+
+def _by_digits(compare: Callable[[Any, Any], Any]) -> Any:
+    return lambda one, other: compare(one.digits, getattr(other, "digits", other))
+
+
+class Exact(float):
+    """A number that libraries take for a float, but that compares and prints with all digits."""
+
+    __slots__ = ("digits",)
+
+    def __init__(self, text: str) -> None:
+        self.digits = Decimal(text)
+        if abs(self.digits.adjusted()) > MAX_EXPONENT:
+            raise ValueError(f"the exponent of {text} exceeds the limit of {MAX_EXPONENT:,}")
+
+    __eq__, __ne__ = _by_digits(operator.eq), _by_digits(operator.ne)
+    __lt__, __le__ = _by_digits(operator.lt), _by_digits(operator.le)
+    __gt__, __ge__ = _by_digits(operator.gt), _by_digits(operator.ge)
+
+    def __hash__(self) -> int:
+        return hash(self.digits)
+
+    def __neg__(self) -> Exact:
+        return Exact(str(self.digits.copy_negate()))
+
+    def __repr__(self) -> str:
+        short = float.__repr__(self)
+        return short if Decimal(short) == self.digits else str(self.digits)
+
+    def is_integer(self) -> bool:
+        return self.digits == int(self.digits)

@@ -1,0 +1,57 @@
+"""Splits Protobuf text into tokens. This module needs none of Protobuf's libraries."""
+
+from __future__ import annotations
+
+import re
+from decimal import Decimal
+
+STRING = r"""(?:"(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?)"""
+NUMBER = re.compile(r"-?(?:0[xX][0-9a-fA-F]++|(?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d++)?[fF]?)")
+_TOKEN = re.compile(rf"{STRING}|{NUMBER.pattern}(?![\w.-])|[\w.-]++|\S", re.ASCII)
+_SIGNED_EXPONENT = re.compile(rf"{STRING}|(?<![\w.])(\d(?:\.\d++)?e\+(\d{{2,3}}))\b")
+_MAX_PLAIN_EXPONENT = 17
+_ESCAPE = re.compile(
+    rb"\\(?:([0-7]{1,3})|[xX]([0-9a-fA-F]{1,2})|(u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8})|(.))"
+)
+_KNOWN_ESCAPE = re.compile(r"""(\\[0-7xXuUabfnrtv?'"\\])|\\""")
+_CONTROL_ESCAPES = bytes.maketrans(b"abfnrtv", b"\a\b\f\n\r\t\v")
+
+
+def find(text: str) -> list[re.Match[str]]:
+    """Return the tokens of a text without comments. A dotted name is one token."""
+    return list(_TOKEN.finditer(text))
+
+
+def is_string(token: str) -> bool:
+    return token.startswith(("'", '"'))
+
+
+def without_plus_signs(text: str) -> str:
+    """Rewrite numbers such as `1e+06`, which the parser of Confluent's Java client rejects."""
+
+    def rewrite(found: re.Match[str]) -> str:
+        if not found[1]:
+            return found[0]
+        is_short = int(found[2]) <= _MAX_PLAIN_EXPONENT
+        return f"{Decimal(found[1]):f}" if is_short else found[1].replace("+", "")
+
+    return _SIGNED_EXPONENT.sub(rewrite, text) if "e+" in text else text
+
+
+def bytes_of(literal: str) -> bytes:
+    """Return the value of a string. As in Java clients, an unknown escape loses its backslash."""
+
+    def unescape(found: re.Match[bytes]) -> bytes:
+        octal, byte, code_point, other = found.groups()
+        if code_point:
+            return chr(int(code_point[1:], 16)).encode()
+        if other:
+            return bytes(other).translate(_CONTROL_ESCAPES)
+        return bytes([int(octal, 8) % 256 if octal else int(byte, 16)])
+
+    return _ESCAPE.sub(unescape, literal[1:-1].encode())
+
+
+def with_valid_escapes(literal: str) -> str:
+    """Escape the zero bytes of a string, and remove the backslashes of unknown escapes."""
+    return _KNOWN_ESCAPE.sub(r"\1", literal).replace("\0", r"\000")
