@@ -35,7 +35,7 @@ def run(folder: pathlib.Path, blocks: list[str], addresses: dict[str, str]) -> s
 def test_the_commands_of_the_guide_work(tmp_path: pathlib.Path) -> None:
     debian.install({"curl": "curl", "jq": "jq"})
     (tmp_path / "examples").symlink_to(paths.REPOSITORY / "examples")
-    *usage, freeze, copy, by_import, verify = (one.text for one in pages.blocks(GUIDE, "bash"))
+    *usage, freeze, copy, by_import, verify, ids = (one.text for one in pages.blocks(GUIDE, "bash"))
     with processes.cluster(tmp_path / "old", 1, settings=SETTINGS) as old:
         registry = old.url(1, "registry")
         addresses = {
@@ -59,7 +59,7 @@ def test_the_commands_of_the_guide_work(tmp_path: pathlib.Path) -> None:
             with processes.cluster(tmp_path / name, 1, settings=SETTINGS) as new:
                 addresses["http://quorate.example.com:8081"] = url = new.url(1, "registry")
                 addresses["quorate.example.com:9092"] = new.bootstrap
-                run(tmp_path, [freeze, method, verify], addresses)
+                run(tmp_path, [freeze, method, verify, ids], addresses)
                 added = httpx.post(
                     f"{url}/subjects/n/versions", json={"schema": '"int"'}, timeout=60
                 )

@@ -1,8 +1,9 @@
-"""Finds the schema registry of a cluster, and sends the look-ups of `quorate consume` to it."""
+"""Finds the schema registry of a cluster, and sends the requests of `quorate` to it."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 import urllib.parse
 
 from quorate_broker.cli.connection import admin
@@ -25,6 +26,7 @@ def discover(kafka: Kafka) -> Target | None:
     The port is never guessed, because another registry would have other schemas for the same ids.
     """
     _, tls, login, _ = kafka.target
+    kafka.metadata([])  # finds the brokers
     addresses = []
     for host, settings in kafka.retry(lambda: _read_settings(kafka)):
         is_enabled, port, protocols = (settings.get(name, "") for name in _SETTINGS)
@@ -60,26 +62,33 @@ def _read_settings(kafka: Kafka) -> list[tuple[str, dict[str, str]]]:
 
 
 class Registry:
-    """Implements `registry.calls.Backend` for requests without a body. Raises CommandError."""
+    """Implements `registry.calls.Backend`. `prefix` precedes each path. Raises CommandError."""
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: Target, prefix: str = "", advice: str = ADVICE) -> None:
+        self._prefix, self._advice = prefix, advice
         self._target = target
         self._was_reached = False
 
     async def answer(self, caller: Caller, call: Call) -> Reply:
-        path = "".join(f"/{urllib.parse.quote(one, safe='')}" for one in call.path)
+        path = self._prefix + "".join(f"/{urllib.parse.quote(one, safe='')}" for one in call.path)
         url, addresses = f"{path}?{urllib.parse.urlencode(call.query)}", self._target.addresses
         for address in list(addresses):
             try:
-                return await asyncio.to_thread(self._send, address, call.method, url)
+                return await asyncio.to_thread(self._send, address, call, url)
             except OSError as error:
                 failure = f"cannot reach the schema registry at {address}: {error}"
-                addresses.append(addresses.pop(0))
-        raise TemporaryError(failure) if self._was_reached else CommandError(f"{failure}; {ADVICE}")
+                addresses.remove(address)
+                addresses.append(address)
+        raise (
+            TemporaryError(failure)
+            if self._was_reached
+            else CommandError(f"{failure}; {self._advice}")
+        )
 
-    def _send(self, address: Address, method: str, url: str) -> Reply:
+    def _send(self, address: Address, call: Call, url: str) -> Reply:
         client = admin.http_client(self._target, address)
-        reply = Reply(*client.send(method, url, None, RESPONSE_TIMEOUT_S))
+        body = json.dumps(json.loads(call.body)) if call.body else None  # the client needs ASCII
+        reply = Reply(*client.send(call.method, url, body, RESPONSE_TIMEOUT_S))
         self._was_reached = True
         return reply
 

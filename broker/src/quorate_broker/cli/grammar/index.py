@@ -7,6 +7,7 @@ from quorate_broker.cli.grammar import (
     groups,
     local,
     produce,
+    schemas,
     security,
     topics,
 )
@@ -17,6 +18,7 @@ COMMANDS = {
     **produce.COMMANDS,
     **consume.COMMANDS,
     **groups.COMMANDS,
+    **schemas.COMMANDS,
     **security.COMMANDS,
     **backups.COMMANDS,
     **local.COMMANDS,
@@ -25,6 +27,7 @@ FAMILIES = {
     **cluster.FAMILIES,
     **topics.FAMILIES,
     **groups.FAMILIES,
+    **schemas.FAMILIES,
     **security.FAMILIES,
     **backups.FAMILIES,
     **local.FAMILIES,

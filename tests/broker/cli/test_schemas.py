@@ -1,0 +1,109 @@
+"""`quorate schemas`, with two real registries."""
+
+import json
+import pathlib
+from collections.abc import Callable, Iterator
+
+import httpx
+import pytest
+
+from quorate_broker.cli import main
+from quorate_testkit.broker import processes
+from quorate_testkit.broker.harnesses.registry import avro
+
+pytestmark = [pytest.mark.process, pytest.mark.usefixtures("quorate")]
+
+SETTINGS = ["registry.enable=true"]
+Run = Callable[..., str]
+
+
+@pytest.fixture
+def here(tmp_path: pathlib.Path) -> Iterator[processes.Cluster]:
+    with processes.cluster(tmp_path / "here", 1, settings=SETTINGS) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def run(
+    here: processes.Cluster,
+    capfd: pytest.CaptureFixture[str],
+) -> Run:
+    """Runs a command, and returns its result, or else its error."""
+
+    def command(line: str, code: int = 0) -> str:
+        found = main.run([*line.split(), "--brokers", here.bootstrap])
+        printed = capfd.readouterr()
+        assert found == code, printed
+        return printed.out or printed.err
+
+    return command
+
+
+def test_schemas_are_registered_checked_shown_and_deleted(run: Run, tmp_path: pathlib.Path) -> None:
+    files = {
+        "1.json": avro(n="int"),
+        "2.AVSC": avro(n="int", price="int"),
+        "box.avsc": avro("Box", order="Order"),
+        "note": 'syntax = "proto3";\r\nmessage Note {}',
+        "text.json": '{"type": "string"}',
+    }
+    for name, text in files.items():
+        (tmp_path / name).write_text(text, encoding="utf-16")
+    assert "No subjects" in run("schemas")
+    assert "version 1 of a/b, with the id 1" in run("schemas register a/b 1.json")
+    assert "'price' has no default" in run("schemas check a/b 2.AVSC", 1)
+    assert "is FORWARD" in run("schemas compatibility a/b --set forward")
+    assert "is compatible" in run("schemas check a/b 2.AVSC")
+    run("schemas register a/b 2.AVSC")
+    assert "is BACKWARD" in run("schemas compatibility a/b --reset")
+    run("schemas register box box.avsc --reference Order=a/b@1")
+    run("schemas register :.test:note note")
+    assert "--type" in run("schemas register text text.json", 1)
+    assert [tuple(one.values()) for one in json.loads(run("schemas list -o json"))] == [
+        (":.test:note", 1, 1, "PROTOBUF"),
+        ("a/b", 2, 2, "AVRO"),
+        ("box", 1, 3, "AVRO"),
+    ]
+    assert json.loads(run("schemas show a/b 1")) == json.loads(files["1.json"])
+    assert run("schemas show :.test: --id 1").endswith("message Note {}\n")
+    assert "--yes" in run("schemas delete a/b 2", 1)
+    assert "references exist" in run("schemas delete a/b --yes", 1)
+    run("schemas delete a/b 2 --yes")
+    assert run("schemas list a/b --deleted").split()[-4:] == ["2", "2", "AVRO", "yes"]
+    assert "price" in run("schemas show --id 2")
+    run("schemas delete a/b 2 --permanent --yes")
+    assert "not found" in run("schemas show --id 2", 1)
+    run("schemas mode --set readonly")
+    assert "read-only" in run("schemas register text text.json --type json", 1)
+
+
+def test_a_comparison_lists_what_differs_or_is_unusable(
+    run: Run, here: processes.Cluster, tmp_path: pathlib.Path
+) -> None:
+    def send(url: str, method: str, path: str, **body: object) -> None:
+        httpx.request(method, url + path, json=body, timeout=60).raise_for_status()
+
+    with processes.cluster(tmp_path / "other", 1, settings=SETTINGS) as other:
+        ours, theirs = here.registry_url(), other.registry_url()
+        for url in (ours, theirs):
+            for subject in ("a", ":.prod:a"):
+                send(url, "POST", f"/subjects/{subject}/versions", schema='"int"')
+        run("schemas mode --set import --force")
+        assert "the same 2 versions" in run(f"schemas compare {theirs}")
+
+        send(ours, "POST", "/subjects/b/versions", schema='{"$ref": "x"}', schemaType="JSON", id=9)
+        send(ours, "POST", "/subjects/c/versions", schema='"null"', id=8)
+        for subject in ("c", ":.prod:a"):
+            send(theirs, "POST", f"/subjects/{subject}/versions", schema='"long"')
+        send(theirs, "DELETE", "/subjects/a")
+        send(theirs, "PUT", "/config/:.__GLOBAL:", compatibility="FULL")
+        send(theirs, "PUT", "/config/short", alias="c")
+        send(theirs, "PUT", "/mode/:.prod:a", mode="READONLY")
+        found = json.loads(run(f"schemas compare {theirs}/ -o json", 1))
+        assert [(one["subject"], one["kind"]) for one in found] == [
+            *((scope, "compatibilityLevel") for scope in ("", ":.__GLOBAL:", ":.prod:")),
+            *((":.prod:a", "mode"), (":.prod:a", "missing"), ("a", "deleted")),
+            *(("b", "extra"), ("b", "unusable"), ("c", "id"), ("c", "schema"), ("c", "guid")),
+            ("short", "alias"),
+        ]
+        assert "cannot read the registry" in run(f"schemas compare {theirs}/wrong", 1)
