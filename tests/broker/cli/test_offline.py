@@ -52,6 +52,18 @@ def test_the_commands_in_all_guides_are_valid() -> None:
     assert len([parsing.parse(words) for words in ours]) > 20
 
 
+def test_settings_that_the_operator_would_revert_are_refused(quorate) -> None:
+    assert "spec.config" in quorate("settings set num.partitions=2 --cluster shop", 1)
+
+
+def test_an_alias_names_the_same_command() -> None:
+    for alias, name in index.ALIASES.items():
+        assert parsing.split(alias.split())[0] == name
+        assert name in index.FAMILIES | index.COMMANDS
+    assert parsing.parse(["group", "describe", "topic"])[1].group == "topic"
+    assert parsing.parse(["topic"])[0] is index.COMMANDS["topics list"]
+
+
 def test_options_may_stand_before_and_between_the_other_words() -> None:
     _, chosen = parsing.parse(shlex.split("-ojson --cluster topics produce orders -k a file"))
     assert (chosen.output, chosen.cluster, chosen.file) == ("json", "topics", "file")
@@ -73,6 +85,13 @@ def test_options_may_stand_before_and_between_the_other_words() -> None:
         ("topics --cacert missing.pem", 1, "missing.pem"),
         ("status --admin 127.0.0.1:x", 1, "not an address"),
         ("produce a missing.txt", 1, "cannot read missing.txt"),
+        ("topics --template %v", 2, "names no field"),
+        ("topics --template {name", 2, "unmatched"),
+        ("topics --template {name:x}", 2, "unknown form"),
+        ("topics --template {name} -o json", 2, "cannot be combined"),
+        ("quotas set producer_byte_rate=1", 1, "choose the clients"),
+        ("quotas set producer_byte_rate=1,5MB --principal a", 1, "not a limit"),
+        ("settings set a=1 a=2", 1, "given twice"),
         ("acls delete --yes", 1, "choose the ACLs"),
     ],
 )
@@ -100,7 +119,7 @@ def test_the_credentials_of_a_profile_are_not_used_for_another_cluster(quorate, 
 
 
 def test_commands_options_and_choices_are_completed(quorate) -> None:
-    assert quorate.complete("pro") == ["produce", "profiles"]
+    assert quorate.complete("pro") == ["processors", "produce", "profiles"]
     assert quorate.complete("-o json groups re") == ["reset"]
     assert quorate.complete("consume a --un") == ["--until-end"]
     assert quorate.complete("status -o ") == ["json", "table"]

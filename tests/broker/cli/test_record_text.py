@@ -15,7 +15,9 @@ LINES = ['{"id": 1.10, "city": "Köln\u2028"}', '{"id":"ß","n":1234567890123456
 
 def read(data: bytes, step: int = 1 << 20, **layout: str) -> list[Record]:
     chunks = (data[at : at + step] for at in range(0, len(data), step))
-    return [one for records in record_text.read(chunks, Layout(**layout)) for one in records]
+    return [
+        one for records in record_text.read(chunks, Layout(**layout)) for one in records.values()
+    ]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le"])

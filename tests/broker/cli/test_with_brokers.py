@@ -6,17 +6,20 @@ import pty
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 
 import confluent_kafka
+import httpx
 import pytest
 
 from quorate_broker.cli.connection import target
 from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.client.gateway import Gateway
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.wire.messages import share_group_offsets
 from quorate_broker.wire.messages.produce import ProduceRequest
 from quorate_broker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from quorate_testbed import pages
@@ -219,6 +222,112 @@ def test_share_groups_and_groups_of_the_new_protocol_are_supported(quorate, secu
         quorate(f"groups reset {name} --topic kinds --to 2 --yes")
         found = quorate.json(f"groups describe {name}")
         assert (found["type"], found["partitions"][0]["offset"], found["lag"]) == (kind, 2, 3)
+    quorate("topics trim kinds --to 4 --yes")
+    asked = share_group_offsets.DescribeShareGroupOffsetsRequest(
+        groups=[share_group_offsets.DescribedGroup(group_id="queue", topics=None)]
+    )
+
+    def read_lag() -> int:
+        return (
+            kafka.call("read", asked, 1, lambda one: one.groups, "queue")
+            .groups[0]
+            .topics[0]
+            .partitions[0]
+            .lag
+        )
+
+    with contextlib.closing(Kafka(plain, 60)) as kafka:
+        eventually(lambda: read_lag() == 1, "the broker's lag without the trimmed records")
+
+
+def test_a_refused_line_leaves_no_scattered_records(quorate) -> None:
+    quorate("users create blind --new-password-file admin.password")
+    quorate("acls create --principal blind --operation write --topic strict")
+    quorate("topics create strict -p 3 --set max.message.bytes=1000 --set cleanup.policy=compact")
+    Path("lines").write_text("".join(f"{n}:{'x' * 2000 if n == 50 else n}\n" for n in range(100)))
+    assert "line 1: a compacted topic" in quorate("produce strict lines", 1)
+    line = "produce strict lines --key-separator :"
+    assert "line 51" in quorate(line, 1)
+    assert quorate("consume strict -e") == ""
+    assert "before line 51" in quorate(f"{line} --user blind --password-file admin.password", 1)
+    assert sorted(map(int, quorate("consume strict -e").split())) == list(range(50))
+    assert "cleanup.policy" in quorate("topics trim strict --to end --yes", 1)
+
+
+def test_a_time_is_not_taken_for_an_offset_and_trimmed_records_are_no_lag(quorate) -> None:
+    fill(quorate, "backlog", 10)
+    hour_ago = int(time.time()) - 3600
+    reset = "group reset late --topic backlog --yes --to"
+    for moment in (hour_ago, hour_ago * 1000):
+        assert f"as @{moment}" in quorate(f"{reset} {moment}", 1)
+        assert quorate.json(f"{reset} @{moment}")["partitions"][0]["new_offset"] == 0
+    assert "write a time" in quorate("consume backlog -e --from 20260131", 1)
+    assert "beyond the end" in quorate("topic trim backlog --to 11 --yes", 1)
+    assert "Add --yes" in quorate("topic trim backlog --to end", 1)
+    quorate("topic trim backlog --to end --dry-run")
+    assert "up to 7 records" in quorate("topic trim backlog --to -3 --yes")
+    assert quorate("consume backlog -e") == numbers(7, 10)
+    assert quorate.json("group describe late")["lag"] == 3
+
+
+def test_a_template_prints_fields_of_records_and_of_results(quorate) -> None:
+    Path("sales").write_text('{"a.b": "t\\u00e9", "items": [{"price": 9.90}]}\nplain\n')
+    quorate("topics create sales -p 1")
+    quorate("produce sales sales --key k --header h=1")
+    template = (
+        r"{{{offset}}}\t{key:hex} {headers.h} {value.a.b:json} {value.a.b} {value.items.0.price}\n"
+    )
+    printed = quorate(f"consume sales -e --template '{template}'")
+    assert printed == '{0}\t6b 1 "t\\u00e9" té 9.90\n{1}\t6b 1 null  \n'
+    assert "no field 'ofset'" in quorate("consume sales -e --template {ofset}", 1)
+    assert "sales=1" in quorate("topics --template {name}={partitions}").split()
+    assert quorate("topics describe sales --template {partitions.0.end_offset}") == "2\n"
+
+
+def test_the_status_shows_the_disk_of_every_broker(quorate) -> None:
+    eventually(lambda: quorate("status").count("iB\n") == 3, "three disks")
+
+
+def test_settings_are_changed_together_or_not_at_all(quorate) -> None:
+    name = "log.retention.bytes"
+    assert "num.partitions" in quorate(f"settings set {name}=7000000 num.partitions=many", 1)
+    assert "log.retention.byts" in quorate("settings unset log.retention.byts", 1)
+    quorate(f"settings set {name}=8000000 --dry-run")
+    assert quorate(f"settings get {name}") == "-1\n"
+    quorate(f"settings set {name}=9007199254740993")
+    assert {"setting": name, "value": 2**53 + 1, "source": "cluster"} in quorate.json("settings")
+    quorate(f"settings unset {name}")
+    assert {"setting": name, "value": -1, "source": "default"} in quorate.json("settings --all")
+
+
+def test_quotas_are_set_listed_and_deleted(quorate) -> None:
+    def expect(*rows: str) -> None:
+        line = "quotas --principal bob --template {client_id}:{limit}"
+        eventually(lambda: quorate(line).split() == list(rows), f"the quotas {rows}")
+
+    quorate("quotas set producer_byte_rate=1.5MB --principal User:bob consumer_byte_rate=1KiB")
+    quorate("quotas set request_percentage=12.5 --principal bob --default client-id")
+    expect(":1024", ":1500000", "<default>:12.5")
+    assert "Add --yes" in quorate("quotas delete --principal bob", 1)
+    quorate("quotas delete --principal bob --yes")
+    expect("<default>:12.5")
+
+
+def test_a_processor_is_shown_with_its_lag_and_its_error(quorate, secured) -> None:
+    fill(quorate, "events", 4)
+    error = {"reason": "ImportFailed", "message": "no module", "at_ms": 1}
+    failed = {"name": "alerts", "input": ["events"], "state": "failed", "last_error": error}
+    url = f"{secured.cluster.url(1)}/v1/flanking/101"
+
+    def is_listed() -> bool:
+        client.put(url, json={"pod": "pod-0", "incarnation": "i"})
+        client.put(f"{url}/processors", json={"pod": "pod-0", "processors": [failed]})
+        return "alerts  failed  4" in quorate("processors")
+
+    with httpx.Client(timeout=60) as client:
+        eventually(is_listed, "the processor")
+        assert "ImportFailed on pod-0" in quorate("processors describe alerts")
+        client.delete(url, params={"incarnation": "i"})
 
 
 def test_a_user_can_do_exactly_what_the_acls_allow(quorate) -> None:
@@ -253,13 +362,19 @@ def test_options_that_do_not_match_the_listener_are_named(quorate, secured) -> N
     assert quorate.json(f"{line} --cert {own.certificate} --cert-key {own.key}") == []
 
 
-def test_a_guessed_admin_port_must_belong_to_the_same_cluster(
+def test_the_admin_api_must_belong_to_the_same_cluster(
     quorate, secured, monkeypatch, tmp_path
 ) -> None:
     monkeypatch.setattr(target, "ADMIN_PORT", secured.cluster.nodes[1].admin_port)
     assert len(quorate.json(f"brokers -b {secured.cluster.bootstrap}")) == 3
     with processes.cluster(tmp_path / "other", 1) as other:
         assert "different cluster" in quorate(f"brokers drain 1 -b {other.bootstrap}", 1)
+        both = f"-b {other.bootstrap} --admin {secured.admin}"
+        for line in ("status", "settings set num.partitions=2", "topics create stray"):
+            assert "different cluster" in quorate(f"{line} {both}", 1)
+        assert quorate.json(f"topics -b {other.bootstrap}") == []
+    assert len(quorate.json(f"brokers {both}")) == 3
+    assert "only the Admin API" in quorate(f"settings set num.partitions=2 {both}", 1)
 
 
 @pytest.mark.full

@@ -262,7 +262,7 @@ def test_a_record_is_coloured_copied_and_downloaded_whole(page: Page, shop: Shop
     click(page, "Copy value")
     assert json.loads(eventually(lambda: pasted() or None, "the copy")) == json.loads(value)
     assert download("Download value") == value
-    ((record,), *_) = record_text.read([download("Download record")], record_text.Layout("records"))
+    record = next(record_text.read([download("Download record")], record_text.Layout("records")))[1]
     assert (record.key, record.value, record.headers) == (b"\xff", value, (("a", None),))
     visit(page, "cluster")
     page.evaluate("delete Navigator.prototype.clipboard")  # as over plain HTTP

@@ -203,3 +203,28 @@ def test_the_command_fails_if_it_must_decode_but_cannot(site, mixed) -> None:
     denied = quorate(site, line, "reader")
     assert [json.loads(one) for one in denied.stdout.split()] == [{"text": TEXT}] * 2
     assert (denied.returncode, b"offset 3" in denied.stderr) == (1, True)
+
+
+@pytest.mark.parametrize("form", CASES)
+def test_the_command_produces_json_with_a_schema(site, registry, tmp_path, form: str) -> None:
+    case, topic, file = CASES[form], f"typed-{form}", tmp_path / "notes.jsonl"
+    site.create_topics(2, topic)
+    kind = form.upper().removesuffix("SCHEMA")
+    registry.register_schema(f"{topic}-value", schema_registry.Schema(case.schema, kind))
+    key_id = registry.register_schema(f"{topic}-key", schema_registry.Schema('"string"', "AVRO"))
+    key_schema = key_id if form == "avro" else f"{topic}-key@1"
+    good = json.dumps({"text": TEXT})
+    if form == "avro":
+        file.write_text(f'{good}\n\n{{"text": [1]}}\n')
+        assert b"line 3" in quorate(site, f"produce {topic} {file} --schema latest").stderr
+    file.write_text(good)
+    done = quorate(
+        site, f"produce {topic} {file} --schema latest --key-field text --key-schema {key_schema}"
+    )
+    assert done.returncode == 0, done.stderr
+    (stored,) = read(site, BROKER, topic, "binary")
+    key, value = (base64.b64decode(stored[part]) for part in ("key", "value"))
+    assert avro.AvroDeserializer(registry)(key, SerializationContext(topic, "key")) == TEXT
+    assert (
+        case.deserializer(registry)(value, SerializationContext(topic, "value")) == case.in_python
+    )

@@ -103,10 +103,10 @@ class StatusView(metrics.View, Protocol):
 class AdminView(
     StatusView,
     backups.View,
+    brokers.View,
     controller_status.View,
     flanking_nodes.View,
     groups.View,
-    maintenance.View,
     moving.View,
     partitions.View,
     processors.View,

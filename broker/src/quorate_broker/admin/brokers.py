@@ -5,13 +5,16 @@ Read next: `moving`, which reports the progress.
 
 from __future__ import annotations
 
-from typing import Any, TypedDict
+import dataclasses
+from collections.abc import Mapping
+from typing import Any, Protocol, TypedDict
 
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from quorate_broker.admin import maintenance, responses, shapes
-from quorate_broker.admin.openapi import Endpoint
+from quorate_broker.admin import maintenance, requests, responses, shapes
+from quorate_broker.admin.openapi import Endpoint, Query
+from quorate_broker.admin.view import DiskSpace
 from quorate_broker.cluster import commands
 
 
@@ -23,10 +26,23 @@ class MetricsUuid(TypedDict):
     uuid: str
 
 
-def routes(view: maintenance.View) -> list[Endpoint]:
+class View(maintenance.View, Protocol):
+    """What these routes need from the broker."""
+
+    async def other_disks(self) -> Mapping[int, DiskSpace]:
+        """Ask the other brokers for their disk space. Those that do not answer are left out."""
+        ...
+
+
+def routes(view: View) -> list[Endpoint]:
     handlers = _Handlers(view)
     return [
-        Endpoint("GET /v1/brokers", handlers.brokers, "List the brokers"),
+        Endpoint(
+            "GET /v1/brokers",
+            handlers.brokers,
+            "List the brokers",
+            query=[Query("all_disks", bool, "Also ask the other brokers for their disk space.")],
+        ),
         Endpoint("GET /v1/brokers/{id:int}", handlers.broker, "Describe a broker"),
         Endpoint(
             "PUT /v1/brokers/{id:int}/decommission",
@@ -58,11 +74,21 @@ def routes(view: maintenance.View) -> list[Endpoint]:
 
 
 class _Handlers:
-    def __init__(self, view: maintenance.View) -> None:
+    def __init__(self, view: View) -> None:
         self._view = view
 
     async def brokers(self, request: Request) -> list[responses.Broker]:
-        return shapes.brokers(self._view.overview(), maintenance.statuses(self._view))
+        overview = self._view.overview()
+        if requests.flag(request, "all_disks", False):
+            disks = await self._view.other_disks()
+            members = (
+                dataclasses.replace(one, disks=(disks[one.node_id],))
+                if one.node_id in disks
+                else one
+                for one in overview.members
+            )
+            overview = dataclasses.replace(overview, members=tuple(members))
+        return shapes.brokers(overview, maintenance.statuses(self._view))
 
     async def broker(self, request: Request) -> responses.Broker:
         node_id = request.path_params["id"]

@@ -7,6 +7,7 @@ values, so all text passes through `escape` before it reaches a terminal.
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import shutil
 import sys
@@ -66,11 +67,30 @@ def _width(text: str) -> int:
 
 
 def show(chosen: Namespace, value: object, lines: Iterable[str]) -> None:
-    """Print a result: `value` with `-o json`, and otherwise `lines`."""
-    if chosen.output == "json":
+    """Print a result: `value` with `-o json` or --template, and otherwise `lines`."""
+    if chosen.template:
+        for row in value if isinstance(value, list) else [value]:
+            line = chosen.template.render(functools.partial(_find_field, row), escapes=True)
+            sys.stdout.write(line.decode() + "\n")
+    elif chosen.output == "json":
         sys.stdout.write(json.dumps(value, indent=2) + "\n")
     else:
         sys.stdout.writelines(escape(line) + "\n" for line in lines)
+
+
+def _find_field(row: object, name: str) -> object:
+    fields = {str(at): one for at, one in enumerate(row)} if isinstance(row, list) else row
+    if not isinstance(fields, dict):
+        return None
+    if name in fields:
+        return fields[name]
+    first, _, rest = name.partition(".")
+    if first in fields or first.isdecimal():
+        return _find_field(fields.get(first), rest)
+    raise CommandError(
+        f"the command succeeded, but its result has no field {first!r} for --template: "
+        f"use {', '.join(fields)}"
+    )
 
 
 def note(*lines: str) -> None:

@@ -40,6 +40,7 @@ def split(words: Sequence[str]) -> tuple[str, list[str]]:
             return name, [*rest, *words[at:]]
         else:
             name = f"{name} {word}".strip()
+            name = index.ALIASES.get(name, name)
     return name, rest
 
 
@@ -74,15 +75,17 @@ def parse(words: Sequence[str]) -> tuple[table.Command, argparse.Namespace]:
     for option in command.options:
         _add(parser.add_argument, option)
     # Intermixed parsing allows options between positional arguments, but mishandles "--".
-    return command, (parser.parse_args if "--" in rest else parser.parse_intermixed_args)(rest)
+    chosen = (parser.parse_args if "--" in rest else parser.parse_intermixed_args)(rest)
+    if chosen.template and (chosen.output == "json" or getattr(chosen, "verbose", False)):
+        parser.error("--template cannot be combined with -o json or --verbose")
+    return command, chosen
 
 
 def usage(command: table.Command) -> str:
     """Return the placeholders of the command's positional arguments."""
     positional = (one for one in command.options if one.is_positional)
-    return "".join(
-        f" [{one.metavar}]" if "nargs" in one.more else f" {one.metavar}" for one in positional
-    )
+    forms = {"": " {}", "?": " [{}]", "*": " [{}...]", "+": " {}..."}
+    return "".join(forms[one.more.get("nargs", "")].format(one.metavar) for one in positional)
 
 
 def make_parser(name: str = "", placeholders: str = "", about: str = "") -> argparse.ArgumentParser:

@@ -1,4 +1,4 @@
-"""Prints the records of `quorate consume` as values, as a table or as JSON.
+"""Prints the records of `quorate consume` as values, as a table, as JSON or by a template.
 
 Without --decode, a pipe always receives the stored bytes, because scripts rely on them.
 Read next: `schema_decoding`.
@@ -7,6 +7,7 @@ Read next: `schema_decoding`.
 from __future__ import annotations
 
 import datetime
+import functools
 import itertools
 import json
 import re
@@ -15,8 +16,12 @@ from argparse import Namespace
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
 from quorate_broker.cli import record_text
 from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError
+from quorate_broker.cli.template import JsonText
 from quorate_broker.schemas import framing
 from quorate_broker.text import escape
 from quorate_broker.wire.records import Record
@@ -25,6 +30,7 @@ if TYPE_CHECKING:
     from quorate_broker.cli.schema_decoding import Documents, SchemaDecoding
 
 _COLUMNS = "{:<9}  {:<10}  {:<24}  {:<16}  {:<16}  {}"
+_FIELDS = ("topic", "partition", "offset", "timestamp", "time", "key", "value", "headers")
 _NOT_ASCII = re.compile(r"[^\x00-\x7e]+")
 
 
@@ -34,7 +40,15 @@ class RecordPrinter:
     def __init__(self, session: Session, chosen: Namespace) -> None:
         self._session, self._chosen = session, chosen
         self._is_json, self._is_terminal = chosen.output == "json", sys.stdout.isatty()
-        is_asked = chosen.decode or chosen.registry
+        names = chosen.template.names if chosen.template else []
+        for name in names:
+            if name not in _FIELDS and not name.startswith(("key.", "value.", "headers.")):
+                raise CommandError(
+                    f"a record has no field {name!r} for --template: use {', '.join(_FIELDS)}, "
+                    "value.FIELD, key.FIELD or headers.NAME"
+                )
+        reads_json = any(name.startswith(("key.", "value.")) for name in names)
+        is_asked = chosen.decode or chosen.registry or reads_json
         self._decodes = not chosen.raw and bool(is_asked or self._is_terminal or self._is_json)
         self._schemas: SchemaDecoding | None = None
 
@@ -64,6 +78,9 @@ class RecordPrinter:
         return self._schemas.decode(records)
 
     def _as_text(self, one: Any, decoded: Documents) -> bytes:
+        if self._chosen.template:
+            look_up = functools.partial(_find_field, one, decoded)
+            return bytes(self._chosen.template.render(look_up, escapes=self._is_terminal))
         value = decoded["value"].json if "value" in decoded else one.value
         if not self._chosen.verbose:
             return _text(value).encode() if self._is_terminal else value or b""
@@ -71,6 +88,32 @@ class RecordPrinter:
         headers = ",".join(f"{escape(name)}={_text(data)}" for name, data in one.headers)
         cells = (_time(one.timestamp), _text(key), headers or "-", _text(value))
         return _COLUMNS.format(one.partition, one.offset, *cells).encode()
+
+
+def _find_field(one: Any, decoded: Documents, name: str) -> object:
+    first, _, rest = name.partition(".")
+    if first == "headers":
+        listed = (
+            key.encode(errors="surrogateescape") + b"=" + (data or b"") for key, data in one.headers
+        )
+        return dict(one.headers).get(rest) if rest else b",".join(listed)
+    if first == "time":
+        return _time(one.timestamp)
+    found = JsonText(decoded[first].json) if first in decoded else getattr(one, first)
+    return _find_in_json(found or b"", rest) if rest else found
+
+
+def _find_in_json(document: bytes, path: str) -> JsonText | None:
+    """Return None if the field is missing. The name of a field may itself contain dots."""
+    try:
+        found = msgspec.json.decode(document, type=dict[str, msgspec.Raw] | list[msgspec.Raw])
+        fields = found if isinstance(found, dict) else {str(at): x for at, x in enumerate(found)}
+        if path in fields:
+            return JsonText(msgspec.json.format(bytes(fields[path]).decode(), indent=-1).encode())
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return None
+    first, _, rest = path.partition(".")
+    return _find_in_json(bytes(fields[first]), rest) if first in fields else None
 
 
 def _names_a_schema(one: Any) -> bool:

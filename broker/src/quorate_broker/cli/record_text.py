@@ -14,6 +14,8 @@ import json
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, NoReturn
 
+import msgspec
+
 from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.wire.records import Headers, Record
 
@@ -57,9 +59,15 @@ class Layout(NamedTuple):
     key_field: str | None = None
     key_separator: str | None = None
     headers: Headers = ()
+    has_json_keys: bool = False
+    """Whether a key keeps the JSON of its `key_field`, so that a schema can encode it."""
 
 
-def read(chunks: Iterable[bytes], layout: Layout) -> Iterator[list[Record]]:
+Lines = dict[int, Record]
+"""Records by the numbers of their lines."""
+
+
+def read(chunks: Iterable[bytes], layout: Layout) -> Iterator[Lines]:
     """For each chunk, yield the records of the lines that end in that chunk.
 
     An invalid line raises CommandError, after all records before it have been yielded.
@@ -70,12 +78,12 @@ def read(chunks: Iterable[bytes], layout: Layout) -> Iterator[list[Record]]:
     )
     number = 0
     for lines in _split(texts):
-        records = []
+        records: Lines = {}
         for line in lines:
             number += 1
             try:
                 if record := _parse(line, layout):
-                    records.append(record)
+                    records[number] = record
             except ValueError as error:
                 yield records
                 raise CommandError(f"line {number} ({line[:40]!r}): {error}") from None
@@ -139,8 +147,16 @@ def _parse(line: str, layout: Layout) -> Record | None:
     if layout.form == "jsonl":
         line = line.strip()
         document = _load(line, _NUMBERS_AS_TEXT)
-        key = _key_of(document, layout.key_field) if layout.key_field else key
+        if field := layout.key_field:
+            key = _json_of(line, field) if layout.has_json_keys else _key_of(document, field)
     return Record(_encode(key), line.encode(), layout.headers)
+
+
+def _json_of(line: str, field: str) -> str:
+    try:
+        return bytes(msgspec.json.decode(line, type=dict[str, msgspec.Raw])[field]).decode()
+    except (KeyError, msgspec.DecodeError):
+        raise ValueError(f"it does not have the --key-field {field!r}") from None
 
 
 def _key_of(document: Any, field: str) -> str:

@@ -30,12 +30,14 @@ def position(text: str) -> Position:
         return Position("before_end" if text[0] == "-" else "offset", abs(int(text)))
     if re.fullmatch(r"[0-9]{1,9}[smhd]", text):
         return Position("age", int(text[:-1]) * _UNIT_MS[text[-1]])
+    if re.fullmatch(r"@([0-9]{10}|[0-9]{13})", text):  # seconds or milliseconds since 1970
+        return Position("time", int(text[1:].ljust(13, "0")))
     try:
         moment = datetime.datetime.fromisoformat(text)
     except ValueError:
         raise ArgumentTypeError(
             f"{text!r} is not a position: use start, end, an offset, -10 for the last ten offsets, "
-            "an age such as 15m, or a time such as 2026-01-31T08:00Z"
+            "an age such as 15m, or a time such as 2026-01-31T08:00Z or @1769846400000"
         ) from None
     if moment.tzinfo is None:
         example = moment.isoformat()

@@ -17,7 +17,7 @@ from quorate_broker.dashboard import entry as dashboard
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
-from quorate_broker.node import backups, schema_registry, tiered_usage
+from quorate_broker.node import backups, disk_usage, schema_registry, tiered_usage
 from quorate_broker.node.backups.loader import BackupLoader
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, unread_records
@@ -54,6 +54,7 @@ SYNCHRONOUS_HANDLERS = {
     quorum_recovery.SURVEY: quorum_recovery.serve_survey,
     quorum_recovery.RECOVER: quorum_recovery.serve_recover,
     tiered_usage.METHOD: tiered_usage.serve,
+    disk_usage.METHOD: disk_usage.serve,
 }
 SERVED_WITH_CONTEXT = {
     marker_requests.METHOD: marker_requests.serve,

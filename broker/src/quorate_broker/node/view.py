@@ -12,7 +12,6 @@ import contextlib
 import dataclasses
 import os
 import resource
-import shutil
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TypeVar
@@ -46,7 +45,7 @@ from quorate_broker.cluster.quorum_loss import Findings
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients.server import Server
-from quorate_broker.node import scan_interval, tiered_usage
+from quorate_broker.node import disk_usage, scan_interval, tiered_usage
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, topic_lag
 from quorate_broker.node.context import NodeContext
@@ -191,7 +190,7 @@ class NodeView:
 
     def counters(self) -> Counters:
         usage = resource.getrusage(resource.RUSAGE_SELF)
-        disk = self._disk_usage()
+        disk = disk_usage.measure(self.settings.data_dir)
         parts = self._parts
         if parts is not None:
             parts.replica_manager.refresh()
@@ -437,7 +436,9 @@ class NodeView:
                 membership_status="draining" if voter.node_id in image.draining else "active",
                 filling=voter.node_id in image.filling,
                 in_maintenance=voter.node_id in image.maintenance,
-                disks=(self._disk_usage(),) if voter.node_id == parts.settings.node_id else (),
+                disks=(disk_usage.measure(self.settings.data_dir),)
+                if voter.node_id == parts.settings.node_id
+                else (),
                 disk_full=voter.node_id in parts.leaders.short,
                 feature_level=broker.feature_level if broker else 0,
                 standing=parts.leaders.standings.get(voter.node_id),
@@ -515,13 +516,8 @@ class NodeView:
             if group_number(topic.id, info.index) == group_id
         )
 
-    def _disk_usage(self) -> DiskSpace:
-        path = self.settings.data_dir
-        try:
-            usage = shutil.disk_usage(path)
-        except OSError:  # a simulated broker has no real directory
-            return DiskSpace(path, 0, 0)
-        return DiskSpace(path, usage.free, usage.total)
+    async def other_disks(self) -> Mapping[int, DiskSpace]:
+        return {} if self._parts is None else await disk_usage.of_others(self._parts)
 
 
 def group_number(topic_id: uuid.UUID, index: int) -> int:

@@ -27,6 +27,8 @@ Results go to standard output. Progress, questions and errors go to standard err
 
 def page() -> str:
     lines = [HEAD, *_table(global_options.GLOBAL)]
+    lines += ["", "## Aliases", "", "| Alias | Command |", "|---|---|"]
+    lines += [f"| `{alias}` | `{name}` |" for alias, name in index.ALIASES.items()]
     for name, command in index.COMMANDS.items():
         lines += ["", f"## {name}{parsing.usage(command)}", command.about]
         if command.example:

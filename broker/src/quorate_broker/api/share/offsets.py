@@ -124,7 +124,7 @@ def _lag(context: ShareContext, one: CommittedOffset) -> int:
         done = Deliveries(one.offset, one.metadata or "").done
     except ValueError:  # a newer broker version has stored an unknown format
         return -1
-    return max(0, view.state.high_watermark - one.offset - done)
+    return max(0, view.state.high_watermark - max(one.offset + done, view.state.start_offset))
 
 
 def _id_of(context: ShareContext, name: str) -> uuid.UUID:

@@ -60,7 +60,7 @@ def _observe(session: Session) -> tuple[Json, list[Json]]:
             "version": one["version"],
             "disk_free": min((disk["free"] for disk in one["disk_space"]), default=None),
         }
-        for one in session.admin.call("GET", "/v1/brokers")
+        for one in session.admin.call("GET", "/v1/brokers?all_disks=true")
     ]
 
 
@@ -120,7 +120,7 @@ def _findings(health: Json, brokers: list[Json]) -> list[Json]:
     return found
 
 
-def drain(session: Session, chosen: Namespace) -> None:
+def start_maintenance(session: Session, chosen: Namespace) -> None:
     path = f"/v1/brokers/{chosen.id}"
     session.admin.call("PUT", f"{path}/maintenance")
     text = f"Broker {chosen.id} is in maintenance mode."

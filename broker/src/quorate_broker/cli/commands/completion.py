@@ -88,6 +88,8 @@ def _values(option: table.Option, words: list[str]) -> Iterable[str]:
                 from quorate_broker.cli.commands import groups
 
                 return [one["name"] for one in groups.fetch_all(session.kafka)]
+            case "SETTING":
+                return list(session.admin.call("GET", "/v1/cluster_config"))
             case "USER":
                 from quorate_broker.cli.commands import users
 

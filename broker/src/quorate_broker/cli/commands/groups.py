@@ -132,13 +132,13 @@ def _committed(kafka: Kafka, name: str, kind: str) -> tuple[Offsets, Offsets]:
     return collect("name", "committed_offset"), {}
 
 
-def _ends(kafka: Kafka, topics: set[str]) -> Offsets:
-    """Return the end offsets of the partitions that have a leader and that the user may see."""
+def _bounds(kafka: Kafka, topics: set[str], which: int) -> Offsets:
+    """Return the start or end offsets of the visible partitions that have a leader."""
     found = {}
     for topic in kafka.topics(sorted(topics)):
         led = [one.partition_index for one in topic.partitions if one.leader_id >= 0]
         if topic.name and led:
-            found[topic.name] = offsets.look_up(kafka, topic.name, led, offsets.LATEST)
+            found[topic.name] = offsets.look_up(kafka, topic.name, led, which)
     return found
 
 
@@ -164,11 +164,13 @@ def describe(session: Session, chosen: Namespace) -> None:
                 "partitions": len(assigned),
             }
         )
-    ends, total = _ends(kafka, {topic for topic, _ in owners}), 0
+    topics, total = {topic for topic, _ in owners}, 0
+    starts, ends = (_bounds(kafka, topics, which) for which in (offsets.EARLIEST, offsets.LATEST))
     for (topic, index), owned_by in sorted(owners.items()):
         offset, end, lag = (each.get(topic, {}).get(index) for each in (committed, ends, lags))
-        if lag is None and offset is not None and end is not None:
-            lag = max(0, end - offset)
+        if offset is not None and end is not None:
+            existing = max(0, end - max(offset, starts.get(topic, {}).get(index, 0)))
+            lag = existing if lag is None else min(lag, existing)
         total += lag or 0
         rows.append(
             {

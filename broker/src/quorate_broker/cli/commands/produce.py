@@ -1,23 +1,28 @@
 """`quorate produce`: writes the lines of a file or a pipe to a topic.
 
 Batches are idempotent and use acks=all, so a retry after a failover neither loses nor repeats a
-record. A file is validated completely before its first record is sent. Read next: `record_text`.
+record. A file is validated completely before its first record is sent.
+Read next: `record_text`, `schema_encoding`, `topic_rules`.
 """
 
 from __future__ import annotations
 
 import collections
+import contextlib
 import io
 import json
 import os
 import sys
 from argparse import Namespace
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from quorate_broker.cli import output, record_text
+from quorate_broker.cli.commands import topics
 from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError
+from quorate_broker.cli.record_text import Lines
+from quorate_broker.cli.topic_rules import TopicRules
 from quorate_broker.client.gateway import Partition
 from quorate_broker.client.partitioner import partition_for_key
 from quorate_broker.client.producer import Producer
@@ -31,16 +36,26 @@ CHUNK_BYTES = 256 * 1024
 
 def produce(session: Session, chosen: Namespace) -> None:
     layout = _layout(chosen)
-    with _open(chosen.file) as file:
+    with _open(chosen.file) as file, contextlib.ExitStack() as opened:
+        encoding = None
+        if chosen.schema or chosen.key_schema:
+            from quorate_broker.cli.schema_encoding import SchemaEncoding
+
+            encoding = opened.enter_context(contextlib.closing(SchemaEncoding(session, chosen)))
+
+        def read() -> Iterator[Lines]:
+            chunks = record_text.read(_chunks(file), layout)
+            return encoding.encode(chunks) if encoding else chunks
+
         if chosen.dry_run:
-            for records in record_text.read(_chunks(file), layout):
+            for lines in read():
                 sys.stdout.writelines(
-                    json.dumps(record_text.to_json(one)) + "\n" for one in records
+                    json.dumps(record_text.to_json(one)) + "\n" for one in lines.values()
                 )
             return
         writer = _Writer(session.kafka, chosen)
         try:
-            _copy(file, layout, writer)
+            _copy(file, read, _read_rules(session.kafka, chosen), writer)
         except CommandError as error:
             error.add_note(writer.summary)
             raise
@@ -49,6 +64,12 @@ def produce(session: Session, chosen: Namespace) -> None:
             raise
     result = {"topic": chosen.topic, "records": writer.written.total()}
     output.show(chosen, result, [writer.summary])
+
+
+def _read_rules(kafka: Kafka, chosen: Namespace) -> TopicRules:
+    rows = topics.read_settings(kafka, chosen.topic, everything=True) or []
+    settings = {one["setting"]: one["value"] for one in rows}
+    return TopicRules(settings, batch.Codec[chosen.compression.upper()])
 
 
 def _layout(chosen: Namespace) -> record_text.Layout:
@@ -60,10 +81,18 @@ def _layout(chosen: Namespace) -> record_text.Layout:
         raise CommandError(f"--key-field requires --format jsonl, not {form}")
     if chosen.key_separator and form not in ("lines", "jsonl"):
         raise CommandError(f"--key-separator requires --format lines or jsonl, not {form}")
+    if (chosen.message and not chosen.schema) or (chosen.key_message and not chosen.key_schema):
+        raise CommandError("--message requires --schema, and --key-message requires --key-schema")
     separator = "\t" if chosen.key_separator == r"\t" else chosen.key_separator
     headers = tuple((key, value.encode()) for key, value in chosen.header)
     return record_text.Layout(
-        form, chosen.encoding, chosen.key, chosen.key_field, separator, headers
+        form,
+        chosen.encoding,
+        chosen.key,
+        chosen.key_field,
+        separator,
+        headers,
+        bool(chosen.key_schema),
     )
 
 
@@ -85,19 +114,25 @@ def _chunks(file: io.FileIO) -> Iterator[bytes]:
         raise CommandError(f"cannot read the input: {error.strerror}") from None
 
 
-def _copy(file: io.FileIO, layout: record_text.Layout, writer: _Writer) -> None:
+def _copy(
+    file: io.FileIO, read: Callable[[], Iterator[Lines]], rules: TopicRules, writer: _Writer
+) -> None:
     total = 0
     with output.progress() as report:
         if file.isatty():
             output.note("Type one record per line, and press Ctrl-D to finish.")
         elif file.seekable():
             start = file.tell()
-            for records in record_text.read(_chunks(file), layout):
-                total += len(records)
+            for lines in rules.check(read()):
+                total += len(lines)
                 report(f"Checked {counted(total, 'record')}")
             file.seek(start)
-        for records in record_text.read(_chunks(file), layout):
-            writer.write(records)
+        for lines in (part for chunk in rules.check(read()) for part in rules.split(chunk)):
+            try:
+                writer.write([*lines.values()])
+            except CommandError as error:
+                error.add_note(f"All records before line {min(lines)} are stored.")
+                raise
             done = writer.written.total()
             if not file.isatty():
                 report(

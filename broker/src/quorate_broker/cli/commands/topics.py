@@ -60,7 +60,7 @@ def describe(session: Session, chosen: Namespace) -> None:
         }
         for one in partitions
     ]
-    settings = _settings(kafka, name, chosen.all_settings)
+    settings = read_settings(kafka, name, chosen.all_settings)
     below = ["Reading the settings requires the permission describe-configs on the topic."]
     if settings is not None:
         below = output.table(settings, "The topic overrides no settings (see --all-settings).")
@@ -68,7 +68,7 @@ def describe(session: Session, chosen: Namespace) -> None:
     output.show(chosen, result, [*output.table(rows), "", *below])
 
 
-def _settings(kafka: Kafka, name: str, everything: bool) -> list[Json] | None:
+def read_settings(kafka: Kafka, name: str, everything: bool) -> list[Json] | None:
     """Return the settings (overrides first), or None if the user may not read them."""
     resource = describe_configs.DescribeConfigsResource(
         resource_type=_TOPIC_RESOURCE, resource_name=name

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import Any
 
 from quorate_broker.cli.connection.retrying import TemporaryError, retry
@@ -10,11 +11,16 @@ from quorate_broker.cli.connection.target import Address, Target
 from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.web.admin_client import AdminClient
 
+_HEALTH_PATH = "/v1/cluster/health_overview"
 _TEMPORARY = (429, 502, 503, 504)
 _ADVICE = {
     401: "; check the credentials (--user, --cert or --token-file)",
     403: "; authenticate as a user who has that permission (`quorate acls create --on-cluster`)",
 }
+
+
+class OtherClusterError(CommandError):
+    """The addresses of the Kafka API and of the Admin API lead to two clusters."""
 
 
 def http_client(target: Target, address: Address) -> AdminClient:
@@ -26,15 +32,26 @@ def http_client(target: Target, address: Address) -> AdminClient:
 
 
 class Admin:
-    """The Admin API of a cluster. Requests are retried, so they must be idempotent."""
+    """The Admin API of a cluster. Requests are retried, so they must be idempotent.
 
-    def __init__(self, target: Target, timeout_s: float) -> None:
+    `find_cluster_id` returns the ID that each address must report, or None if there is none to
+    compare. Its argument says whether the request changes the cluster.
+    """
+
+    def __init__(
+        self,
+        target: Target,
+        timeout_s: float,
+        find_cluster_id: Callable[[bool], str | None] = lambda is_change: None,
+    ) -> None:
+        self._find_cluster_id = find_cluster_id
+        self._verified: set[Address] = set()
         self._target = target
         self._timeout_s = timeout_s
         self._was_reached = False
 
     def health(self) -> Json:
-        found: Json = self.call("GET", "/v1/cluster/health_overview")
+        found: Json = self.call("GET", _HEALTH_PATH)
         return found
 
     def call(self, method: str, path: str, body: Json | None = None) -> Any:
@@ -46,6 +63,7 @@ class Admin:
         addresses, failures = self._target.addresses, []
         for address in list(addresses):
             try:
+                self._verify(address, is_change=method != "GET")
                 return self._send(address, method, path, body)
             except (OSError, TemporaryError) as error:
                 failures.append(f"{address}: {error}")
@@ -57,12 +75,25 @@ class Admin:
             advice = "check the pods with `kubectl quorate status`"
         raise CommandError(f"cannot reach the Admin API at {failures[0]}; {advice}")
 
+    def _verify(self, address: Address, is_change: bool) -> None:
+        if address in self._verified or not (expected := self._find_cluster_id(is_change)):
+            return
+        found = self._send(address, "GET", _HEALTH_PATH, None)["cluster_id"]
+        if not found:
+            raise TemporaryError("the broker has not joined a cluster yet")
+        if found != expected:
+            raise OtherClusterError(
+                f"the Admin API at {address} belongs to a different cluster ({found}) than the "
+                f"brokers ({expected}): correct --admin or --brokers"
+            )
+        self._verified.add(address)
+
     def _send(self, address: Address, method: str, path: str, body: str | None) -> Any:
         client = http_client(self._target, address)
         status, answer = client.send(method, path, body, self._timeout_s)
         try:
             content = json.loads(answer or b"{}")
-            message = content["message"] if status >= 300 else ""
+            message = _find_message(status, content) if status >= 300 else ""
         except (ValueError, KeyError, TypeError):
             raise ConnectionError(f"unexpected response with status {status}") from None
         self._was_reached = True
@@ -71,3 +102,9 @@ class Admin:
         if status >= 300:
             raise CommandError(f"{message}{_ADVICE.get(status, '')}")
         return content
+
+
+def _find_message(status: int, content: Json) -> str:
+    if status == 400 and "message" not in content:  # each invalid setting has its own message
+        return "; ".join(f"{name}: {content[name]}" for name in content)
+    return str(content["message"])

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 
+from quorate_broker.cli import output
 from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.cli.values import Position
 from quorate_broker.client import offsets
@@ -11,6 +13,8 @@ from quorate_broker.client.gateway import Partition
 from quorate_broker.clock import SystemClock
 
 LATEST, EARLIEST = offsets.LATEST, offsets.EARLIEST
+_LIKE_A_TIME = re.compile(r"[0-9]{10,}|20[0-9]{2}[01][0-9][0-3][0-9]")
+"""Seconds or smaller units since 1970, or a date without hyphens."""
 
 
 def look_up(
@@ -29,6 +33,7 @@ def resolve(kafka: Kafka, topic: str, position: Position, ends: dict[int, int]) 
     """Return the offset of `position` in each partition of `ends`."""
     kind, number = position
     if kind == "offset":
+        _check_offset(topic, number, max(ends.values(), default=number))
         wanted = dict.fromkeys(ends, number)
     elif kind == "before_end":
         wanted = {index: end - number for index, end in ends.items()}
@@ -37,6 +42,17 @@ def resolve(kafka: Kafka, topic: str, position: Position, ends: dict[int, int]) 
         found = look_up(kafka, topic, ends, max(0, at_ms))
         wanted = {index: ends[index] if offset < 0 else offset for index, offset in found.items()}
     return clamp(kafka, topic, wanted, ends)
+
+
+def _check_offset(topic: str, offset: int, end: int) -> None:
+    """Refuse a time that was given as an offset, because it would skip all records."""
+    if offset <= end:
+        return
+    problem = f"{offset} is beyond the end of topic {topic!r}, which is offset {end}"
+    if _LIKE_A_TIME.fullmatch(str(offset)):
+        example = f"@{offset}" if len(str(offset)) in (10, 13) else "2026-01-31T08:00Z"
+        raise output.CommandError(f"{problem}: write a time as {example}, and the end as `end`")
+    output.note(f"Offset {problem}. The command uses the end instead.")
 
 
 def clamp(kafka: Kafka, topic: str, wanted: dict[int, int], ends: dict[int, int]) -> dict[int, int]:

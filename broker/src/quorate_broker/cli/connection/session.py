@@ -16,6 +16,9 @@ if TYPE_CHECKING:
     from quorate_broker.cli.connection.kafka import Kafka
     from quorate_broker.cli.connection.target import Login, Target
 
+COMPARISON_TIMEOUT_S = 3
+"""How long a command waits for an API that it needs only to compare the IDs of the clusters."""
+
 
 class Session:
     """Gives a command the Kafka API and the Admin API of the chosen cluster."""
@@ -34,15 +37,22 @@ class Session:
 
     @functools.cached_property
     def kafka(self) -> Kafka:
+        if self._chosen.admin and self.options.brokers:
+            self._refuse_other_admin()
+        return self._kafka
+
+    @functools.cached_property
+    def _kafka(self) -> Kafka:
+        return self._open_kafka(self._chosen.timeout)
+
+    def _open_kafka(self, timeout_s: float) -> Kafka:
         from quorate_broker.cli.connection import kafka, target
 
         if self.options.cluster:
             found = self._resource.kafka_target()
         else:
             found = target.kafka_target(self.options, self._login)
-        return self._opened.enter_context(
-            contextlib.closing(kafka.Kafka(found, self._chosen.timeout))
-        )
+        return self._opened.enter_context(contextlib.closing(kafka.Kafka(found, timeout_s)))
 
     @functools.cached_property
     def admin(self) -> Admin:
@@ -51,16 +61,48 @@ class Session:
         if self.options.cluster:
             return admin.Admin(self._resource.admin_target(), self._chosen.timeout)
         found = target.admin_target(self.options, self._login)
-        made = admin.Admin(found, self._chosen.timeout)
-        if self.options.brokers and not self.options.admin:
-            # The default Admin API port may belong to another cluster on the same host.
-            expected = self.kafka.metadata([]).cluster_id
-            if made.health()["cluster_id"] != expected:
-                raise CommandError(
-                    f"the Admin API at {found.addresses[0]} belongs to a different cluster than "
-                    f"{self.options.brokers}: give the right address with --admin"
-                )
-        return made
+        return admin.Admin(found, self._chosen.timeout, self._find_cluster_id)
+
+    def _find_cluster_id(self, is_change: bool) -> str | None:
+        """Return the ID of the cluster that --brokers names.
+
+        `quorate status` must work while the Kafka API is down. A change needs the ID, and so does
+        a guessed port of the Admin API, which may belong to another cluster on the same host.
+        """
+        if not self.options.brokers:
+            return None
+        if self.options.admin and not is_change:
+            return self._cluster_id_if_reachable
+        try:
+            return self._kafka.metadata([]).cluster_id
+        except CommandError as error:
+            error.add_note(
+                "The command checks that the Admin API belongs to the cluster of --brokers. "
+                "To use only the Admin API, give --admin without --brokers and --profile."
+            )
+            raise
+
+    @functools.cached_property
+    def _cluster_id_if_reachable(self) -> str | None:
+        try:
+            return self._open_kafka(COMPARISON_TIMEOUT_S).metadata([]).cluster_id
+        except CommandError:
+            return None
+
+    def _refuse_other_admin(self) -> None:
+        """Raise CommandError if --admin is known to lead to another cluster than --brokers."""
+        from quorate_broker.cli.connection import admin, target
+
+        expected = self._kafka.metadata([]).cluster_id
+        found = target.admin_target(self.options, self._login)
+        if found.tls is None:  # a Kafka command must not reveal the password
+            found = found._replace(login=target.Login())
+        try:
+            admin.Admin(found, COMPARISON_TIMEOUT_S, lambda is_change: expected).health()
+        except admin.OtherClusterError:
+            raise
+        except CommandError:  # the user may have no access to the Admin API
+            return
 
     def find_registry(self) -> Target | None:
         """Return None if the cluster has no schema registry. Raises CommandError."""

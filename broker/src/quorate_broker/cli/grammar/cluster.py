@@ -1,4 +1,4 @@
-"""The commands for the health of the cluster, and for its brokers."""
+"""The commands for the health of the cluster, its brokers and its processors."""
 
 from quorate_broker.cli import values
 from quorate_broker.cli.grammar.table import (
@@ -13,7 +13,8 @@ _BROKER = Option("id", "ID", "ID of the broker.", type=values.number(0))
 
 FAMILIES = {
     "explain": "Explain what is wrong with the cluster or a group, and what to do.",
-    "brokers": "List, drain and remove brokers.",
+    "brokers": "List brokers, take them out of service, and remove them.",
+    "processors": "Show the state, lag and errors of processors.",
 }
 COMMANDS = {
     "status": Command(
@@ -36,8 +37,8 @@ COMMANDS = {
     "brokers list": Command(
         "quorate_broker.cli.commands.cluster:list_brokers", "List the brokers.", ""
     ),
-    "brokers drain": Command(
-        "quorate_broker.cli.commands.cluster:drain",
+    "brokers maintenance": Command(
+        "quorate_broker.cli.commands.cluster:start_maintenance",
         "Start maintenance mode, which moves partition leadership to other brokers.",
         "2",
         _BROKER,
@@ -59,5 +60,16 @@ COMMANDS = {
         "Cancel the removal of a broker.",
         "4",
         _BROKER,
+    ),
+    "processors list": Command(
+        "quorate_broker.cli.commands.processors:list_all",
+        "List the processors that run on flanking nodes.",
+        "",
+    ),
+    "processors describe": Command(
+        "quorate_broker.cli.commands.processors:describe",
+        "Show the topics, nodes and last errors of a processor.",
+        "alerts",
+        Option("name", "NAME", "Name of the processor."),
     ),
 }

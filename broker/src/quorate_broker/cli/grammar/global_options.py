@@ -4,6 +4,7 @@ from quorate_broker.cli import values
 from quorate_broker.cli.grammar.table import (
     Option,
 )
+from quorate_broker.cli.template import Template
 
 MECHANISMS = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN")
 GLOBAL = (
@@ -61,5 +62,11 @@ GLOBAL = (
         type=values.number(1, 86_400),
     ),
     Option("-o --output", "FORMAT", "Output format (default: table).", choices=("table", "json")),
+    Option(
+        "--template",
+        "TEXT",
+        "Print these fields of `-o json` for each result, such as '{name} {partitions}'.",
+        type=Template,
+    ),
 )
 GLOBAL_DEFAULTS = {"timeout": 30, "output": "table"}

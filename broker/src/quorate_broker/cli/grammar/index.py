@@ -3,6 +3,7 @@
 from quorate_broker.cli.grammar import (
     backups,
     cluster,
+    configuration,
     consume,
     groups,
     local,
@@ -14,6 +15,7 @@ from quorate_broker.cli.grammar import (
 
 COMMANDS = {
     **cluster.COMMANDS,
+    **configuration.COMMANDS,
     **topics.COMMANDS,
     **produce.COMMANDS,
     **consume.COMMANDS,
@@ -25,6 +27,7 @@ COMMANDS = {
 }
 FAMILIES = {
     **cluster.FAMILIES,
+    **configuration.FAMILIES,
     **topics.FAMILIES,
     **groups.FAMILIES,
     **schemas.FAMILIES,
@@ -33,3 +36,17 @@ FAMILIES = {
     **local.FAMILIES,
 }
 """The commands that have subcommands. Without a subcommand, the first subcommand runs."""
+ALIASES = {
+    "topic": "topics",
+    "group": "groups",
+    "user": "users",
+    "acl": "acls",
+    "broker": "brokers",
+    "quota": "quotas",
+    "processor": "processors",
+    "profile": "profiles",
+    "backups": "backup",
+    "config": "settings",
+    "brokers drain": "brokers maintenance",
+}
+"""Other names of commands."""

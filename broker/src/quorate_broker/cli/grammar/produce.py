@@ -47,6 +47,15 @@ COMMANDS = {
             choices=("none", "gzip", "snappy", "lz4", "zstd"),
             default="none",
         ),
-        Option("--dry-run", "", "Print the records as JSON Lines, without connecting."),
+        Option(
+            "--schema",
+            "SCHEMA",
+            "Convert each value from JSON with this schema: latest for the subject TOPIC-value, "
+            "a schema ID, SUBJECT, or SUBJECT@VERSION.",
+        ),
+        Option("--key-schema", "SCHEMA", "Like --schema, for the keys and the subject TOPIC-key."),
+        Option("--message", "NAME", "Protobuf message of the values (default: the first)."),
+        Option("--key-message", "NAME", "Protobuf message of the keys (default: the first)."),
+        Option("--dry-run", "", "Print the records as JSON Lines, and write nothing."),
     ),
 }

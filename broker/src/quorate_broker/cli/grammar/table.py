@@ -46,5 +46,5 @@ NO_WAIT = Option("--no-wait", "", "Return as soon as the work has begun.")
 PARTITIONS = repeated("-p --partition", "N", "Only this partition.", type=values.number(0))
 POSITIONS = (
     "start, end, an offset, -N for the last N offsets of each partition, an age such as 15m, "
-    "or a time such as 2026-01-31T08:00Z"
+    "a time such as 2026-01-31T08:00Z, or @ and milliseconds since 1970"
 )

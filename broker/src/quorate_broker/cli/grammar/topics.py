@@ -2,6 +2,8 @@
 
 from quorate_broker.cli import values
 from quorate_broker.cli.grammar.table import (
+    PARTITIONS,
+    POSITIONS,
     TOPIC,
     YES,
     Command,
@@ -12,7 +14,7 @@ from quorate_broker.cli.grammar.table import (
 _SET = repeated("-c --set", "KEY=VALUE", "Topic setting.", type=values.pair)
 
 FAMILIES = {
-    "topics": "List, create, change, delete and restore topics.",
+    "topics": "List, create, change, trim, delete and restore topics.",
 }
 COMMANDS = {
     "topics list": Command(
@@ -62,6 +64,23 @@ COMMANDS = {
         "Show which records are on disk and in the object store.",
         "orders",
         Option("topic", "TOPIC", "Name of the topic (default: all tiered topics).", nargs="?"),
+    ),
+    "topics trim": Command(
+        "quorate_broker.cli.commands.trim:trim",
+        "Permanently delete the oldest records of a topic, after a preview.",
+        "orders --to 7d",
+        TOPIC,
+        Option(
+            "--before --to",
+            "POSITION",
+            f"First position to keep (required): {POSITIONS}.",
+            dest="to",
+            type=values.position,
+            required=True,
+        ),
+        PARTITIONS,
+        Option("--dry-run", "", "Only print the preview."),
+        YES,
     ),
     "topics delete": Command(
         "quorate_broker.cli.commands.topics:delete", "Delete a topic.", "orders", TOPIC, YES

@@ -265,6 +265,9 @@ class FakeView:
     async def processor_reports(self) -> ProcessorReports:
         return ProcessorReports(self.reports, is_complete=True)
 
+    async def other_disks(self) -> dict[int, DiskSpace]:
+        return {}
+
     async def count_unread(self, group: str, topics: Collection[str]) -> int | None:
         return 7 if topics else None
 

@@ -1,0 +1,125 @@
+"""`quorate quotas`, which uses the Kafka API."""
+
+from __future__ import annotations
+
+import re
+from argparse import Namespace
+from collections.abc import Sequence
+
+from quorate_broker.cli import output
+from quorate_broker.cli.connection.kafka import Kafka
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.quotas.quotas import CLIENT_QUOTA_KEYS, IP_QUOTA_KEYS
+from quorate_broker.text import counted
+from quorate_broker.wire.messages import alter_client_quotas, describe_client_quotas
+
+Entity = dict[str, str | None]
+"""A name for each kind of entity. None stands for the default."""
+_KINDS = ("user", "client-id", "ip")
+_MATCH_NAME, _MATCH_DEFAULT = 0, 1
+_UNITS = {
+    "kB": 10**3,
+    "KB": 10**3,
+    "MB": 10**6,
+    "GB": 10**9,
+    "KiB": 2**10,
+    "MiB": 2**20,
+    "GiB": 2**30,
+}
+
+
+def list_all(session: Session, chosen: Namespace) -> None:
+    rows = _fetch(session.kafka, _entity(chosen, is_required=False), is_exact=False)
+    output.show(chosen, rows, output.table(rows, "No quotas found."))
+
+
+def change(session: Session, chosen: Namespace) -> None:
+    entity = _entity(chosen)
+    changes = [
+        alter_client_quotas.OpData(key=_quota(name), value=_limit(_quota(name), text))
+        for name, text in chosen.pairs
+    ]
+    _alter(session.kafka, entity, changes)
+    rows = [_row(entity, one.key, one.value) for one in changes]
+    output.show(chosen, rows, [*output.table(rows), f"Set {counted(len(rows), 'quota')}."])
+
+
+def delete(session: Session, chosen: Namespace) -> None:
+    entity, names = _entity(chosen), set(map(_quota, chosen.names))
+    rows = _fetch(session.kafka, entity, is_exact=True)
+    rows = [one for one in rows if not names or one["quota"] in names]
+    if not rows:
+        raise CommandError("no quota matches these options exactly; `quorate quotas` lists them")
+    amount = counted(len(rows), "quota")
+    output.confirm(chosen, f"Delete {amount}?", output.table(rows))
+    changes = [alter_client_quotas.OpData(key=one["quota"], remove=True) for one in rows]
+    _alter(session.kafka, entity, changes)
+    output.show(chosen, rows, [f"Deleted {amount}."])
+
+
+def _entity(chosen: Namespace, is_required: bool = True) -> Entity:
+    names = (
+        chosen.principal and chosen.principal.removeprefix("User:"),
+        chosen.client_id,
+        chosen.ip,
+    )
+    entity = {kind: name for kind, name in zip(_KINDS, names, strict=True) if name is not None}
+    if both := entity.keys() & chosen.default:
+        raise CommandError(f"give either a name or --default for the {min(both)}, not both")
+    if is_required and not (entity or chosen.default):
+        raise CommandError("choose the clients with --principal, --client-id, --ip or --default")
+    return entity | dict.fromkeys(chosen.default)
+
+
+def _quota(text: str) -> str:
+    name, known = text.lower().replace("-", "_"), (*CLIENT_QUOTA_KEYS, *IP_QUOTA_KEYS)
+    if name not in known:
+        raise CommandError(f"{text!r} is not a quota: use {', '.join(known)}")
+    return name
+
+
+def _limit(quota: str, text: str) -> float:
+    units = _UNITS if quota.endswith("byte_rate") else {}
+    found = re.fullmatch(rf"([0-9]{{1,18}}(?:\.[0-9]+)?) ?({'|'.join(units)})?", text)
+    if found is None:
+        example = "500000, 10MB or 1MiB" if units else "50"
+        raise CommandError(f"{text!r} is not a limit for {quota}: write a number such as {example}")
+    return float(round(float(found[1]) * units[found[2]]) if found[2] else found[1])
+
+
+def _row(entity: Entity, quota: str, limit: float) -> Json:
+    names = {kind: name or "<default>" for kind, name in entity.items()}
+    return {
+        **{kind.replace("-", "_"): names.get(kind) for kind in _KINDS},
+        "quota": quota,
+        "limit": int(limit) if limit.is_integer() else limit,
+    }
+
+
+def _fetch(kafka: Kafka, entity: Entity, is_exact: bool) -> list[Json]:
+    components = [
+        describe_client_quotas.ComponentData(
+            entity_type=kind, match_type=_MATCH_DEFAULT if name is None else _MATCH_NAME, match=name
+        )
+        for kind, name in entity.items()
+    ]
+    request = describe_client_quotas.DescribeClientQuotasRequest(
+        components=components, strict=is_exact
+    )
+    rows = [
+        _row({part.entity_type: part.entity_name for part in entry.entity}, one.key, one.value)
+        for entry in kafka.call("list the quotas", request).entries
+        for one in entry.values
+    ]
+    return sorted(rows, key=lambda row: [str(cell or "") for cell in row.values()])
+
+
+def _alter(kafka: Kafka, entity: Entity, changes: Sequence[alter_client_quotas.OpData]) -> None:
+    parts = [
+        alter_client_quotas.EntityData(entity_type=kind, entity_name=name)
+        for kind, name in entity.items()
+    ]
+    entry = alter_client_quotas.EntryData(entity=parts, ops=changes)
+    request = alter_client_quotas.AlterClientQuotasRequest(entries=[entry])
+    kafka.call("change the quotas", request, results=lambda response: response.entries)

@@ -1,0 +1,78 @@
+"""`quorate settings`, which uses the Admin API."""
+
+from __future__ import annotations
+
+import json
+import urllib.parse
+from argparse import Namespace
+from collections.abc import Sequence
+
+from quorate_broker.cli import output
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.text import counted
+
+PATH = "/v1/cluster_config"
+
+
+def list_all(session: Session, chosen: Namespace) -> None:
+    own = session.admin.call("GET", f"{PATH}?include_defaults=false")
+    found = session.admin.call("GET", PATH) if chosen.all else own
+    rows = [
+        {"setting": name, "value": found[name], "source": "cluster" if name in own else "default"}
+        for name in sorted(found)
+    ]
+    shown = [one | {"value": _as_text(one["value"])} for one in rows]
+    output.show(chosen, rows, output.table(shown, "All settings have their defaults (see --all)."))
+
+
+def get(session: Session, chosen: Namespace) -> None:
+    value = _read(session, chosen.name)
+    output.show(chosen, {"setting": chosen.name, "value": value}, [_as_text(value)])
+
+
+def _read(session: Session, name: str) -> object:
+    return session.admin.call("GET", f"{PATH}?key={urllib.parse.quote(name)}")[name]
+
+
+def _as_text(value: object) -> str:
+    """Return a value in the form that `settings set` accepts."""
+    if isinstance(value, list):
+        return ",".join(map(_as_text, value))
+    return value if isinstance(value, str) else json.dumps(value)
+
+
+def change(session: Session, chosen: Namespace) -> None:
+    names = [name for name, _ in chosen.pairs]
+    if twice := [name for name in names if names.count(name) > 1]:
+        raise CommandError(f"{twice[0]} is given twice: give each setting once")
+    _apply(session, chosen, dict(chosen.pairs), [])
+
+
+def unset(session: Session, chosen: Namespace) -> None:
+    _apply(session, chosen, {}, chosen.names)
+
+
+def _apply(session: Session, chosen: Namespace, put: Json, removed: Sequence[str]) -> None:
+    if session.options.cluster and not chosen.dry_run:
+        raise CommandError(
+            f"the operator would revert this change: edit spec.config of {session.options.cluster}"
+        )
+    for name in removed:
+        _read(session, name)  # the brokers would ignore the removal of a misspelled name
+    names = {*put, *removed}
+    described = session.admin.call("GET", f"{PATH}/schema")["properties"]
+    after_restart = [
+        name
+        for name, one in described.items()
+        if one["needs_restart"] and names & {name, *one["aliases"]}
+    ]
+    session.admin.call(
+        "PUT", f"{PATH}?dry_run={chosen.dry_run}", {"upsert": put, "remove": removed}
+    )
+    lines = [f"Changed {counted(len(names), 'setting')}."]
+    if chosen.dry_run:
+        lines = ["The change is valid. Nothing was changed, because of --dry-run."]
+    lines += [f"{name} takes effect when the brokers restart." for name in after_restart]
+    result = {"set": put, "unset": removed, "applied": not chosen.dry_run}
+    output.show(chosen, result | {"needs_restart": after_restart}, lines)

@@ -1,0 +1,83 @@
+"""`quorate topics trim`: deletes the records before a position, with DeleteRecords.
+
+The command sends the offsets of its preview, so it never deletes records that arrive later.
+"""
+
+from __future__ import annotations
+
+import uuid
+from argparse import Namespace
+
+from quorate_broker.cli import output
+from quorate_broker.cli.connection import offsets
+from quorate_broker.cli.connection.kafka import BROKER_TIMEOUT_MS, Kafka, check
+from quorate_broker.cli.connection.retrying import TemporaryError
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.errors import ErrorCode
+from quorate_broker.text import counted
+from quorate_broker.wire.messages import delete_records
+
+
+def trim(session: Session, chosen: Namespace) -> None:
+    kafka, name = session.kafka, chosen.topic
+    topic_id = kafka.metadata([name]).topics[0].topic_id
+    rows = _plan(kafka, chosen)
+    lines, count = output.table(rows), sum(one["records"] for one in rows)
+    subject = f"up to {counted(count, 'record')} of topic {name}"
+    if chosen.dry_run:
+        lines.append("Nothing was changed, because of --dry-run.")
+    elif not count:
+        lines.append("The topic has no records before this position.")
+    else:
+        output.confirm(chosen, f"Permanently delete {subject}?", lines)
+        starts = {one["partition"]: one["new_start"] for one in rows if one["records"]}
+        kafka.retry(lambda: _delete(kafka, name, topic_id, starts))
+        lines = [*(lines if chosen.yes else []), f"Deleted {subject}."]
+    output.show(chosen, {"name": name, "applied": not chosen.dry_run, "partitions": rows}, lines)
+
+
+def _plan(kafka: Kafka, chosen: Namespace) -> list[Json]:
+    name, position = chosen.topic, chosen.to
+    ends = offsets.look_up(kafka, name, kafka.partitions(name, chosen.partition), offsets.LATEST)
+    for index, end in ends.items():
+        if position.kind == "offset" and position.number > end:
+            raise CommandError(
+                f"offset {position.number} is beyond the end of partition {index}, which is {end}: "
+                "choose partitions with --partition, or use `end` or a time such as 7d"
+            )
+    old = offsets.look_up(kafka, name, ends, offsets.EARLIEST)
+    return [
+        {
+            "partition": index,
+            "old_start": old[index],
+            "new_start": start,
+            "end_offset": ends[index],
+            "records": start - old[index],
+        }
+        for index, start in sorted(offsets.resolve(kafka, name, position, ends).items())
+    ]
+
+
+def _delete(kafka: Kafka, name: str, topic_id: uuid.UUID, starts: dict[int, int]) -> None:
+    """Move the start offsets. A repetition has no further effect."""
+    what = f"trim all partitions of topic {name!r}"
+    (topic,) = kafka.topics([name])
+    if topic.topic_id != topic_id:
+        raise CommandError(f"topic {name!r} was deleted after the preview: run the command again")
+    leaders = {one.partition_index: one.leader_id for one in topic.partitions}
+    by_leader: dict[int, list[delete_records.DeleteRecordsPartition]] = {}
+    for index, offset in starts.items():
+        if leaders.get(index) not in kafka.brokers:
+            raise TemporaryError(f"cannot {what}: partition {index} has no leader")
+        wanted = delete_records.DeleteRecordsPartition(partition_index=index, offset=offset)
+        by_leader.setdefault(leaders[index], []).append(wanted)
+    for leader, partitions in by_leader.items():
+        topics = [delete_records.DeleteRecordsTopic(name=name, partitions=partitions)]
+        request = delete_records.DeleteRecordsRequest(topics=topics, timeout_ms=BROKER_TIMEOUT_MS)
+        results = kafka.ask(kafka.brokers[leader], request).topics[0].partitions
+        if any(one.error_code == ErrorCode.POLICY_VIOLATION for one in results):
+            raise CommandError(
+                f"topic {name!r} cannot be trimmed: its cleanup.policy must include delete"
+            )
+        check(what, *results)
