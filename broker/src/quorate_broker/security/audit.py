@@ -9,7 +9,6 @@ commits. Text from users is quoted, so that it cannot imitate a line of the log.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import logging
 from collections.abc import Callable, Iterable, Iterator
@@ -92,8 +91,9 @@ def attempting(client: Client, changes: Iterable[str]) -> Iterator[None]:
     because the client has disconnected. The caller logs a success."""
     try:
         yield
-    except (asyncio.CancelledError, KafkaError) as error:
-        if not isinstance(error, KafkaError) or error.code in _UNCERTAIN:
+    except BaseException as error:
+        is_cancelled = not isinstance(error, Exception)
+        if is_cancelled or (isinstance(error, KafkaError) and error.code in _UNCERTAIN):
             for change in changes:
                 log_change(client, change + UNCONFIRMED)
         raise
