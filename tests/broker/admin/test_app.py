@@ -46,6 +46,7 @@ def test_health_overview_has_all_the_fields_a_supervisor_reads() -> None:
         "high_disk_usage_nodes": [],
         "bytes_in_cloud_storage": None,
         "tiered_storage_errors": [],
+        "store_holds_records": False,
         "cluster_id": "c-uuid",
         "term": 5,
     }
@@ -445,6 +446,7 @@ def test_a_watch_answers_at_once_when_the_version_is_another_one() -> None:
             "under_replicated": False,
             "unwritable": False,
             "topics_version": 0,
+            "store_holds_records": False,
             "users_version": 0,
         }
 

@@ -68,6 +68,7 @@ def test_every_partition_is_listed_with_its_offsets() -> None:
         {
             "topic": "t",
             "partition": 4,
+            "tiered": False,
             "replicas": [1, 2, 3],
             "fate": "incomplete",
             "continues_on": 1,
@@ -76,6 +77,15 @@ def test_every_partition_is_listed_with_its_offsets() -> None:
             ],
         }
     ]
+
+
+def test_the_command_waits_for_lost_tiered_partitions_without_begin_empty() -> None:
+    plain = partition("plain", 0, Recoverability.LOST)
+    found = recovery.findings(
+        findings(plain, dataclasses.replace(plain, topic="t", is_tiered=True))
+    )
+    assert "1 of these are tiered" in "".join(recover.summary(found))
+    assert recover._lost_to_create(found, ()) == ["t/0"]
 
 
 def test_lost_brokers_are_given_by_id_and_a_refusal_is_returned() -> None:

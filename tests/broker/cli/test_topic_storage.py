@@ -1,6 +1,7 @@
 """The guide to tiered storage, and what commands and metrics show, with a real broker."""
 
 import pathlib
+import shutil
 
 import httpx
 import pytest
@@ -54,8 +55,16 @@ def test_the_commands_of_the_guide_work(quorate, store):
     quorate(suspend)
     assert quorate(consume) == "hello\n"
     quorate(disable)
-    eventually(lambda: not (store / "tiered").exists(), "the objects are deleted")
+    eventually(lambda: not any(store.glob("tiered/*/*-*")), "the objects are deleted")
     assert quorate(consume) == ""
+
+
+def test_taking_ownership_needs_a_confirmation(quorate):
+    eventually(lambda: "This cluster owns" in quorate("store status"), "the store is claimed")
+    before = quorate.json("store status")["store_id"]
+    assert "Add --yes to confirm" in quorate("store take-ownership", code=1)
+    after = quorate.json("store take-ownership --yes")
+    assert (after["state"], after["store_id"]) == ("owner", before)
 
 
 def test_a_store_that_rejects_writes_is_reported_until_it_works(quorate, cluster, store):
@@ -65,7 +74,13 @@ def test_a_store_that_rejects_writes_is_reported_until_it_works(quorate, cluster
     def is_reported():
         return "Tiered storage fails on broker 1: views-0: cannot use" in quorate("status")
 
-    (store / "tiered").touch()
+    def block_writes():
+        shutil.rmtree(store / ".uploads", ignore_errors=True)
+        (store / ".uploads").touch()
+        return (store / ".uploads").is_file()
+
+    eventually(lambda: quorate.json("store status")["state"] == "owner", "the store is claimed")
+    eventually(block_writes, "the store cannot create temporary files")
     quorate("topics create views -p 1 --set remote.storage.enable=true --set local.retention.ms=1")
     quorate("produce views record")
     eventually(is_reported, "the status names the error")
@@ -74,7 +89,7 @@ def test_a_store_that_rejects_writes_is_reported_until_it_works(quorate, cluster
     (member,) = brokers.parse(cluster.get(1, "/v1/watch")).members
     assert member.tiered_storage_error.startswith("views-0")
 
-    (store / "tiered").unlink()
+    (store / ".uploads").unlink()
     wait_until_remote(quorate, "views")
     eventually(lambda: not is_reported(), "the error is gone")
     size = quorate.json("topics storage views")["remote_bytes"]

@@ -39,7 +39,9 @@ async def check(dice: random.Random) -> None:
         return remote
 
     for up_to in (remote.start_offset, garbage.ALL_OFFSETS):
-        found = [key async for key in garbage.of_partition(store, FOLDER, settle, up_to)]
+        found = [
+            FOLDER + one.name async for one in garbage.of_partition(store, FOLDER, settle, up_to)
+        ]
         assert found == [key for key in unused if key < f"{FOLDER}{up_to + 1:020}"]
 
 

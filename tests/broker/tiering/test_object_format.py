@@ -71,3 +71,15 @@ def test_no_changed_byte_of_a_segment_and_no_internal_entry_is_extracted() -> No
         disk.pwrite(handle, [bytes([byte ^ 1])], at)
         extract()
         disk.pwrite(handle, [bytes([byte])], at)
+
+
+def test_the_span_of_an_object_in_the_released_format_is_found_without_a_log() -> None:
+    data = bytes.fromhex(
+        "00000000000000070000003a000000030223f463e1000000000000000000000000000500000000000000"
+        "05ffffffffffffffffffffffffffff0000000110000000026b02760082a6626c6f636b73919507004605"
+        "cef4a1f917a761626f727465649193010709"
+    )
+    index, blocks = objects.find_index(data[10:], len(data))
+    span = objects.describe("a", blocks, index, 8, -1)
+    assert (span.base_offset, span.size, span.index_crc) == (7, 70, 1298356412)
+    assert objects.decode_index(span, index).aborted == ((1, 7, 9),)

@@ -394,6 +394,8 @@ def _tiered_storage(report: TieredStorageReport) -> Iterator[Metric]:
     yield gauge("quorate_tiered_cached_bytes", doc, report.cached_bytes)
     doc = "Objects that tiered storage has deleted"
     yield counter("quorate_tiered_deleted_objects", doc, report.deleted_objects)
+    doc = "Objects that this broker has found in the store, and keeps although they are unknown"
+    yield gauge("quorate_tiered_unknown_objects", doc, report.unknown_objects)
     doc = "Failures of tiered storage, by operation: upload, read or delete"
     errors = CounterMetricFamily("quorate_tiered_errors", doc, labels=("operation",))
     for operation, count in report.errors.items():

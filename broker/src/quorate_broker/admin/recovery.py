@@ -48,6 +48,9 @@ class RecoveryOutcome(TypedDict):
 
 
 class PartitionRecovery(RecoveryOutcome):
+    """A `tiered` partition also gets back the records that are in the object store."""
+
+    tiered: bool
     topic: str
     partition: int
     replicas: list[int]
@@ -143,6 +146,7 @@ def _partition(one: Partition) -> PartitionRecovery:
     return {
         "topic": one.topic,
         "partition": one.index,
+        "tiered": one.is_tiered,
         "replicas": list(one.replicas),
         **_encode_assessment(one.assessment),
     }

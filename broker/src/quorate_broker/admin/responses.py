@@ -52,6 +52,7 @@ class HealthOverview(TypedDict):
     high_disk_usage_nodes: list[int]
     bytes_in_cloud_storage: int | None
     tiered_storage_errors: list[TieredStorageError]
+    store_holds_records: bool
     cluster_id: str
     term: int
 
@@ -238,3 +239,4 @@ class ClusterState(TypedDict):
     unwritable: bool
     topics_version: int
     users_version: int
+    store_holds_records: bool

@@ -76,6 +76,7 @@ def health_overview(overview: Overview, awaiting_dns: list[int]) -> responses.He
         "under_replicated_count": len(under_replicated),
         "high_disk_usage_nodes": [m.node_id for m in overview.members if _disk_is_full(m)],
         "bytes_in_cloud_storage": None,
+        "store_holds_records": overview.store_holds_records,
         "tiered_storage_errors": [
             {"node_id": member.node_id, "message": member.tiered_storage_error}
             for member in overview.members
@@ -308,6 +309,7 @@ def watch(overview: Overview) -> responses.ClusterState:
         "unwritable": bool(overview.unwritable_partitions),
         "topics_version": overview.topics_version,
         "users_version": overview.users_version,
+        "store_holds_records": overview.store_holds_records,
     }
 
 

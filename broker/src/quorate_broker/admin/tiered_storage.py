@@ -1,6 +1,7 @@
 """Reports which records of tiered topics are on the brokers' disks, and which are in the store.
 
-No request goes to the object store, so these routes also work during its outage.
+The routes also show and change the store's owner. Only that change sends requests to the object
+store, so the other routes also work during an outage.
 Read next: `node.tiered_usage`.
 """
 
@@ -9,9 +10,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Protocol, TypedDict
 
+import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
+from quorate_broker.admin import requests
 from quorate_broker.admin.openapi import Endpoint
 from quorate_broker.admin.view import ClusterView
 from quorate_broker.cluster import tiered_topics
@@ -49,6 +52,23 @@ class TieredTopicDetails(TieredTopic):
     partitions: list[TieredPartition]
 
 
+class StoreStatus(TypedDict):
+    """One broker's view. `state` is `owner`, `not_owner`, `wrong_store`, `unverified` or
+    `not_configured`. `unknown_objects` counts the objects that this broker has found."""
+
+    state: str
+    message: str
+    store_id: str
+    holds_records: bool
+    unknown_objects: int
+
+
+class TakeOwnership(msgspec.Struct, forbid_unknown_fields=True):
+    """`force` accepts a store that lacks the cluster's marker or its newest objects."""
+
+    force: bool = False
+
+
 Usage = Mapping[str, Mapping[int, TieredPartition]]
 """The leaders' reports by topic and partition."""
 
@@ -57,6 +77,10 @@ class View(ClusterView, Protocol):
     """What these routes need from the broker."""
 
     async def tiered_usage(self, topics: Sequence[str]) -> Usage: ...
+
+    def describe_store(self) -> StoreStatus: ...
+
+    async def take_store(self, force: bool) -> None: ...
 
 
 def routes(view: View) -> list[Endpoint]:
@@ -76,7 +100,26 @@ def routes(view: View) -> list[Endpoint]:
         found = (await view.tiered_usage([name])).get(name, {})
         return {**_summarize(topic, found), "partitions": [found[one] for one in sorted(found)]}
 
+    async def describe_object_store(request: Request) -> StoreStatus:
+        return view.describe_store()
+
+    async def take_store_ownership(request: Request) -> StoreStatus:
+        asked: TakeOwnership = await requests.decode_body(request, TakeOwnership)
+        await view.take_store(asked.force)
+        return view.describe_store()
+
     return [
+        Endpoint(
+            "GET /v1/object_store",
+            describe_object_store,
+            "Show whether this broker sees the cluster's object store, and the cluster owns it",
+        ),
+        Endpoint(
+            "POST /v1/object_store/owner",
+            take_store_ownership,
+            "Make this cluster the owner of its object store",
+            body=TakeOwnership,
+        ),
         Endpoint(
             "GET /v1/tiered_storage",
             list_tiered_topics,

@@ -245,6 +245,8 @@ class Overview:
     """A counter that changes when a topic is created, deleted or reconfigured, or gets more
     partitions. Each broker process counts separately.
     """
+    store_holds_records: bool = False
+    """Whether records could become unreadable if the object store were removed or changed."""
     users_version: int = 0
     """A counter that changes whenever a credential, an ACL or a quota changes. Each broker process
     counts separately.
@@ -359,6 +361,7 @@ class TieredStorageReport:
     deleted_objects: int
     errors: Mapping[str, int]
     """The number of failures, by operation."""
+    unknown_objects: int = 0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

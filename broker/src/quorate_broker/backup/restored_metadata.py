@@ -73,6 +73,8 @@ def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot
         brokers=(),
         topics=tuple(topics),
         deleted_topics=(),
+        purged_topics=(),
+        store_claim=records.StoreClaim(),
         next_producer_id=old.next_producer_id + SKIPPED_PRODUCER_IDS,
         settings={0: settings} if has_settings and settings else {},
         settings_version=int(has_settings),

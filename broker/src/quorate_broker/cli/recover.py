@@ -107,8 +107,9 @@ def _confirm(found: Json, waiting: Sequence[str]) -> bool:
     print()
     if gone:
         print(f"The old disks of brokers {', '.join(gone)} will never be used again.")
-    if waiting:
-        print(f"{len(waiting)} lost partitions will start empty, at offset 0.")
+    tiered = {_path(one) for one in found["partitions"] if one.get("tiered")}
+    if empty := set(waiting) - tiered:
+        print(f"{len(empty)} lost partitions will start empty, at offset 0.")
     if not sys.stdin.isatty():
         print("quorate-broker: nothing was changed: confirm with --yes", file=sys.stderr)
         return False
@@ -136,6 +137,8 @@ def _run_passes(options: Options) -> int:
                 f"{len(waiting)} lost partitions cannot be recreated empty until one of their "
                 "assigned brokers is back"
             )
+            if any(one["left"] for one in _list_rebuilt(found)):
+                state = "tiered partitions are still being rebuilt from the object store"
             problem = "partitions are still without a leader" if found["needed"] else state
         except UnreachableError as error:
             problem = str(error)
@@ -156,19 +159,34 @@ def _finish(found: Json) -> int:
         print(f"Start brokers {', '.join(away)} with empty disks.")
     if any(one["disk"] != "alive" for one in found["brokers"]):
         print("Brokers with empty disks join and re-replicate their partitions automatically.")
+    if any(one["fate"] == "lost" for one in _list_rebuilt(found)):
+        print("Then run this command again to rebuild the lost tiered partitions.")
+    if any(one.get("tiered") for one in found["partitions"]):
+        print("Check with `quorate store status` that the cluster still owns its object store.")
     return 0
 
 
 def _lost_to_create(found: Json, begin_empty: Sequence[str]) -> list[str]:
-    """List the lost partitions that the user wants to recreate empty."""
+    """List the lost partitions that may start empty, or that a running broker can rebuild."""
     names = {*begin_empty}
+    running = {one["node_id"] for one in found["brokers"] if one["disk"] in ("alive", "replaced")}
     return [
-        path
+        _path(one)
         for one in found["partitions"]
         if one["fate"] == "lost"
-        for path in (f"{one['topic']}/{one['partition']}",)
-        if names & {"*", one["topic"], path}
+        if names & {"*", one["topic"], _path(one)}
+        or (one.get("tiered") and running.intersection(one["replicas"]))
     ]
+
+
+def _list_rebuilt(found: Json) -> list[Json]:
+    """List the partitions that get records back from the store. Older brokers lack `tiered`."""
+    lacking = (one for one in found["partitions"] if one["fate"] in ("incomplete", "lost"))
+    return [one for one in lacking if one.get("tiered")]
+
+
+def _path(partition: Json) -> str:
+    return f"{partition['topic']}/{partition['partition']}"
 
 
 # -- the report of possible data loss
@@ -187,6 +205,8 @@ def summary(found: Json) -> Iterator[str]:
     yield f"{counts['complete']:>7} continue with every acknowledged record"
     yield f"{counts['incomplete']:>7} continue, and may lack the newest acknowledged records"
     yield f"{counts['lost']:>7} have no replica left"
+    if rebuilt := _list_rebuilt(found):
+        yield f"{len(rebuilt):>7} of these are tiered, and keep their records in the object store"
     yield from _topics(found["partitions"])
 
 

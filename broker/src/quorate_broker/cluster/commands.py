@@ -16,6 +16,7 @@ from quorate_broker.cluster.records import (
     CredentialSet,
     Endpoint,
     Member,
+    StoreClaim,
     TopicSource,
 )
 from quorate_broker.raft.state_machine import MachineCommand, Reply_co
@@ -259,6 +260,12 @@ class PurgeTopics(msgspec.Struct, Command[Done], frozen=True, tag="purge-topics"
     """Delete the files of deleted topics. Ids that do not belong to a deleted topic are ignored."""
 
     topic_ids: tuple[str, ...]
+
+
+class ClaimStore(msgspec.Struct, Command[Done], frozen=True, tag="claim-store"):
+    """Replace the claim to the object store. Does nothing unless `claim` has the next version."""
+
+    claim: StoreClaim
 
 
 DeletedTopicCommand = RestoreTopic | PurgeTopics
@@ -519,5 +526,6 @@ AnyCommand = (
     | ChangeClientMetrics
     | SecurityCommand
     | DeletedTopicCommand
+    | ClaimStore
 )
 """The union of all command types, used to decode another broker's request."""

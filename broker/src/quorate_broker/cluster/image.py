@@ -24,6 +24,7 @@ from quorate_broker.security.acl_index import AclIndex
 from quorate_broker.wire import batch
 
 MAX_METADATA_VOTERS = 9
+MAX_PURGED_TOPICS = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,9 +114,11 @@ class Image:
         "maintenance",
         "members",
         "next_producer_id",
+        "purged_topics",
         "retired",
         "settings",
         "settings_version",
+        "store_claim",
         "topics",
         "topics_by_id",
         "topics_version",
@@ -158,6 +161,9 @@ class Image:
         self.deleted_topics: Mapping[uuid.UUID, DeletedTopic] = {}
         """The deleted topics that can be restored, in the order of their deletion. Each change
         produces a new mapping."""
+        self.purged_topics: tuple[str, ...] = ()
+        """The ids of the tiered topics that were purged last. Their objects may be deleted."""
+        self.store_claim = records.StoreClaim()
         self.topics_version = 0
         """A counter of changes to topics, excluding reassignments. Its value differs between
         brokers."""
@@ -216,6 +222,8 @@ class Image:
                 self.defaults = record.defaults
             case records.FeatureLevelRaised():
                 self.feature_level = record.feature_level
+            case records.StoreClaim():
+                self.store_claim = record
             case records.ProducerIdsAllocated():
                 self.next_producer_id = record.next_id
             case (
@@ -292,6 +300,8 @@ class Image:
                 if record.deleted_ms:
                     kept = DeletedTopic(topic, record.deleted_ms)
                     self.deleted_topics = {**self.deleted_topics, topic.id: kept}
+                else:
+                    self._note_purged(topic)
             case records.PartitionsAdded():
                 added = partition_assignment.new_partitions(
                     record.partitions, len(topic.partitions)
@@ -318,6 +328,12 @@ class Image:
         self.deleted_topics = kept
         if isinstance(record, records.TopicRestored):
             self._store_topic(dataclasses.replace(found.topic, name=record.name))
+        else:
+            self._note_purged(found.topic)
+
+    def _note_purged(self, topic: Topic) -> None:
+        if "remote.storage.enable" in topic.config:
+            self.purged_topics = (*self.purged_topics, str(topic.id))[-MAX_PURGED_TOPICS:]
 
     def _apply_to_member(self, record: records.MemberRecord) -> None:
         node_id = record.node_id
@@ -426,6 +442,8 @@ class Image:
                 client_metrics={
                     name: dict(own) for name, own in sorted(self.client_metrics.items())
                 },
+                store_claim=self.store_claim,
+                purged_topics=self.purged_topics,
                 deleted_users=dict(self.credentials.deleted),
                 deleted_topics=tuple(
                     snapshot.StoredDeletedTopic(_to_stored(one.topic), one.deleted_ms)
@@ -464,6 +482,7 @@ class Image:
         self.topics_by_id = {topic.id: topic for topic in topics}
         deleted = [(_from_stored(one.topic), one.deleted_ms) for one in state.deleted_topics]
         self.deleted_topics = {topic.id: DeletedTopic(topic, at) for topic, at in deleted}
+        self.store_claim, self.purged_topics = state.store_claim, state.purged_topics
         self.next_producer_id = state.next_producer_id
         self.settings = dict(state.settings)
         self.settings_version = state.settings_version

@@ -26,6 +26,7 @@ import msgspec
 
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.tiered_topics import is_tiered
 from quorate_broker.raft import quorum_recovery
 from quorate_broker.raft.membership import Membership
 from quorate_broker.raft.messages import Peer
@@ -122,6 +123,7 @@ class Partition:
     group: str
     replicas: tuple[int, ...]
     assessment: GroupAssessment
+    is_tiered: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,7 +189,7 @@ def assess_cluster(
         return assess_group({peer: held[group] for peer, held in holders if group in held})
 
     partitions = tuple(
-        Partition(topic.name, info.index, group, info.replicas, assessment(group))
+        Partition(topic.name, info.index, group, info.replicas, assessment(group), is_tiered(topic))
         for _, topic in sorted(image.topics.items())
         for info in topic.partitions
         for group in (name_of(topic.id, info.index),)

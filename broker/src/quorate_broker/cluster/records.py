@@ -394,6 +394,25 @@ class ClientMetricsChanged(msgspec.Struct, frozen=True, tag="client-metrics-chan
     config: dict[str, str]
 
 
+class StoreClaim(msgspec.Struct, frozen=True, tag="store-claim"):
+    """Identifies the cluster's object store, and replaces the previous claim. See `store_claim`."""
+
+    version: int = 0
+    store_id: str = ""
+    tokens: tuple[str, ...] = ()
+    """The random values that the cluster has last chosen for the store's marker, oldest first."""
+    former_tokens: tuple[str, ...] = ()
+    """The last tokens for the stores that the cluster has left."""
+    addresses: dict[int, tuple[str, int]] = {}
+    """The brokers' addresses when the newest token was chosen."""
+    is_bound: bool = False
+    """Whether the store may hold records, so that the cluster must not move to an empty store."""
+    is_copy: bool = False
+    """Whether the cluster has started from copied data directories, and is not the owner yet."""
+    forced_ms: int = 0
+    """When an administrator last accepted a store that lacks objects."""
+
+
 CredentialRecord = CredentialSet | CredentialDeleted
 SecurityRecord = AclsCreated | AclsDeleted | ClientQuotasChanged | CredentialRecord
 """The records that require feature level 5."""
@@ -421,6 +440,7 @@ MetadataRecord = (
     | FeaturesFinalized
     | GroupConfigChanged
     | ClientMetricsChanged
+    | StoreClaim
     | SecurityRecord
 )
 

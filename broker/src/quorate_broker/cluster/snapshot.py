@@ -13,6 +13,7 @@ from quorate_broker.cluster.records import (
     ClientQuotasChanged,
     CredentialSet,
     Member,
+    StoreClaim,
     TopicSource,
 )
 from quorate_broker.security.acls import Acl
@@ -80,6 +81,8 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     client_metrics: dict[str, dict[str, str]] = {}
     deleted_users: dict[str, int] = {}
     deleted_topics: tuple[StoredDeletedTopic, ...] = ()
+    store_claim: StoreClaim = StoreClaim()
+    purged_topics: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
         return f"State(cluster_id={self.cluster_id!r}, version={self.version})"

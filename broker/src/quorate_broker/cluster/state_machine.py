@@ -30,6 +30,7 @@ from quorate_broker.cluster import (
     reassignment,
     rebalancing,
     records,
+    store_claim,
     topic_configs,
     users,
 )
@@ -134,6 +135,9 @@ class ClusterStateMachine:
                 return self._topics.grow(command)
             case commands.AllocateProducerIds():
                 return self._allocate()
+            case commands.ClaimStore():
+                self._require(records.STORE_OWNER)
+                return store_claim.replace_claim(self.image, command)
         assert isinstance(command, _GATED_BY_FEATURE_LEVEL), f"not a metadata command: {command!r}"
         return self._decide_gated(command)
 

@@ -2,6 +2,7 @@
 
     LOCK                             held (flock) by the one process that may write here
     node.json                        format, cluster id, node id, incarnation, phase, genesis
+    COPIED                           present until the metadata records that the cluster is a copy
     raft/state.log                   terms and votes of all groups: `journal`
     appends/                         small writes that the segments may lack: `append_journal`
     groups/<topic-uuid>-<partition>/ segments, indexes and checkpoint of one replica: `log`
@@ -55,6 +56,7 @@ _DAMAGED_JOURNAL = "damaged append journal"
 """A file identity that matches no file. Storing it makes the broker treat the directory as a
 copy."""
 _LOCK = "LOCK"
+_COPIED = "COPIED"
 _NODE = "node.json"
 _GROUPS = "groups"
 _COPIED = "copied"
@@ -100,6 +102,8 @@ class DataDir:
         identity that is not stored yet."""
         self.may_lack_replicas = disk.exists(f"{path}/{_COPIED}")
         """Whether the directory is a copy that may be older than some of the broker's replicas."""
+        self.is_taken_over = disk.exists(f"{path}/{_COPIED}")
+        """Whether the cluster has started from copies, and its metadata may not say so yet."""
         self._disk = disk
         self._lock = lock
 
@@ -138,10 +142,10 @@ class DataDir:
             if copied is None:
                 resumed = node.resumed
                 node = replace(_write(disk, path, replace(node, resumed=False)), resumed=resumed)
+            return cls(disk, path, lock, node, copied)
         except BaseException:
             disk.close(lock)
             raise
-        return cls(disk, path, lock, node, copied)
 
     def save(self, node: NodeFile) -> None:
         """Replace node.json, durably. Node id and incarnation never change. Blocking.
@@ -156,6 +160,8 @@ class DataDir:
             self.may_lack_replicas = True
         copied, self.copied = self.copied, None
         if copied is not None and node == copied:
+            if copied.birthmark != _DAMAGED_JOURNAL:
+                replace_file(self._disk, self.path, _COPIED, b"")
             self.node = _write(self._disk, self.path, replace(node, resumed=True))
             return
         assert (node.node_id, node.incarnation) == (self.node.node_id, self.node.incarnation)
@@ -169,6 +175,13 @@ class DataDir:
         """Record that every replica of this broker has a folder again. Blocking."""
         self._disk.unlink(f"{self.path}/{_COPIED}")
         self.may_lack_replicas = False
+
+    def forget_takeover(self) -> None:
+        """Clear `is_taken_over`, durably. Blocking."""
+        if self._disk.exists(f"{self.path}/{_COPIED}"):
+            self._disk.unlink(f"{self.path}/{_COPIED}")
+        self._disk.sync_dir(self.path)
+        self.is_taken_over = False
 
     def allow_append_journal(self) -> None:
         """Upgrade the format in node.json. Call this before creating the append journal.
@@ -261,7 +274,7 @@ class DataDir:
         """
         target = self._unused_retired_path(f"node-{owner.node_id}.{owner.incarnation}")
         self._disk.mkdirs(target)
-        for name in (_GROUPS, blocks.FOLDER, posixpath.dirname(JOURNAL), _NODE):
+        for name in (_GROUPS, blocks.FOLDER, posixpath.dirname(JOURNAL), _COPIED, _NODE):
             if self._disk.exists(f"{self.path}/{name}"):
                 self._disk.rename(f"{self.path}/{name}", f"{target}/{name}")
                 self._disk.sync_dir(target)

@@ -194,7 +194,13 @@ class LogView:
         return self._layout.prefix()
 
     def retention_start(
-        self, wall_ms: int, retention_ms: int, retention_bytes: int, high_watermark: int
+        self,
+        wall_ms: int,
+        retention_ms: int,
+        retention_bytes: int,
+        high_watermark: int,
+        *,
+        is_local: bool = False,
     ) -> int:
         """Returns the log start offset that these retention limits allow (-1 disables a limit).
 
@@ -203,6 +209,8 @@ class LogView:
         The active segment can expire too, if all of it is committed. For a segment without
         timestamps, the file's modification time counts instead. Such a segment also expires when a
         later segment expires by age.
+
+        The local retention of tiered storage (`is_local`) ignores timestamps in the future.
         """
         start = self.start_offset
         excess = self.size_bytes - retention_bytes
@@ -212,7 +220,11 @@ class LogView:
         for segment, end in self._ends():
             if end > high_watermark or end == segment.base_offset:
                 break
-            is_old = retention_ms >= 0 and self.newest_ms(segment) < earliest_ms
+            is_old = (
+                retention_ms >= 0
+                and (self.written_ms(segment, wall_ms) if is_local else self.newest_ms(segment))
+                < earliest_ms
+            )
             exceeds_size = retention_bytes >= 0 and excess >= segment.size and not has_undated
             if is_old or exceeds_size:
                 start, has_undated = max(start, end), False

@@ -23,12 +23,13 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from quorate_broker.cluster import store_claim
 from quorate_broker.cluster.credentials import Credentials
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
 from quorate_broker.log.errors import DataDirError
 from quorate_broker.node.backups.loader import BackupLoader
-from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.components import NO_STORE, BrokerComponents
 from quorate_broker.node.context import NodeContext
 from quorate_broker.node.data_path.data_path import DataPath, Storage
 from quorate_broker.node.data_path.group_commit import GroupCommit
@@ -170,11 +171,15 @@ class Broker:
         self.tiering = self._load_tiering() if parts.settings.object_store_url else None
 
     def _load_tiering(self) -> TieredStorage:
+        from quorate_broker.node.tiering.ownership import StoreOwner
+        from quorate_broker.node.tiering.recovery import Rebuilds
         from quorate_broker.node.tiering.service import TieredStorage
 
         retention = self._log_maintenance.retention
         open_store = self._resources.environment.open_store
-        return TieredStorage(self.parts, retention, self.disk_space, open_store)
+        self.parts.store.owner = StoreOwner(self.parts, self._resources.datadir, open_store)
+        self.parts.store.rebuilds = Rebuilds(self.parts)
+        return TieredStorage(self.parts, retention, self.disk_space)
 
     def start_data_path(self, environment: NativeEnvironment) -> DataPath:
         """Start the native data path (the Rust extension)."""
@@ -231,7 +236,10 @@ class Broker:
         cleaner = StoreCleaner(self.parts, uploads)
         monitor = TieringMonitor(self.parts, uploads, cleaner, self._view.refresh_soon)
         self._view.report_tiering = monitor.report
+        assert self.parts.store.rebuilds is not None
         return {
+            "store owner": self.parts.store_owner.run(),
+            "rebuilds": self.parts.store.rebuilds.run(),
             "tiered storage": uploads.run(),
             "store cleaner": cleaner.run(),
             "tiering monitor": monitor.run(),
@@ -286,6 +294,7 @@ class Broker:
             for server in self._view.servers:
                 server.close_revoked()
         self._peer_addresses.update(image)
+        self._review_store(image)
         self.timeline.metadata_changed(image, is_news=self._view.serving)
         self.config_publisher.publish(image)
         self.context.configure_quotas()
@@ -295,6 +304,17 @@ class Broker:
         self.replica_reconciler.trigger()
         self._membership_reconciler.trigger()
         self._view.refresh_soon()
+
+    def _review_store(self, image: Image) -> None:
+        """Pass new metadata to the store's owner, or report that tiered topics lack their store."""
+        if self.parts.store.owner is not None:
+            self.parts.store.owner.metadata_changed()
+            return
+        errors, me = self.parts.leaders.store_errors, self.parts.settings.node_id
+        error = NO_STORE if store_claim.has_tiered_topics(image) else ""
+        if error and not errors.get(me):
+            log.warning("The cluster has tiered topics, but %s", error)
+        errors[me] = error
 
     def _became_controller(self) -> None:
         """Continue the previous metadata leader's work, even if the metadata does not change."""

@@ -22,8 +22,21 @@ from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.quotas.quota_manager import QuotaManager
 
 if TYPE_CHECKING:
+    from quorate_broker.node.tiering.ownership import StoreOwner
+    from quorate_broker.node.tiering.recovery import Rebuilds
     from quorate_broker.tiering.reading.reader import RemoteReader
     from quorate_broker.tiering.reading.remote_partition import RemotePartition
+
+
+NO_STORE = "this broker has no object store: set object.store.url to the cluster's store"
+
+
+@dataclass(slots=True)
+class StoreComponents:
+    """The parts that only a broker with an object store has. They are built from the others."""
+
+    owner: StoreOwner | None = None
+    rebuilds: Rebuilds | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +64,14 @@ class BrokerComponents:
     """The Raft groups that this broker leads, and whose uploads to tiered storage fail."""
     remote_reader: RemoteReader | None = None
     """None unless the broker has an object store."""
+    store: StoreComponents = field(default_factory=StoreComponents)
+
+    @property
+    def store_owner(self) -> StoreOwner:
+        """Raises KafkaError unless the broker has an object store."""
+        if self.store.owner is None:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, NO_STORE)
+        return self.store.owner
 
     @property
     def settings(self) -> config.Settings:

@@ -138,6 +138,7 @@ class GossipService:
         if (error := gossip.store_error or "") != self._leaders.store_errors.get(sender, ""):
             self._leaders.store_errors[sender] = error
             self._changed()
+        self._leaders.store_ids[sender] = gossip.store_id or ""
         manager = self._replica_manager
         manager.health.require_factor(gossip.timeout_factor, manager.clock.monotonic_ms())
         if gossip.full:
@@ -186,5 +187,6 @@ class GossipService:
             me in self._leaders.hung,
             self._sent_factor,
             self._leaders.store_errors.get(me) or msgspec.UNSET,
+            self._leaders.store_ids.get(me) or msgspec.UNSET,
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

@@ -52,7 +52,6 @@ SYNCHRONOUS_HANDLERS = {
     dropped_records.METHOD: dropped_records.serve,
     proxy_addresses.METHOD: proxy_addresses.serve,
     quorum_recovery.SURVEY: quorum_recovery.serve_survey,
-    quorum_recovery.RECOVER: quorum_recovery.serve_recover,
     tiered_usage.METHOD: tiered_usage.serve,
     disk_usage.METHOD: disk_usage.serve,
 }
@@ -71,6 +70,7 @@ SERVED = frozenset(
         controller.METHOD,
         metadata_propagation.METHOD,
         joining.METHOD,
+        quorum_recovery.RECOVER,
         backups.METHOD,
         backups.RESTORE_METHOD,
         *SYNCHRONOUS_HANDLERS,
@@ -173,6 +173,8 @@ class PeerRequests:
                     return await self._parts.controller.serve(body, self._parts.peers)
                 case backups.METHOD if self.backups is not None:
                     return await self.backups.load().serve(body)
+                case quorum_recovery.RECOVER:
+                    return await quorum_recovery.serve_recover(self._parts, body)
                 case joining.METHOD:
                     return await joining.serve(self._parts, body)
                 case _ if method in SYNCHRONOUS_HANDLERS:

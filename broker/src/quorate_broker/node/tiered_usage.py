@@ -11,10 +11,12 @@ from collections.abc import Sequence
 
 import msgspec
 
-from quorate_broker.admin.tiered_storage import TieredPartition, Usage
+from quorate_broker.admin.tiered_storage import StoreStatus, TieredPartition, Usage
+from quorate_broker.admin.view import TieredStorageReport
+from quorate_broker.cluster import store_claim
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.peers.peers import PeerLost
-from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.components import NO_STORE, BrokerComponents
 from quorate_broker.partition.partition import Partition
 
 METHOD = "tiered-usage"
@@ -53,6 +55,17 @@ def of_broker(parts: BrokerComponents, topics: Sequence[str]) -> _Found:
             if partition is not None and partition.is_leader:
                 found.setdefault(topic.name, {})[index] = _describe(index, partition, uploads)
     return found
+
+
+def describe_store(parts: BrokerComponents, report: TieredStorageReport | None) -> StoreStatus:
+    owner, image = parts.store.owner, parts.controller.image
+    return {
+        "state": str(owner.state if owner else store_claim.StoreState.NOT_CONFIGURED),
+        "message": owner.message if owner else NO_STORE,
+        "store_id": image.store_claim.store_id,
+        "holds_records": store_claim.holds_records(image),
+        "unknown_objects": report.unknown_objects if report else 0,
+    }
 
 
 def _describe(index: int, partition: Partition, uploads: bool) -> TieredPartition:

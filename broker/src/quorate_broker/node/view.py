@@ -20,7 +20,7 @@ from quorate_broker import config
 from quorate_broker.admin.backups import Backups, RetentionHold, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
-from quorate_broker.admin.tiered_storage import Usage
+from quorate_broker.admin.tiered_storage import StoreStatus, Usage
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
@@ -39,7 +39,7 @@ from quorate_broker.admin.view import (
     SecurityStatus,
     TieredStorageReport,
 )
-from quorate_broker.cluster import commands
+from quorate_broker.cluster import commands, store_claim
 from quorate_broker.cluster.image import Image, Topic
 from quorate_broker.cluster.quorum_loss import Findings
 from quorate_broker.cluster.records import Member
@@ -302,6 +302,12 @@ class NodeView:
     async def tiered_usage(self, topics: Sequence[str]) -> Usage:
         return await tiered_usage.of_cluster(self._require_parts(), topics)
 
+    def describe_store(self) -> StoreStatus:
+        return tiered_usage.describe_store(self._require_parts(), self.report_tiering())
+
+    async def take_store(self, force: bool) -> None:
+        await self._require_parts().store_owner.take(force)
+
     async def find_losses(self, lost: Collection[int]) -> Findings:
         return await quorum_recovery.survey_losses(self._require_parts(), lost)
 
@@ -411,6 +417,7 @@ class NodeView:
             settings_version=controller.image.settings_version,
             defaults=controller.image.defaults,
             topics_version=controller.image.topics_version,
+            store_holds_records=store_claim.holds_records(controller.image),
             users_version=controller.image.users_version,
         )
 

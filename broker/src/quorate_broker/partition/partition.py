@@ -389,11 +389,16 @@ class Partition:
         self.replica.campaign(self._ports.clock.monotonic_ms())
         self.kick()
 
-    def recover_quorum(self, voting: Collection[Peer], known_term: int) -> bool:
+    def recover_quorum(
+        self,
+        voting: Collection[Peer],
+        known_term: int,
+        snapshot: tuple[int, int, bytes] | None = None,
+    ) -> bool:
         """Become the only voter after a permanent loss of quorum. Returns False if that is not
         needed."""
         now_ms = self._ports.clock.monotonic_ms()
-        begun = self.replica.recover_quorum(voting, known_term, now_ms)
+        begun = self.replica.recover_quorum(voting, known_term, now_ms, snapshot)
         self.kick()
         return begun
 

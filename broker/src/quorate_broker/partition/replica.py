@@ -427,10 +427,16 @@ class Replica:
         """Starts an election now. The preferred leader of a new partition calls this method."""
         self._raft.campaign(now_ms)
 
-    def recover_quorum(self, voting: Collection[Peer], known_term: int, now_ms: int) -> bool:
+    def recover_quorum(
+        self,
+        voting: Collection[Peer],
+        known_term: int,
+        now_ms: int,
+        snapshot: tuple[int, int, bytes] | None = None,
+    ) -> bool:
         """Become the only voter after a permanent loss of quorum; see `raft.quorum_recovery`."""
         self._check_corruption()
-        return self._raft.recover_quorum(voting, known_term, now_ms)
+        return self._raft.recover_quorum(voting, known_term, now_ms, snapshot)
 
     # ---------------------------------------------------------------------------------- outputs
 

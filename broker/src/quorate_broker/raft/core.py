@@ -236,7 +236,13 @@ class Raft:
         leading.transfer(state, state.leading, chosen)
         return True
 
-    def recover_quorum(self, voting: Collection[Peer], known_term: int, now_ms: int) -> bool:
+    def recover_quorum(
+        self,
+        voting: Collection[Peer],
+        known_term: int,
+        now_ms: int,
+        snapshot: tuple[int, int, bytes] | None = None,
+    ) -> bool:
         """Continue as the only voter after a permanent loss of quorum: see `quorum_recovery`.
 
         `voting` lists all members that can still vote, and `known_term` is the greatest term that
@@ -244,7 +250,7 @@ class Raft:
         and returns False.
         """
         self._advance_clock(now_ms)
-        return quorum_recovery.begin(self._state, voting, known_term)
+        return quorum_recovery.begin(self._state, voting, known_term, snapshot)
 
     def peer_lost(self, peer: Peer, now_ms: int) -> None:
         """Report that the connection to `peer` broke."""

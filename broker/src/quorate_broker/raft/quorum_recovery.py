@@ -50,8 +50,16 @@ def may_elect(voter_sets: membership.VoterSets, voting: Collection[Peer]) -> boo
     return quorum.joint_vote_result(voter_sets, votes) is quorum.Outcome.WON
 
 
-def begin(state: State, voting: Collection[Peer], known_term: int) -> bool:
-    """Become the only voter and the leader. Returns False if that is needless or impossible."""
+def begin(
+    state: State,
+    voting: Collection[Peer],
+    known_term: int,
+    snapshot: tuple[int, int, bytes] | None = None,
+) -> bool:
+    """Become the only voter and the leader. Returns False if that is needless or impossible.
+
+    `snapshot` replaces the log. It has an index beyond the log's end, a term and the content.
+    """
     term = next_term(max(state.term, known_term), state.me.node_id)
     if state.failed or term > LAST_TERM or may_elect(state.voter_sets, voting):
         return False
@@ -62,6 +70,9 @@ def begin(state: State, voting: Collection[Peer], known_term: int) -> bool:
     state.follow(term, None)
     state.hard = HardState(term, state.me)
     state.restart_timer()
+    if snapshot is not None:
+        state.log.unpack(*snapshot)
+        state.commit(snapshot[0])
     if state.log.recovering:
         # Stop waiting for the missing entries, because no survivor has them.
         state.log.finish_recovery()

@@ -2,6 +2,9 @@
 
 The store is always listed *before* the log is read. In the other order, an object that was uploaded
 in between would look unused. Objects whose names tiered storage would not choose are never garbage.
+
+An unused object is *released* if the committed log start has passed it. Any other unused object is
+unknown (`unknown_objects`).
 Read next: `node.tiering.cleaner`.
 """
 
@@ -10,20 +13,25 @@ from __future__ import annotations
 import re
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from typing import NamedTuple
 
 from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.object_store.store import PAGE_SIZE, ObjectStore, walk
-from quorate_broker.tiering import keys, tree
+from quorate_broker.tiering import keys, tree, unknown_objects
 
 ALL_OFFSETS = 1 << 63
 
-_NAME = re.compile(r"[0-9]{20}-[^/]+\.(batches|list)")
-_NAME_IN_TOPIC = re.compile(rf"[0-9]+/{_NAME.pattern}")
+_NAME_IN_TOPIC = re.compile(rf"[0-9]+/({keys.NAME.pattern}|{unknown_objects.NOTE})")
 _TOPIC_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 Settle = Callable[[], Awaitable[RemoteLog]]
 """Returns the remote log after running uploads have ended. If an object was stored before the call
 and this log does not refer to it, the object will never be needed."""
+
+
+class Unused(NamedTuple):
+    name: str
+    is_released: bool
 
 
 async def list_topics(store: ObjectStore, cluster_id: str) -> list[uuid.UUID]:
@@ -41,14 +49,15 @@ async def of_topic(store: ObjectStore, folder: str) -> AsyncIterator[str]:
 
 async def of_partition(
     store: ObjectStore, folder: str, settle: Settle, up_to: int
-) -> AsyncIterator[str]:
-    """Yields the keys of a partition's unused objects that begin at or before offset `up_to`."""
+) -> AsyncIterator[Unused]:
+    """Yields a partition's unused objects that begin at or before offset `up_to`."""
     after = ""
     while page := await store.list(folder, after):
-        listed = [name for one in page if _NAME.fullmatch(name := one.key.removeprefix(folder))]
-        if names := [name for name in listed if _offset(name) <= up_to]:
-            for name in await _find_unused(names, await settle(), tree.loader(store, folder)):
-                yield folder + name
+        listed = [name for one in page if keys.NAME.fullmatch(name := one.key.removeprefix(folder))]
+        if names := [name for name in listed if keys.base_offset_of(name) <= up_to]:
+            remote = await settle()
+            for name in await _find_unused(names, remote, tree.loader(store, folder)):
+                yield Unused(name, is_released(name, remote))
         if len(page) < PAGE_SIZE or len(names) < len(listed):
             return
         after = page[-1].key
@@ -57,14 +66,17 @@ async def of_partition(
 async def _find_unused(names: Sequence[str], remote: RemoteLog, load: tree.Load) -> list[str]:
     """Returns the names that the remote log does not refer to. Reads only those list objects whose
     offsets overlap the offsets in `names`."""
-    lowest, highest = _offset(min(names)), _offset(max(names))
+    lowest, highest = keys.base_offset_of(min(names)), keys.base_offset_of(max(names))
     unused = set(names)
     async for span in tree.walk(remote, load, lambda span: span.next_offset > lowest):
         unused.discard(span.name)
-        if not unused or (span.height == 0 and _offset(span.name) > highest):
+        if not unused or (span.height == 0 and keys.base_offset_of(span.name) > highest):
             break
     return sorted(unused)
 
 
-def _offset(name: str) -> int:
-    return int(name.partition("-")[0])
+def is_released(name: str, remote: RemoteLog) -> bool:
+    """A list object at the log start has been replaced by the objects that it lists."""
+    offset, start = keys.base_offset_of(name), remote.start_offset
+    is_replaced = offset == start > 0 and name.endswith(".list")
+    return offset < start or is_replaced or name == keys.RESTORE_PROGRESS

@@ -10,6 +10,7 @@ an index has the CRC-32C of each block. Read next: `tree`.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
@@ -24,6 +25,8 @@ from quorate_broker.wire.batch import Buffer
 BLOCK_BYTES = 256 << 10
 """The size at which a block is full. Its last batch may exceed this size."""
 
+_INDEX_START = b"\x82\xa6blocks"
+"""How msgpack begins an `ObjectIndex`."""
 _T = TypeVar("_T")
 
 
@@ -78,18 +81,35 @@ def pack(
         one for one in aborted if one.first_offset < next_offset and one.last_offset >= base_offset
     )
     index = msgspec.msgpack.encode(ObjectIndex(blocks, overlapping))
+    return join_small([*chunks, index]), describe(name, blocks, index, next_offset, written_ms)
+
+
+def describe(
+    name: str, blocks: Sequence[Block], index: bytes, next_offset: int, written_ms: int
+) -> Span:
+    """Returns the span of a data object. `index` is its encoded index."""
     max_timestamp = max(block.max_timestamp for block in blocks)
-    span = Span(
+    return Span(
         name=name,
-        base_offset=base_offset,
+        base_offset=blocks[0].base_offset,
         next_offset=next_offset,
-        size=sum(map(len, chunks)),
+        size=sum(block.size for block in blocks),
         max_timestamp=max_timestamp,
         newest_ms=written_ms if max_timestamp < 0 else max_timestamp,
         index_size=len(index),
         index_crc=crc32c(index),
     )
-    return join_small([*chunks, index]), span
+
+
+def find_index(tail: bytes, object_size: int) -> tuple[bytes, tuple[Block, ...]] | None:
+    """Finds the encoded index and its blocks in the last bytes of a data object, without a span."""
+    at = len(tail)
+    while (at := tail.rfind(_INDEX_START, 0, at)) >= 0:
+        with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError):
+            blocks = _indexes.decode(memoryview(tail)[at:]).blocks
+            if blocks and sum(one.size for one in blocks) == object_size - len(tail) + at:
+                return tail[at:], blocks
+    return None
 
 
 def _divide(chunks: Sequence[Buffer]) -> Iterator[tuple[Block, int]]:

@@ -157,7 +157,8 @@ async def test_a_backup_fails_if_uploads_hang_or_vanish_and_can_be_repeated(site
             await site.backups().start("nightly", False)
             failed = await site.finished("nightly")
             assert (failed["state"], words in failed["error"]) == ("failed", True)
-            assert (site.store.objects, site.broker.parts.pinned_logs) == ({}, {})
+            left = [key for key in site.store.objects if not key.endswith("/owner")]
+            assert (left, site.broker.parts.pinned_logs) == ([], {})
         site.patch.setattr(site.store, "put", put)
         await site.back_up("nightly")
 

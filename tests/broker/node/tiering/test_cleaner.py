@@ -11,6 +11,7 @@ from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.tiered_cluster import TieredCluster, on_tiered_cluster, until
 
 QUICKLY = "remote.log.cleanup.interval.ms=1000"
+AT_ONCE = "remote.log.unknown.object.retention.ms=0"
 ROUNDS_S = 4
 NAME = f"{0:020}-0123456789abcdef.batches"
 
@@ -26,7 +27,7 @@ async def fill(cluster: TieredCluster, records: int = 9) -> set[str]:
     await cluster.write(records)
     await cluster.drained()
     await virtual_time.advance(ROUNDS_S)
-    return set(cluster.store.objects)
+    return cluster.store.stored
 
 
 async def until_clean(cluster: TieredCluster) -> None:
@@ -34,7 +35,7 @@ async def until_clean(cluster: TieredCluster) -> None:
     await virtual_time.advance(ROUNDS_S)
     spans = tree.walk(cluster.led.state.remote, tree.loader(cluster.store, folder))
     needed = {folder + span.name async for span in spans}
-    await until(lambda: cluster.store.objects.keys() == needed)
+    await until(lambda: cluster.store.stored == needed)
 
 
 @on_tiered_cluster(1, QUICKLY)
@@ -42,15 +43,15 @@ async def test_deleted_and_expired_records_leave_the_store(cluster: TieredCluste
     stored = await fill(cluster, 41)
     await cluster.led.move_start(15)
     await virtual_time.advance(0.99)
-    assert cluster.store.objects.keys() == stored, "running reads get one interval"
+    assert cluster.store.stored == stored, "running reads get one interval"
     await until_clean(cluster)
     await cluster.check(15, 41)
     with mock.patch.object(cleaner, "MAX_GARBAGE", 3):
         await cluster.configure(retention_ms="1")
-        await until(lambda: not cluster.store.objects)
+        await until(lambda: not cluster.store.stored)
 
 
-@on_tiered_cluster(1, QUICKLY)
+@on_tiered_cluster(1, QUICKLY, AT_ONCE)
 async def test_a_write_that_failed_but_arrived_is_deleted(cluster: TieredCluster) -> None:
     await fill(cluster)
     with mock.patch.object(cluster.store, "after_put", side_effect=StoreError("reset")) as put:
@@ -61,13 +62,13 @@ async def test_a_write_that_failed_but_arrived_is_deleted(cluster: TieredCluster
     await cluster.check(0, 13)
 
 
-@on_tiered_cluster(3, QUICKLY)
+@on_tiered_cluster(3, QUICKLY, AT_ONCE)
 async def test_the_upload_of_a_deposed_leader_is_deleted(cluster: TieredCluster) -> None:
     stored, old = await fill(cluster), cluster.led
     cluster.store.holds = True
     await cluster.write(4)
     await until(lambda: cluster.store.held)
-    orphans = cluster.store.objects.keys() - stored
+    orphans = cluster.store.stored - stored
     cluster.isolate(old.state.leader_id)
     await until(lambda: cluster.led is not old and cluster.led.is_leader)
     cluster.store.respond()
@@ -100,10 +101,10 @@ async def test_a_deleted_topic_keeps_its_objects_until_it_is_purged(cluster: Tie
     await virtual_time.advance(ROUNDS_S)
     await context.controller(commands.PurgeTopics((str(topic_id),)))
     await virtual_time.advance(ROUNDS_S)
-    assert cluster.store.objects.keys() == foreign
+    assert cluster.store.stored == foreign
 
 
-@on_tiered_cluster(3, "remote.log.cleanup.interval.ms=100")
+@on_tiered_cluster(3, "remote.log.cleanup.interval.ms=100", AT_ONCE)
 async def test_a_cut_off_leader_spares_objects_that_it_does_not_know(
     cluster: TieredCluster,
 ) -> None:
@@ -119,7 +120,7 @@ async def test_a_cut_off_leader_spares_objects_that_it_does_not_know(
     await until(lambda: key not in cluster.store.objects)
 
 
-@on_tiered_cluster(3)
+@on_tiered_cluster(3, AT_ONCE)
 async def test_a_cut_off_metadata_leader_spares_topics_that_it_does_not_know(
     cluster: TieredCluster,
 ) -> None:
@@ -155,6 +156,6 @@ async def test_protected_objects_are_reported_and_block_no_others(cluster: Tiere
 
     with mock.patch.object(cluster.store, "delete", guarded):
         await cluster.led.move_start(31)
-        await until(lambda: cluster.store.objects.keys() == protected and errors.get(1))
+        await until(lambda: cluster.store.stored == protected and errors.get(1))
         assert errors[1] == "unused objects cannot be deleted: AccessDenied"
-    await until(lambda: not cluster.store.objects and not errors[1])
+    await until(lambda: not cluster.store.stored and not errors[1])

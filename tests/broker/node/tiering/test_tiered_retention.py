@@ -126,7 +126,8 @@ async def test_tiering_can_be_paused_disabled_and_enabled_again(cluster: TieredC
     await cluster.check(0, 11)
     await cluster.configure(remote_storage_enable="false", remote_log_copy_disable="false")
     await until(lambda: not any(one.state.remote.spans for one in cluster.replicas("t").values()))
-    cluster.store.objects.clear()
+    for key in cluster.store.stored:
+        await cluster.store.delete(key)
     await cluster.check(4, 11)
     await cluster.configure(remote_storage_enable="true", local_retention_bytes="1")
     await cluster.drained()
@@ -187,12 +188,12 @@ async def test_drop_oldest_takes_uploaded_segments_before_older_ones(
 
 
 @on_tiered_cluster(1, DROP_OLDEST)
-async def test_drop_oldest_takes_other_segments_only_in_an_outage(cluster: TieredCluster) -> None:
+async def test_drop_oldest_takes_a_log_without_objects_only_in_an_outage(
+    cluster: TieredCluster,
+) -> None:
     led = await cluster.create()
-    await cluster.write(5)
-    await cluster.drained()
     cluster.store.holds = True
-    await cluster.write(20)
+    await cluster.write(25)
     await make_scarce(cluster)
     await virtual_time.advance(20)
     assert cluster.tiering.status().error == "t-0: an upload has not finished after 15 s"

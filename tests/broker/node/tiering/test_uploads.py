@@ -67,7 +67,7 @@ async def test_closed_segments_move_from_all_disks_to_the_store(cluster: TieredC
         assert replica.state.size_bytes < 3 * VALUE_BYTES
         await cluster.check(0, 81, replica)
     assert len(led.state.remote.spans) < led.state.remote.objects == 40
-    assert len(cluster.store.objects) == 42
+    assert len(cluster.store.stored) == 42
     assert cluster.tiering.status() == ("", None, 0, led.state.remote.size_bytes, 40, 0)
 
 
@@ -91,7 +91,7 @@ async def test_a_quiet_partition_is_uploaded_at_its_local_age(cluster: TieredClu
     await until(lambda: led.state.size_bytes < VALUE_BYTES)
     last_index = led.replica.log.last_index
     await virtual_time.advance(15)
-    assert (led.replica.log.last_index, len(cluster.store.objects)) == (last_index, 2)
+    assert (led.replica.log.last_index, len(cluster.store.stored)) == (last_index, 2)
     await cluster.write(1)
     await cluster.check(0, 4)
 
@@ -155,7 +155,7 @@ async def test_a_deposed_leader_stops_and_its_objects_are_ignored(cluster: Tiere
     cluster.store.respond()
     cluster.network.heal()
     await until(lambda: old.state.local_start_offset == 20)
-    assert len(cluster.store.objects) == 3 + 10
+    assert len(cluster.store.stored) == 3 + 10
     for key in orphans:
         del cluster.store.objects[key]
     await cluster.check(0, 21, old)
@@ -172,7 +172,8 @@ async def test_an_upload_that_no_majority_has_deletes_nothing(cluster: TieredClu
     cluster.isolate(old.state.leader_id)
     cluster.store.respond()
     await until(lambda: old.replica.log.planned_start == 2)
-    cluster.store.objects.clear()
+    for key in cluster.store.stored:
+        del cluster.store.objects[key]
     assert (old.state.local_start_offset, old.state.remote.spans) == (0, ())
     await until(lambda: cluster.led.state.remote.spans)
     cluster.network.heal()
@@ -231,7 +232,7 @@ async def test_uploads_keep_to_the_rate_limit(cluster: TieredCluster) -> None:
     await cluster.create()
     await cluster.write(41)
     await virtual_time.advance(5)
-    assert len(cluster.store.objects) == 4
+    assert len(cluster.store.stored) == 4
     reset = commands.ChangeSettings(put={"remote.log.manager.copy.max.bytes.per.second": "9999999"})
     await cluster.broker().context.controller(reset)
     async with asyncio.timeout(2):
@@ -268,7 +269,7 @@ async def test_cached_writes_are_uploaded_only_once_committed(cluster: TieredClu
         await cluster.write(3)
         await virtual_time.advance(0.6)
         assert cluster.tiering.status().pending_bytes
-        assert (led.state.high_watermark, cluster.store.objects) == (3, {})
+        assert (led.state.high_watermark, cluster.store.stored) == (3, set())
     await cluster.drained()
 
 
@@ -328,7 +329,7 @@ async def test_a_small_half_full_disk_commits_each_segment(cluster: TieredCluste
 @on_tiered_cluster(1)
 async def test_a_sweep_does_not_wait_for_a_deferred_commit(cluster: TieredCluster) -> None:
     writing = asyncio.create_task(count_commits(cluster))
-    await until(lambda: len(cluster.store.objects) == 2)
+    await until(lambda: len(cluster.store.stored) == 2)
     assert cluster.led.state.remote.objects == 1
     async with asyncio.timeout(0.3):
         assert (await cluster.tiering.settled_log(cluster.led)).objects == 2
@@ -340,7 +341,7 @@ async def test_a_leader_that_is_lost_before_a_deferred_commit_loses_no_record(
     cluster: TieredCluster,
 ) -> None:
     old = await cluster.create()
-    while len(cluster.store.objects) < old.state.remote.objects + 3:
+    while len(cluster.store.stored) < old.state.remote.objects + 3:
         await cluster.write(1)
         await virtual_time.advance(0.1)
     written, committed = old.state.high_watermark, old.state.remote.next_offset
@@ -361,7 +362,7 @@ async def count_prompt_uploads(cluster: TieredCluster, later_records: int) -> in
         await cluster.configure(remote_storage_enable="true")
         await until(lambda: cluster.store.objects)
         await virtual_time.advance(0.3)
-        count = len(cluster.store.objects)
+        count = len(cluster.store.stored)
         async with asyncio.timeout(5):
             await cluster.drained()
     await cluster.check(0, 20 + later_records)

@@ -1,4 +1,4 @@
-"""`quorate topics storage`, which uses the Admin API."""
+"""`quorate topics storage` and `quorate store`, which use the Admin API."""
 
 from __future__ import annotations
 
@@ -29,6 +29,29 @@ def show(session: Session, chosen: Namespace) -> None:
     if missing := sum(len(one["unavailable_partitions"]) for one in topics):
         lines.append(f"This leaves out {counted(missing, 'partition')} without a reachable leader.")
     output.show(chosen, found, lines)
+
+
+def show_store(session: Session, chosen: Namespace) -> None:
+    found = session.admin.call("GET", "/v1/object_store")
+    message = found["message"] or f"this cluster owns the object store {found['store_id']}".strip()
+    lines = [f"{message[0].upper()}{message[1:]}."]
+    if found["holds_records"]:
+        lines.append("Tiered topics depend on the cluster's store.")
+    if count := found["unknown_objects"]:
+        lines.append(f"This broker has found {counted(count, 'unknown object')}. See its log.")
+    output.show(chosen, found, lines)
+
+
+def take_ownership(session: Session, chosen: Namespace) -> None:
+    effects = [
+        "Any other cluster with the same ID can then no longer write to the store.",
+        "This cluster deletes the objects that it does not know, by default after a week.",
+    ]
+    if chosen.force:
+        effects.append("Records whose objects are not in this store stay unreadable.")
+    output.confirm(chosen, "Make this cluster the owner of its object store?", effects)
+    found = session.admin.call("POST", "/v1/object_store/owner", {"force": chosen.force})
+    output.show(chosen, found, ["This cluster now owns its object store."])
 
 
 def _offsets(one: Json) -> Json:

@@ -10,6 +10,7 @@ from quorate_broker.cli.grammar import (
     produce,
     schemas,
     security,
+    store,
     topics,
 )
 
@@ -23,6 +24,7 @@ COMMANDS = {
     **schemas.COMMANDS,
     **security.COMMANDS,
     **backups.COMMANDS,
+    **store.COMMANDS,
     **local.COMMANDS,
 }
 FAMILIES = {
@@ -33,6 +35,7 @@ FAMILIES = {
     **schemas.FAMILIES,
     **security.FAMILIES,
     **backups.FAMILIES,
+    **store.FAMILIES,
     **local.FAMILIES,
 }
 """The commands that have subcommands. Without a subcommand, the first subcommand runs."""

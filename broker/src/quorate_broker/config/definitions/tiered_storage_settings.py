@@ -62,6 +62,17 @@ class TieredStorageSettings(ObjectStoreSettings):
         minimum=100,
         maximum=86_400_000,
     )
+    remote_log_unknown_object_retention_ms: int = row(
+        "remote.log.unknown.object.retention.ms",
+        Kind.INTEGER,
+        7 * 86_400_000,
+        "How long brokers keep an object of tiered storage that no partition refers to, although"
+        " its records have not been deleted. The time counts from the discovery. If -1, brokers"
+        " keep such objects forever",
+        unit="ms",
+        minimum=-1,
+        maximum=MAX_INT64,
+    )
     remote_fetch_max_wait_ms: int = broker(
         "remote.fetch.max.wait.ms",
         Kind.INTEGER,

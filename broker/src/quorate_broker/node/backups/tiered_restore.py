@@ -3,7 +3,7 @@
 Each extent of the backup becomes one data object of the new cluster. Names and contents depend only
 on the backup, so it is harmless if two brokers write the same object. The first replica does the
 work, and saves its progress in the store. The other replicas wait, and take over if the progress
-stops. The running cluster later deletes the progress object, like any object that no log refers to.
+stops. The running cluster later deletes the progress object.
 
 Read next: `backup.restored_objects`.
 """
@@ -22,7 +22,7 @@ from quorate_broker.log import remote_log
 from quorate_broker.log.remote_log import RemoteLog, Span
 from quorate_broker.node.disks import Disks
 from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore
-from quorate_broker.tiering import objects, tree
+from quorate_broker.tiering import keys, objects, tree
 from quorate_broker.tiering.objects import Aborted
 from quorate_broker.wire.batch import Buffer
 
@@ -55,7 +55,7 @@ class TieredRestore:
         self._ports = ports
         self._contents = contents
         self._folder = folder
-        self._progress_key = f"{folder}{0:020d}-restore.list"
+        self._progress_key = folder + keys.RESTORE_PROGRESS
         self._wall_ms = wall_ms
         self._end_offset = contents.local_start_offset
         """It moves back to the first record of a transaction that is open in the backup, because

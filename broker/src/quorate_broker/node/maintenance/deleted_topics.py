@@ -8,6 +8,8 @@ A deleted topic can be restored until it is purged. There are three reasons for 
 - A broker runs low on disk space. That broker purges the oldest deleted topics before it deletes
   any records of existing topics.
 
+Only the first reason applies to tiered topics, because a purge also deletes their objects.
+
 A purge is a record in the cluster's metadata. When a broker applies that record, it deletes its
 files of the topic (`replicas.replica_reconciler`). No broker deletes the files without such a
 record, so a deleted topic can be restored either completely or not at all. Read next:
@@ -22,7 +24,7 @@ import logging
 import uuid
 from collections.abc import Collection, Iterable, Mapping
 
-from quorate_broker.cluster import commands
+from quorate_broker.cluster import commands, tiered_topics
 from quorate_broker.cluster.image import DeletedTopic
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.datadir import DataDir
@@ -48,6 +50,11 @@ def find_expired(
 ) -> list[uuid.UUID]:
     """Return the topics that were deleted at least `retention_ms` ago."""
     return [i for i, one in deleted.items() if one.deleted_ms + retention_ms <= now_ms]
+
+
+def list_local(deleted: Mapping[uuid.UUID, DeletedTopic]) -> list[uuid.UUID]:
+    """Return the topics that may be purged to free disk space, oldest first."""
+    return [i for i, one in deleted.items() if not tiered_topics.is_tiered(one.topic)]
 
 
 def choose_oldest(
@@ -118,7 +125,7 @@ class DeletedTopicFiles:
         sizes = await self._measure()
         if self._disk_space.total_bytes:
             limit_bytes = self._disk_space.total_bytes // DISK_SHARE_DIVISOR
-            surplus = find_surplus(deleted, sizes, limit_bytes)
+            surplus = find_surplus(list_local(deleted), sizes, limit_bytes)
             await self._purge(surplus, "files of deleted topics took more than a tenth of the disk")
 
     async def free(self, wanted_bytes: int) -> int:
@@ -128,7 +135,9 @@ class DeletedTopicFiles:
         Returns the number of bytes freed, which is 0 if there was nothing to purge.
         """
         sizes = await self._measure()
-        chosen = choose_oldest(self._parts.controller.image.deleted_topics, sizes, wanted_bytes)
+        chosen = choose_oldest(
+            list_local(self._parts.controller.image.deleted_topics), sizes, wanted_bytes
+        )
         try:
             async with asyncio.timeout(PURGE_TIMEOUT_S):
                 if not await self._purge(chosen, "disk space is short"):

@@ -18,6 +18,7 @@ import msgspec
 
 from quorate_broker.admin.view import DroppedRange
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.partition.partition import AppendResult
 
@@ -53,12 +54,17 @@ def drop(parts: BrokerComponents, asked: DropRecords) -> None:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
     remote = partition.replica.log.planned_remote
     if asked.is_uploaded or (remote.spans and asked.offset <= remote.next_offset):
+        if not parts.store_owner.may_delete_segments(partition):
+            reason = f"not all replicas of {partition.name} see the cluster's object store"
+            raise KafkaError(ErrorCode.POLICY_VIOLATION, reason)
         partition.move_local_start(asked.offset).add_done_callback(lambda done: done.exception())
         return
     config = topic.effective_config(parts.settings)
     may_drop = parts.settings.storage_full_policy == DROP_OLDEST and not topic.internal
     if not may_drop or config.cleanup_policy != "delete":
         raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.name} keeps its records")
+    if would_release_objects(remote):
+        raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.name} has records in the store")
     if config.uploads and partition.group not in parts.stalled_uploads:
         raise KafkaError(ErrorCode.POLICY_VIOLATION, f"{partition.name} is uploading its records")
     first = remote.start_offset
@@ -67,6 +73,11 @@ def drop(parts: BrokerComponents, asked: DropRecords) -> None:
     dropped = DroppedRange(topic.name, asked.index, first, asked.offset - 1)
     moved = partition.move_start(asked.offset)
     moved.add_done_callback(lambda done: _report(parts, asked, dropped, done))
+
+
+def would_release_objects(remote: RemoteLog) -> bool:
+    """A log has no gaps, so dropping a local segment would delete all older records too."""
+    return bool(remote.spans)
 
 
 def _report(

@@ -3,7 +3,7 @@
 Segments are deleted last if a consumer group of the partition has not read them yet. Apart from
 that, the oldest segment across all topics goes first. Internal topics, and topics whose
 `cleanup.policy` is not `delete`, never lose segments. Tiered partitions come after all others,
-because they also lose their older records in the object store.
+because an upload may still save their records.
 
 A segment's age is the age of its newest record. A log can only be shortened from its start, so its
 segments are chosen in offset order even if their timestamps are out of order. The active segment is

@@ -9,6 +9,8 @@ in this order:
 4. With `storage.full.policy=drop-oldest`, the oldest segments on this disk. `oldest_segments`
    chooses them, and their partition leaders delete them (`dropped_records`).
 
+Steps 2 and 4 never delete records from the object store.
+
 A broker monitors only its own disk. Records are deleted from all replicas, even from replicas on
 disks with enough space, because a partition's log starts at the same offset everywhere.
 
@@ -192,7 +194,8 @@ class SpaceReclaimer:
         for topic, index, partition in self._with_leaders():
             if topic.effective_config(self._parts.settings).cleanup_policy == "delete":
                 partition.refresh()
-                if partition.group not in self._refused_ms:
+                is_stored = dropped_records.would_release_objects(partition.state.remote)
+                if partition.group not in self._refused_ms and not is_stored:
                     yield topic, index, partition
 
     def _describe(self, topic: Topic, partition: Partition, read_offset: int | None) -> LocalLog:
@@ -203,7 +206,7 @@ class SpaceReclaimer:
             cleanup_policy=config.cleanup_policy,
             read_offset=read_offset,
             segments=self._segments(partition, state.high_watermark),
-            is_tiered=config.uploads or bool(state.remote.spans),
+            is_tiered=config.uploads,
         )
 
     def _segments(self, partition: Partition, end_offset: int) -> tuple[SealedSegment, ...]:

@@ -52,6 +52,7 @@ class Gossip(msgspec.Struct, frozen=True):
     - `hung`: whether the broker's disk has stopped completing writes.
     - `timeout_factor`: the multiplier for Raft's timeouts that the broker requests.
     - `store_error`: why the broker's tiered storage fails. It is sent only during a failure.
+    - `store_id`: the object store in which the broker has found the cluster's marker, if any.
     """
 
     leads: tuple[LeaderClaim, ...] = ()
@@ -66,6 +67,7 @@ class Gossip(msgspec.Struct, frozen=True):
     hung: bool = False
     timeout_factor: int = 1
     store_error: str | msgspec.UnsetType = msgspec.UNSET
+    store_id: str | msgspec.UnsetType = msgspec.UNSET
 
 
 _NO_LEADER = Leadership()
@@ -106,6 +108,8 @@ class Leaders:
         """The status of each broker's settings, as last received."""
         self.store_errors: dict[int, str] = {}
         """Why each broker's tiered storage fails. The text is empty or missing if it works."""
+        self.store_ids: dict[int, str] = {}
+        """The `store_id` of each broker's last gossip."""
 
     def __len__(self) -> int:
         return len(self._table)

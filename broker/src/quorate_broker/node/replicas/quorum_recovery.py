@@ -8,6 +8,8 @@ replicas. After the user has confirmed the findings, the recovery takes these st
 3. In each partition that lost its majority, the most up-to-date replica becomes the only voter.
 4. If the user asks for it, partitions that lost all replicas are recreated empty.
 
+In steps 3 and 4, a tiered partition gets back its records in the store (`tiering.recovery`).
+
 The brokers' state shows which steps are done, so an interrupted recovery resumes where it stopped.
 Brokers with new disks join automatically and receive replicas (`membership.joining`,
 `membership.membership_reconciler`). A broker that returns with a retired disk is rejected by all
@@ -39,12 +41,19 @@ from quorate_broker.cluster.quorum_loss import (
 )
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.log.errors import CorruptLogError
+from quorate_broker.log.remote_log import UNUSED, RemoteLog
+from quorate_broker.log.segments.layout import Prefix
 from quorate_broker.net.peers.peers import PeerLost
-from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.components import NO_STORE, BrokerComponents
 from quorate_broker.node.events.event_log import Kind
 from quorate_broker.node.membership import formation
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_name
 from quorate_broker.partition import partition as partitions
+from quorate_broker.partition import snapshot
+from quorate_broker.partition.derived_state import DerivedState
+from quorate_broker.partition.replica import CorruptReplica
+from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Peer
 
 log = logging.getLogger(__name__)
@@ -75,6 +84,10 @@ class Step(msgspec.Struct, frozen=True, array_like=True):
     group: str
     known_term: int
     voting: tuple[Peer, ...]
+    rebuilds: bool = False
+    """Whether the object store may have records that the replica lacks."""
+    needs_objects: bool = False
+    """Whether all replicas are lost, and the user has not allowed the partition to start empty."""
 
 
 # ---------------------------------------------------------------------------- the answering broker
@@ -85,10 +98,10 @@ def serve_survey(parts: BrokerComponents, body: bytes) -> bytes:
     return msgspec.msgpack.encode(_build_survey(parts))
 
 
-def serve_recover(parts: BrokerComponents, body: bytes) -> bytes:
+async def serve_recover(parts: BrokerComponents, body: bytes) -> bytes:
     """Recover the requested groups on this broker, and return how many were recovered."""
     steps = msgspec.msgpack.decode(body, type=tuple[Step, ...])
-    return msgspec.msgpack.encode(_recover_local(parts, steps))
+    return msgspec.msgpack.encode(await _recover_local(parts, steps))
 
 
 def _build_survey(parts: BrokerComponents) -> Survey:
@@ -124,20 +137,71 @@ def _describe_replica(partition: partitions.Partition) -> ReplicaState:
     )
 
 
-def _recover_local(parts: BrokerComponents, steps: Iterable[Step]) -> int:
-    """Apply the steps to the local replicas, and return how many replicas became the only voter."""
-    count = 0
+async def _recover_local(parts: BrokerComponents, steps: Iterable[Step]) -> int:
+    """Apply the steps to the local replicas, and return how many replicas became the only voter.
+
+    A step that fails holds up no other step. Its KafkaError is raised at the end.
+    """
+    count, errors = 0, list[KafkaError]()
     for step in steps:
-        partition = parts.replica_manager.by_group(step.group)
-        if partition is None or not partition.recover_quorum(step.voting, step.known_term):
+        if (partition := parts.replica_manager.by_group(step.group)) is None:
             continue
-        count += 1
-        end = partition.state.next_offset
-        what = (
-            f"majority permanently lost; continuing with this broker's replica, up to offset {end}"
-        )
-        parts.replica_manager.event_log.report(Kind.RECOVERED, step.group, what)
+        try:
+            if (remote := _find_remote_log(parts, partition, step)) is not None:
+                count += await _recover_replica(parts, partition, step, remote)
+        except KafkaError as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]
     return count
+
+
+def _find_remote_log(
+    parts: BrokerComponents, partition: partitions.Partition, step: Step
+) -> RemoteLog | None:
+    """Return the records from which the log begins anew, if any. None means "not known yet"."""
+    if not step.rebuilds:
+        return UNUSED
+    if parts.store.rebuilds is None:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"{partition.name} is tiered, but {NO_STORE}")
+    remote = parts.store.rebuilds.poll(partition)
+    if remote == UNUSED and step.needs_objects:
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST,
+            f"{partition.name} has no replica left, and no records in the object store. To let it "
+            "start empty, name its topic with --begin-empty",
+        )
+    return remote
+
+
+async def _recover_replica(
+    parts: BrokerComponents, partition: partitions.Partition, step: Step, remote: RemoteLog
+) -> bool:
+    if isinstance(partition.replica.error, CorruptReplica | CorruptLogError):
+        try:
+            await parts.replica_manager.reopen(partition, set_aside=True)
+        except OSError as error:
+            message = f"the damaged files of {partition.name} cannot be moved aside: {error}"
+            raise KafkaError(ErrorCode.INVALID_REQUEST, message) from error
+    packed = _pack_snapshot(parts.peers.me, partition, remote) if remote.spans else None
+    known_term = max(step.known_term, remote.epoch_at(remote.next_offset))
+    if not partition.recover_quorum(step.voting, known_term, packed):
+        return False
+    source = "the records in the object store" if packed else "this broker's replica"
+    end = partition.state.next_offset
+    what = f"majority permanently lost; continuing with {source}, up to offset {end}"
+    parts.replica_manager.event_log.report(Kind.RECOVERED, step.group, what)
+    return True
+
+
+def _pack_snapshot(
+    me: Peer, partition: partitions.Partition, remote: RemoteLog
+) -> tuple[int, int, bytes]:
+    """Describe a log whose records are all in the store. Its index is beyond the replica's log."""
+    found, end = partition.replica.log, remote.next_offset
+    index, term = found.last_index + end - found.next_offset, max(1, remote.epoch_at(end))
+    prefix = Prefix(index, term, end, index + 1 - end, end, membership.of((me,)).encode(), remote)
+    return index, term, snapshot.encode(prefix, DerivedState(index).snapshot(), None)
 
 
 # ------------------------------------------------------------------------ the coordinating broker
@@ -250,11 +314,11 @@ async def recover(
     found = await survey_losses(parts, lost)
     steps: dict[int, list[Step]] = defaultdict(list)
     for one in found.of(Recoverability.COMPLETE, Recoverability.INCOMPLETE):
-        steps[one.assessment.survivor].append(_build_step(found, one.group, one.assessment))
+        steps[one.assessment.survivor].append(_build_partition_step(found, one, begin_empty))
     for one in _partitions_to_recreate(found, begin_empty):
         holder = next((node for node in one.replicas if node in one.assessment.remaining), None)
         if holder is not None:
-            steps[holder].append(_build_step(found, one.group, one.assessment))
+            steps[holder].append(_build_partition_step(found, one, begin_empty))
     await _send_steps(parts, found, steps)
     return await survey_losses(parts, lost)
 
@@ -268,14 +332,24 @@ def _build_step(found: Findings, group: str, assessment: quorum_loss.GroupAssess
     return Step(group, known_term, found.voting(assessment))
 
 
+def _build_partition_step(found: Findings, one: Partition, begin_empty: Collection[str]) -> Step:
+    fate = one.assessment.recoverability
+    return msgspec.structs.replace(
+        _build_step(found, one.group, one.assessment),
+        rebuilds=one.is_tiered and fate is not Recoverability.COMPLETE,
+        needs_objects=fate is Recoverability.LOST and not _may_begin_empty(one, begin_empty),
+    )
+
+
 def _partitions_to_recreate(found: Findings, begin_empty: Collection[str]) -> list[Partition]:
-    """Return the partitions that have lost all replicas and that the user wants to start empty."""
-    names = frozenset(begin_empty)
-    return [
-        one
-        for one in found.of(Recoverability.LOST)
-        if names & {EVERY_PARTITION, one.topic, f"{one.topic}/{one.index}"}
-    ]
+    """Return the partitions that have lost all replicas, and are tiered or may start empty."""
+    lost = found.of(Recoverability.LOST)
+    return [one for one in lost if one.is_tiered or _may_begin_empty(one, begin_empty)]
+
+
+def _may_begin_empty(one: Partition, begin_empty: Collection[str]) -> bool:
+    names = EVERY_PARTITION, one.topic, f"{one.topic}/{one.index}"
+    return any(name in begin_empty for name in names)
 
 
 async def _retire_lost_disks(parts: BrokerComponents, found: Findings) -> None:
@@ -290,15 +364,24 @@ async def _send_steps(
     parts: BrokerComponents, found: Findings, steps: Mapping[int, list[Step]]
 ) -> None:
     """Send each broker its recovery steps. If a broker fails, the next recovery pass retries it."""
+    errors: list[KafkaError] = []
     for node_id, some in steps.items():
         for first in range(0, len(some), GROUPS_PER_BATCH):
-            piece = tuple(some[first : first + GROUPS_PER_BATCH])
-            if node_id == parts.peers.me.node_id:
-                _recover_local(parts, piece)
-                await asyncio.sleep(0)
-                continue
-            body = msgspec.msgpack.encode(piece)
             try:
-                await parts.peers.request(node_id, RECOVER, body, timeout_ms=TIMEOUT_MS)
-            except (PeerLost, TimeoutError) as error:
-                raise KafkaError(ErrorCode.NOT_CONTROLLER, str(error)) from error
+                await _send_batch(parts, node_id, some[first : first + GROUPS_PER_BATCH])
+            except KafkaError as error:
+                errors.append(error)
+    if errors:
+        raise errors[0]
+
+
+async def _send_batch(parts: BrokerComponents, node_id: int, steps: list[Step]) -> None:
+    if node_id == parts.peers.me.node_id:
+        await _recover_local(parts, steps)
+        await asyncio.sleep(0)
+        return
+    body = msgspec.msgpack.encode(steps)
+    try:
+        await parts.peers.request(node_id, RECOVER, body, timeout_ms=TIMEOUT_MS)
+    except (PeerLost, TimeoutError) as error:
+        raise KafkaError(ErrorCode.NOT_CONTROLLER, str(error)) from error

@@ -7,7 +7,7 @@ Read next: `copier`.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from quorate_broker.config import TopicConfig
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -48,6 +48,10 @@ class Leadership:
         before, self._polled_index = self._polled_index, self.log.last_index
         return before != self._polled_index or self.log.uploaded_offset < self.log.active_offset
 
+    def mark_active(self) -> None:
+        """Makes the next `poll_activity` return True."""
+        self._polled_index = -1
+
     def check_current(self) -> None:
         if not self.is_current:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
@@ -77,7 +81,9 @@ class Leadership:
         self.check_current()
         return self.partition.commit_remote(remote)
 
-    def apply_local_retention(self, config: TopicConfig, wall_ms: int, may_roll: bool) -> bool:
+    def apply_local_retention(
+        self, config: TopicConfig, wall_ms: int, may_roll: bool, may_delete: Callable[[], bool]
+    ) -> bool:
         """Deletes the uploaded segments that exceed the local limits. Raises KafkaError.
 
         If the active segment exceeds those limits too, it is rolled, so that it can be uploaded.
@@ -86,13 +92,15 @@ class Leadership:
         log, limits = self.log, topic_local_retention(config)
         if not limits.deletes or log.start_offset == log.next_offset:
             return False
-        expired = log.retention_start(wall_ms, limits.ms, limits.bytes, log.next_offset)
+        expired = log.retention_start(
+            wall_ms, limits.ms, limits.bytes, log.next_offset, is_local=True
+        )
         if expired == log.start_offset:
             return False
         self.partition.refresh()
         uploaded = log.planned_remote.next_offset
-        start = log.retention_start(wall_ms, limits.ms, limits.bytes, uploaded)
-        if start > log.planned_start:
+        start = log.retention_start(wall_ms, limits.ms, limits.bytes, uploaded, is_local=True)
+        if start > log.planned_start and may_delete():
             # Ignore a failure, because the next check tries again.
             self.partition.move_local_start(start).add_done_callback(lambda done: done.exception())
         is_last = log.active_offset <= uploaded < expired == log.next_offset == self.final_offset

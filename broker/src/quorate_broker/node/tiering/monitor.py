@@ -52,8 +52,9 @@ class TieringMonitor:
                 self._changed()
 
     def _find_failure(self) -> tuple[str, str]:
-        reads = self._reader.stats
+        reads, owner = self._reader.stats, self._parts.store_owner
         errors = {
+            f"store {owner.state}": owner.problem,
             "upload": self._uploads.find_failure()[1],
             "read": reads.error or next(iter(reads.damaged.values()), ""),
             "delete": self._cleaner.error,
@@ -82,4 +83,5 @@ class TieringMonitor:
                 "read": reads.failures,
                 "delete": cleaner.failures,
             },
+            unknown_objects=cleaner.unknown_objects,
         )

@@ -22,12 +22,11 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log_rate_limit import LogRateLimit
 from quorate_broker.node.components import BrokerComponents
-from quorate_broker.node.environment import OpenStore
 from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
 from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.node.tiering.copier import FAILURE_PAUSE_S, Copier
 from quorate_broker.node.tiering.leadership import Leadership
-from quorate_broker.object_store.store import ObjectStore, StoreError
+from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore, StoreError
 from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, tree
 
@@ -37,6 +36,8 @@ MAX_INTERVAL_MS = 60_000
 """The longest wait between two checks, so that a changed interval takes effect."""
 IDLE_INTERVALS = 10
 """An idle partition is checked once in this many intervals."""
+FORCED_MS = 86_400_000
+"""For this long after `take-ownership --force`, a log continues without its newest object."""
 
 _Led = tuple[uuid.UUID, int, TopicConfig, Leadership]
 
@@ -61,11 +62,10 @@ class TieredStorage:
         parts: BrokerComponents,
         retention: LogRetention,
         disk_space: DiskSpaceMonitor,
-        open_store: OpenStore,
     ) -> None:
         self._parts = parts
         self._retention = retention
-        self._open_store = open_store
+        self._owner = parts.store_owner
         self._copier = Copier(parts, disk_space, lambda: self.store)
         self._leaders: dict[Partition, Leadership] = {}
         self._failed_uploads = 0
@@ -73,12 +73,9 @@ class TieredStorage:
         self.orphaned: set[str] = set()
         """The Raft groups that may have uploaded objects without committing them."""
 
-    @functools.cached_property
+    @property
     def store(self) -> ObjectStore:
-        """The object store, which is opened at its first use."""
-        location = self._parts.settings.object_store
-        assert location is not None, "tiered storage runs only with an object store"
-        return self._open_store(location, self._parts.random)
+        return self._owner.store
 
     def find_failure(self) -> tuple[int | None, str]:
         """Returns the start time and the error of the longest current failure, if there is one."""
@@ -113,7 +110,9 @@ class TieredStorage:
                         self._apply_local_retention(leader, config)
                     if leader.task is not None:
                         continue
-                    if _has_work(leader, config):
+                    if not self._owner.may_upload(leader.partition):
+                        self._suspend(leader, config)
+                    elif _has_work(leader, config) or self._needs_proof(leader):
                         leader.task = tasks.create_task(self._work(leader, topic_id, index))
                     else:
                         self._clear_failure(leader)
@@ -156,6 +155,7 @@ class TieredStorage:
         del self._leaders[leader.partition]
         self._clear_failure(leader)
         self.orphaned.discard(leader.partition.group)
+        self._owner.continued.discard(leader.partition)
         if leader.task is not None:
             leader.task.cancel()
 
@@ -172,9 +172,43 @@ class TieredStorage:
         interval, because a short local retention would otherwise create tiny objects."""
         clock, interval_ms = self._parts.clock, self._parts.settings.log_retention_check_interval_ms
         may_roll = clock.monotonic_ms() - leader.rolled_ms >= interval_ms
+        may_delete = functools.partial(self._owner.may_delete_segments, leader.partition)
         with contextlib.suppress(KafkaError):
-            if config.uploads and leader.apply_local_retention(config, clock.wall_ms(), may_roll):
+            if config.uploads and leader.apply_local_retention(
+                config, clock.wall_ms(), may_roll, may_delete
+            ):
                 leader.rolled_ms = clock.monotonic_ms()
+
+    def _suspend(self, leader: Leadership, config: TopicConfig) -> None:
+        """The brokers that do not see the store report why, so the partition has no own error."""
+        self._clear_failure(leader)
+        leader.mark_active()
+        if self._owner.problem and config.uploads:
+            self._parts.stalled_uploads.add(leader.partition.group)
+
+    def _needs_proof(self, leader: Leadership) -> bool:
+        is_proven = leader.partition in self._owner.continued and self._owner.is_bound
+        return bool(leader.log.remote.spans) and not is_proven
+
+    async def _prove_history(self, leader: Leadership, folder: str) -> None:
+        """Raises StoreError unless the store has the log's newest object. An incomplete copy of the
+        store has a valid marker, and a store of an older version has none."""
+        partition, spans = leader.partition, leader.log.planned_remote.spans
+        if partition in self._owner.continued:
+            return
+        forced_ms = self._parts.controller.image.store_claim.forced_ms
+        if spans and not (forced_ms and self._parts.clock.wall_ms() < forced_ms + FORCED_MS):
+            try:
+                async with self._copier.slots:
+                    await self.store.get_range(folder + spans[-1].name, 0, 1)
+            except ObjectNotFoundError as error:
+                raise StoreError(
+                    f"{error}, so records stay on the disks. Check object.store.url, or put the "
+                    "object back. To do without it, run `quorate store take-ownership --force`"
+                ) from error
+        leader.check_current()
+        self._owner.continued.add(partition)
+        leader.mark_active()
 
     async def _work(self, leader: Leadership, topic_id: uuid.UUID, index: int) -> None:
         folder = keys.partition_folder(self._parts.controller.image.cluster_id, topic_id, index)
@@ -184,6 +218,7 @@ class TieredStorage:
                 before = leader.log.planned_remote
                 async with leader.lock:
                     await self._discard_if_disabled(leader, topic_id)
+                    await self._prove_history(leader, folder)
                     await self._upload(leader, topic_id, folder)
                     await self._unfold(leader, topic_id, folder)
                 self._clear_failure(leader)
@@ -196,11 +231,18 @@ class TieredStorage:
             leader.task = None
 
     async def _upload(self, leader: Leadership, topic_id: uuid.UUID, folder: str) -> None:
-        partition, before = leader.partition, leader.log.planned_remote
+        partition = leader.partition
+        if not self._owner.may_upload(partition):
+            return
+        if self._config(topic_id).remote_storage_enable:
+            await self._owner.bind()
         leader.check_current()
         if not self._config(topic_id).uploads:
             return
+        before = leader.log.planned_remote
         round_ = await self._copier.run_round(leader, folder)
+        if round_.remote != before:
+            await self._confirm_store(partition)
         leader.check_current()
         if round_.error or leader.log.planned_remote != before:
             self.orphaned.add(partition.group)
@@ -218,6 +260,14 @@ class TieredStorage:
         if round_.error:
             raise round_.error
 
+    async def _confirm_store(self, partition: Partition) -> None:
+        """Raises StoreError if the uploads may be in another store, as after an unmount."""
+        try:
+            await self._owner.check()
+        except StoreError:
+            self.orphaned.add(partition.group)
+            raise
+
     async def _unfold(self, leader: Leadership, topic_id: uuid.UUID, folder: str) -> None:
         """Replaces a list object at the start of the remote log with the objects that it lists, so
         that retention can delete them individually."""
@@ -228,11 +278,11 @@ class TieredStorage:
             self._retention.check(self._config(topic_id), leader.partition, by_age=True)
 
     async def _discard_if_disabled(self, leader: Leadership, topic_id: uuid.UUID) -> None:
-        if not (leader.log.planned_remote.spans and _is_disabled(self._config(topic_id))):
+        if not (leader.log.planned_remote.spans and is_disabled(self._config(topic_id))):
             return
         # With outdated metadata, this broker could miss that tiered storage was enabled again.
         await self._parts.controller.catch_up(self._parts.peers)
-        if _is_disabled(self._config(topic_id)):
+        if is_disabled(self._config(topic_id)):
             await leader.commit(RemoteLog(leader.log.planned_start))
             name = leader.partition.name
             log.warning("%s: tiered storage is disabled, so its remote records are deleted", name)
@@ -246,16 +296,15 @@ class TieredStorage:
             log.warning("%s: tiered storage has failed, and will retry: %s", name, error)
 
     def _clear_failure(self, leader: Leadership) -> None:
-        if leader.failure is not None:
-            leader.failure = None
-            self._parts.stalled_uploads.discard(leader.partition.group)
+        leader.failure = None
+        self._parts.stalled_uploads.discard(leader.partition.group)
 
 
-def _is_disabled(config: TopicConfig) -> bool:
+def is_disabled(config: TopicConfig) -> bool:
     return config.remote_log_delete_on_disable and not config.remote_storage_enable
 
 
 def _has_work(leader: Leadership, config: TopicConfig) -> bool:
-    if _is_disabled(config) or tree.begins_folded(leader.log.remote):
+    if is_disabled(config) or tree.begins_folded(leader.log.remote):
         return True
     return config.uploads and any(leader.uploadable(leader.log.uploaded_offset))

@@ -20,7 +20,7 @@ from quorate_broker.admin import app
 from quorate_broker.admin.backups import Backups, RetentionHold, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
-from quorate_broker.admin.tiered_storage import Usage
+from quorate_broker.admin.tiered_storage import StoreStatus, Usage
 from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.view import (
     AppliedSettings,
@@ -151,6 +151,14 @@ class FakeView:
         self.waited_for = asyncio.Event()
         self.stopped_waiting = asyncio.Event()
         self.restore = no_restore()
+
+    def describe_store(self) -> StoreStatus:
+        return StoreStatus(
+            state="owner", message="", store_id="1", holds_records=False, unknown_objects=0
+        )
+
+    async def take_store(self, force: bool) -> None:
+        pass
 
     async def tiered_usage(self, topics: Sequence[str]) -> Usage:
         return {}

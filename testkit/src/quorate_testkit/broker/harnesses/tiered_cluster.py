@@ -39,6 +39,11 @@ async def until(holds: Callable[[], object]) -> None:
             await asyncio.sleep(0.05)
 
 
+def is_of_partition(key: str) -> bool:
+    """Whether the key is that of a data object or a list object, rather than that of a note."""
+    return not key.endswith(("/owner", "/unknown"))
+
+
 class GatedStore(MemoryStore):
     """A store that a test can take down, and whose responses to writes it can hold back."""
 
@@ -51,13 +56,18 @@ class GatedStore(MemoryStore):
     async def put(self, key: str, *pieces: Piece) -> None:
         self._check()
         await super().put(key, *pieces)
-        if self.holds:
+        if self.holds and is_of_partition(key):
             self.held.append(asyncio.Event())
             await self.held[-1].wait()
 
     async def get(self, key: str) -> bytes:
         self._check()
         return await super().get(key)
+
+    @property
+    def stored(self) -> set[str]:
+        """The keys of all objects except for notes."""
+        return set(filter(is_of_partition, self.objects))
 
     def respond(self) -> None:
         self.holds = False
@@ -85,6 +95,12 @@ class TieredCluster(InProcessCluster):
         found = self.nodes[node_id].broker
         assert found is not None
         return found
+
+    @property
+    def is_verified(self) -> bool:
+        """Whether each broker knows that all brokers see the store."""
+        known = (self.broker(one).parts.leaders.store_ids for one in self.nodes)
+        return all(ids.get(one) for ids in known for one in self.nodes)
 
     @property
     def led(self) -> Partition:
@@ -172,6 +188,7 @@ def on_tiered_cluster(
             await until(
                 lambda: (image := cluster.broker().context.image).feature_level == image.knows
             )
+            await until(lambda: cluster.is_verified)
             await test(cluster)
             cluster.stop.set()
 

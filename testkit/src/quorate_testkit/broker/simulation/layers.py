@@ -14,6 +14,8 @@ from quorate_testkit.broker.simulation import batch
 from quorate_testkit.broker.simulation.backups import interference
 from quorate_testkit.broker.simulation.backups.run import BackupSimulation
 from quorate_testkit.broker.simulation.batch import Layer, Outcome, attempt
+from quorate_testkit.broker.simulation.mistakes import mistakes, site
+from quorate_testkit.broker.simulation.mistakes.run import MistakesSimulation
 from quorate_testkit.broker.simulation.registry.run import RegistrySimulation
 from quorate_testkit.broker.simulation.report import LineWriter
 from quorate_testkit.broker.simulation.tiering import store as unreliable_store
@@ -100,7 +102,12 @@ def run_tiering(seed: int, write_line: LineWriter | None = None) -> Outcome:
     return _run_without_collector(seed, lambda: TieringSimulation(seed, write_line))
 
 
-def _run_without_collector(seed: int, make: Callable[[], WholeSimulation]) -> Outcome:
+def run_mistakes(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of mistakes with the object store."""
+    return _run_without_collector(seed, lambda: MistakesSimulation(seed, write_line))
+
+
+def _run_without_collector(seed: int, make: Callable[[], batch.Run]) -> Outcome:
     gc.disable()  # a collection at a random moment would make runs differ
     gc.freeze()  # the final collection then visits only this run's objects, unused by then
     try:
@@ -161,6 +168,7 @@ TIERING = Layer(
         200: (*faults.KINDS, "upload failed", "uploads suspended", "tiering disabled"),
     },
 )
+MISTAKES = Layer(run_mistakes, {20: [one.__name__ for one in mistakes.ALL], 200: site.LIES})
 LAYERS = {
     "core": batch.CORE,
     "caching": batch.CACHING,
@@ -171,4 +179,5 @@ LAYERS = {
     "backups": BACKUPS,
     "registry": REGISTRY,
     "tiering": TIERING,
+    "mistakes": MISTAKES,
 }

@@ -33,7 +33,7 @@ def open_transactions_are_uploaded(patch: Patch) -> None:
 def the_log_is_read_before_the_listing(patch: Patch) -> None:
     find = garbage.of_partition
 
-    async def find_late(store: Any, folder: str, settle: Any, up_to: int) -> AsyncIterator[str]:
+    async def find_late(store: Any, folder: str, settle: Any, up_to: int) -> AsyncIterator[Any]:
         async for key in find(store, folder, mock.AsyncMock(return_value=await settle()), up_to):
             yield key
 
@@ -49,7 +49,7 @@ def a_sweep_does_not_wait_for_uploads(patch: Patch) -> None:
 
 
 def deleted_topics_count_as_purged(patch: Patch) -> None:
-    patch.setattr(cleaner, "_is_purged", lambda image, one: one not in image.topics_by_id)
+    patch.setattr(cleaner, "_is_absent", lambda image, one: one not in image.topics_by_id)
 
 
 def orphans_are_not_swept(patch: Patch) -> None:

@@ -20,6 +20,7 @@ from quorate_broker.node.broker import Broker
 from quorate_broker.node.tiering import cleaner
 from quorate_broker.object_store.retrying import RetryingStore
 from quorate_broker.tiering import keys, sweeps, tree
+from quorate_testkit.broker.harnesses.tiered_cluster import is_of_partition
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.report import LineWriter
 from quorate_testkit.broker.simulation.tiering.checks import TieringWatch
@@ -36,6 +37,7 @@ _SETTINGS = (
     "object.store.url=/store",
     "remote.log.manager.task.interval.ms=200",
     "remote.log.cleanup.interval.ms=300",
+    "remote.log.unknown.object.retention.ms=0",
     "log.retention.check.interval.ms=1000",
 )
 _OF_OTHERS = frozenset(
@@ -144,7 +146,8 @@ class TieringSimulation(WholeSimulation):
         return True
 
     def _has_no_garbage(self) -> bool:
-        left = self._store.objects.keys() - self._watch.check_needed() - _OF_OTHERS
+        stored = set(filter(is_of_partition, self._store.objects))
+        left = stored - self._watch.check_needed() - _OF_OTHERS
         self.where = " ".join(sorted(left)[:3])
         return not left
 

@@ -1,4 +1,4 @@
-"""An object store that also has outages, late writes and wrong bytes. Next: `clients`."""
+"""An object store that also has outages, late writes and wrong answers. Next: `clients`."""
 
 from __future__ import annotations
 
@@ -6,16 +6,23 @@ import asyncio
 from collections.abc import Callable
 from typing import TypeVar
 
-from quorate_broker.object_store.store import Piece, StoreUnavailableError
+from quorate_broker.object_store.store import (
+    ObjectNotFoundError,
+    Piece,
+    StoredObject,
+    StoreUnavailableError,
+)
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.simulation.clock import Scheduler
 
 T = TypeVar("T")
 
-OUTAGE, LATE_WRITE, WRONG_BYTE = FAULTS = (
+OUTAGE, LATE_WRITE, WRONG_BYTE, FALSE_404, SHORT_LISTING = FAULTS = (
     "store: outage",
     "store: write after its failure",
     "store: wrong byte",
+    "store: false 404",
+    "store: short listing",
 )
 LATEST_WRITE_US = 3_000_000
 
@@ -42,7 +49,15 @@ class UnreliableStore(MemoryStore):
         data = bytearray(await super().get(key))
         if self._strikes(WRONG_BYTE, 0.5):
             data[self._dice.randrange(len(data))] ^= 1
+        if self._strikes(FALSE_404, 0.3):
+            raise ObjectNotFoundError(key)
         return bytes(data)
+
+    async def list(self, prefix: str, after: str = "") -> tuple[StoredObject, ...]:
+        page = await super().list(prefix, after)
+        if page and self._strikes(SHORT_LISTING, 0.5):
+            return page[: self._dice.randrange(len(page))]
+        return page
 
     async def _request(self, operation: Callable[[], T]) -> T:
         now_us = self._scheduler.now_us

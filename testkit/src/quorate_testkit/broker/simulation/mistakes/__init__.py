@@ -1,0 +1,1 @@
+"""The layer `mistakes`: what administrators and stores do wrong. Start with `run`."""

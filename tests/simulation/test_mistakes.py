@@ -1,0 +1,67 @@
+"""No single mistake of an administrator, and no wrong answer of a store, destroys a record."""
+
+from collections.abc import Callable
+
+import pytest
+
+from quorate_testkit.broker.simulation.batch import Batch, run_twice
+from quorate_testkit.broker.simulation.layers import MISTAKES
+from quorate_testkit.broker.simulation.mistakes import mistakes, mutations
+
+SEEDS = 300
+CHANGED, DELETED, LOST = "a copy has changed", "deleted without a decision", "has lost the records"
+SEGMENTS = "has deleted segments"
+MUTATIONS = {
+    mutations.copied_files_keep_the_ownership: (mistakes.clone_of_stopped_cluster, CHANGED),
+    mutations.the_marker_is_not_renewed: (mistakes.clone_from_old_snapshots, CHANGED),
+    mutations.a_moved_broker_does_not_wait: (mistakes.clone_from_fresh_snapshots, CHANGED),
+    mutations.a_copy_deletes: (mistakes.clone_of_stopped_cluster, CHANGED),
+    mutations.a_copy_uploads: (mistakes.clone_of_stopped_cluster, CHANGED),
+    mutations.unknown_objects_count_as_released: (mistakes.clone_takes_ownership, DELETED),
+    mutations.unknown_topics_count_as_purged: (mistakes.clone_takes_ownership, DELETED),
+    mutations.unknown_objects_are_not_kept: (mistakes.clone_takes_ownership, DELETED),
+    mutations.a_missing_store_is_not_reported: (mistakes.missing_store, "does not say"),
+    mutations.an_empty_store_is_always_claimed: (mistakes.changed_store, "to another store"),
+    mutations.the_newest_object_is_not_looked_for: (mistakes.incomplete_copy_of_store, SEGMENTS),
+    mutations.followers_need_not_see_the_store: (mistakes.unshared_store, SEGMENTS),
+    mutations.uploads_are_not_confirmed: (mistakes.unmounted_store, SEGMENTS),
+    mutations.a_recovery_ignores_the_store: (mistakes.recovery_from_stale_replica, LOST),
+    mutations.a_rebuild_trusts_one_listing: (mistakes.recovery_without_replicas, LOST),
+    mutations.a_rebuild_trusts_one_answer: (mistakes.recovery_without_replicas, "be rebuilt"),
+    mutations.a_full_disk_drops_remote_records: (mistakes.full_disk_in_outage, LOST),
+    mutations.a_full_disk_purges_tiered_topics: (mistakes.full_disk_in_outage, DELETED),
+}
+"""For each mutation, the mistake that exposes it, and words from the error."""
+
+
+@pytest.mark.parametrize("seed", range(len(mistakes.ALL)), ids=lambda at: mistakes.ALL[at].__name__)
+def test_one_mistake_destroys_nothing(seed: int) -> None:
+    assert MISTAKES.run(seed, None).error == ""
+
+
+def test_a_seed_replays_exactly() -> None:
+    assert run_twice(MISTAKES, 23).error == ""
+
+
+@pytest.mark.full
+@pytest.mark.timeout(3_600)
+def test_many_seeds_keep_their_records() -> None:
+    batch = Batch()
+    for seed in range(SEEDS):
+        batch.add(MISTAKES.run(seed, None))
+    found = [f"seed {each.seed}: {each.error}\n{each.options}" for each in batch.failures]
+    assert not found, "\n".join(found)
+    assert batch.unseen(MISTAKES) == []
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("mutate", MUTATIONS, ids=lambda one: one.__name__)
+def test_a_missing_rule_is_caught(
+    mutate: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mistake, words = MUTATIONS[mutate]
+    mutate(monkeypatch)
+    seeds = range(mistakes.ALL.index(mistake), SEEDS, len(mistakes.ALL))
+    errors = (MISTAKES.run(seed, None).error.strip().rpartition("\n")[2] for seed in seeds)
+    assert any(words in error for error in errors)
