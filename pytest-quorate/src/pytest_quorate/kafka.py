@@ -139,7 +139,7 @@ class Kafka:
         The options are those of `quorate-broker processor`, with underscores. `input` and `output`
         take one topic or a list. Missing topics are created. Raises ValueError or ImportError.
         """
-        from pytest_quorate.processor import Processor  # only these tests need to load aiokafka
+        from pytest_quorate.processor import Processor  # only these tests need the Kafka client
 
         if not isinstance(function, str):
             function, source = _locate(function)
@@ -149,6 +149,7 @@ class Kafka:
             options[name] = [topics] if isinstance(topics, str) else topics
         folder = self._processors.enter_context(tempfile.TemporaryDirectory(prefix="quorate-"))
         defaults: dict[str, Any] = {"create_topics": 1, "bootstrap_servers": self.bootstrap_servers}
+        defaults["registry"] = self.schema_registry_urls
         chosen = Options(function=function, status_dir=pathlib.Path(folder), **defaults | options)
         if mistakes := list(chosen.find_mistakes()):
             raise ValueError("; ".join(mistakes))

@@ -12,8 +12,6 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-import msgspec
-
 from pytest_quorate import record_client
 from quorate_broker.clock import SystemClock
 from quorate_broker.dev.admin_api import eventually
@@ -70,7 +68,7 @@ class Processor:
         """Write records to the first input topic. An `Output` can set a key, headers or topic."""
         outputs = [one if isinstance(one, Output) else Output(one) for one in values]
         encoded = [results.encode_output(one, self._options.input) for one in outputs]
-        self._ask_client(encoded)
+        record_client.write(self._options, encoded)
 
     def output(self, topic: str = "") -> list[Record]:
         """Wait until all input is processed, and return the committed records of an output topic
@@ -80,7 +78,7 @@ class Processor:
         if topic not in topics:
             raise ValueError(f"the processor does not write to {topic!r}, but to {topics}")
         self.wait()
-        return self._ask_client(topic)
+        return record_client.read(self._options, topic)
 
     def dead_letters(self) -> list[Record]:
         """Wait until all input is processed, and return the records of the dead-letter topic."""
@@ -116,13 +114,3 @@ class Processor:
         except AssertionError:
             message = f"the processor did not {what} within {TIMEOUT_S:g} s: {self._read_status()}"
             raise AssertionError(message) from None
-
-    def _ask_client(self, request: list[results.EncodedOutput] | str) -> list[Record]:
-        done = subprocess.run(
-            [sys.executable, "-P", record_client.__file__, self._options.bootstrap_servers],
-            input=msgspec.msgpack.encode(request),
-            stdout=subprocess.PIPE,
-            timeout=TIMEOUT_S,
-            check=True,
-        )
-        return msgspec.msgpack.decode(done.stdout, type=list[Record])

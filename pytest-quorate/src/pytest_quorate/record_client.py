@@ -1,62 +1,86 @@
-"""A program that writes or reads records for `processor`, with MessagePack on stdin and stdout.
-
-It is a separate process because aiokafka can leave a connection open when a client stops. The
-resulting ResourceWarning would fail an unrelated test in a suite that treats warnings as errors.
-"""
+"""Writes and reads records for `processor`. The client has a thread, as a test may be async."""
 
 from __future__ import annotations
 
 import asyncio
-import os
-import sys
-from typing import Any, NoReturn
+import collections
+import concurrent.futures
+import contextlib
+import random
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
 
-import aiokafka
-import msgspec
-
-from quorate_broker.processors import Record, delivery, worker
+from quorate_broker.client import offsets
+from quorate_broker.client.gateway import Gateway, Partition
+from quorate_broker.client.history import History
+from quorate_broker.client.network import NetworkTransport
+from quorate_broker.client.partitioner import partition_for_key
+from quorate_broker.client.producer import Producer
+from quorate_broker.client.reader import Reader
+from quorate_broker.client.tracker import Start, Tracker, find_topic
+from quorate_broker.clock import SystemClock
+from quorate_broker.processors import Record, backlog, credentials
+from quorate_broker.processors.options import Options
 from quorate_broker.processors.results import EncodedOutput
+from quorate_broker.wire import records
+
+T = TypeVar("T")
 
 POLL_MS = 100
+TIMEOUT_MS = 120_000
 
 
-async def main(servers: str, request: list[EncodedOutput] | str) -> NoReturn:
-    """Write the records, or read the topic."""
-    found = []
-    if isinstance(request, str):
-        common = {"bootstrap_servers": servers, "fetch_max_wait_ms": POLL_MS}
-        lookup = aiokafka.AIOKafkaConsumer(request, **common)
-        reader = aiokafka.AIOKafkaConsumer(
-            isolation_level="read_committed", auto_offset_reset="earliest", **common
-        )
-        found = await _read(lookup, reader)
-    else:
-        producer = aiokafka.AIOKafkaProducer(bootstrap_servers=servers, enable_idempotence=True)
-        await producer.start()
-        await delivery.write(producer, request)
-    sys.stdout.buffer.write(msgspec.msgpack.encode(found))
-    sys.stdout.flush()
-    os._exit(0)
+def write(options: Options, outputs: list[EncodedOutput]) -> None:
+    _run(options, lambda gateway: _write(gateway, outputs))
 
 
-async def _read(lookup: Any, reader: Any) -> list[Record]:
+def read(options: Options, topic: str) -> list[Record]:
+    return _run(options, lambda gateway: _read(gateway, topic))
+
+
+def _run(options: Options, work: Callable[[Gateway], Awaitable[T]]) -> T:
+    async def connected() -> T:
+        transport = NetworkTransport(credentials.load(options))
+        with contextlib.closing(Gateway(transport, SystemClock(), retry_ms=TIMEOUT_MS)) as gateway:
+            async with asyncio.timeout(TIMEOUT_MS / 1000):
+                return await work(gateway)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:
+        return thread.submit(lambda: asyncio.run(connected())).result()
+
+
+async def _count_partitions(gateway: Gateway, name: str) -> int:
+    while (topic := await find_topic(gateway, name)) is None:  # this broker may learn of it late
+        await gateway.back_off()
+    return len(topic.leaders)
+
+
+async def _write(gateway: Gateway, outputs: list[EncodedOutput]) -> None:
+    placed = collections.defaultdict(list)
+    for one in outputs:
+        count = await _count_partitions(gateway, one.topic)
+        number = random.randrange(count) if one.key is None else partition_for_key(one.key, count)
+        at_ms = gateway.clock.wall_ms() if one.timestamp_ms is None else one.timestamp_ms
+        record = records.Record(one.key, one.value, one.headers, at_ms)
+        placed[Partition(one.topic, number)].append(record)
+    await (await Producer.start(gateway)).write(placed)
+
+
+async def _read(gateway: Gateway, topic: str) -> list[Record]:
     """Read the committed records up to the high watermarks.
 
     The last stable offsets are not enough: a transaction's offsets can be visible before its marker
     has reached this topic.
     """
-    await lookup.start()
-    ends = await lookup.end_offsets(list(lookup.assignment()))
-    await reader.start()
-    reader.assign(list(ends))
-    found = []
-    for partition, end in ends.items():
-        while await reader.position(partition) < end:
-            fetched = await reader.getmany(timeout_ms=POLL_MS)
-            found += [worker.to_record(one) for some in fetched.values() for one in some]
+    tracker = Tracker(Start(), History(lambda _: None))
+    count = await _count_partitions(gateway, topic)
+    tracker.assign(Partition(topic, number) for number in range(count))
+    ends = await offsets.find(gateway, tracker.assigned, offsets.LATEST)
+    found: list[Record] = []
+    async with asyncio.TaskGroup() as tasks:
+        with contextlib.closing(Reader(gateway, tracker, tasks.create_task)) as reader:
+            while any(tracker.positions.get(one, 0) < end for one, end in ends.items()):
+                await tracker.follow(gateway, [topic])
+                await tracker.find_positions(gateway)
+                found += map(backlog.to_record, await reader.poll(POLL_MS))
     return sorted(found, key=lambda one: (one.partition, one.offset))
-
-
-if __name__ == "__main__":
-    asked = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=list[EncodedOutput] | str)
-    asyncio.run(main(sys.argv[1], asked))

@@ -35,7 +35,7 @@ _NOT_ASCII = re.compile(r"[^\x00-\x7e]+")
 
 
 class RecordPrinter:
-    """Writes aiokafka's records to standard output."""
+    """Writes the records to standard output."""
 
     def __init__(self, session: Session, chosen: Namespace) -> None:
         self._session, self._chosen = session, chosen

@@ -38,7 +38,7 @@ class SchemaDecoding:
         self._session.kafka.runner.run(self._engine.close())
 
     def decode(self, records: Sequence[Any]) -> Iterator[Documents]:
-        """Yield one result for each of aiokafka's records. Raises CommandError."""
+        """Yield one result for each of the records. Raises CommandError."""
         decoded = (one for chunk in decoding.in_chunks(records) for one in self._decode(chunk))
         for record, parts in zip(records, decoded, strict=True):
             if isinstance(parts.value, decoding.Undecodable):

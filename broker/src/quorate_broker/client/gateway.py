@@ -46,6 +46,9 @@ class Partition(NamedTuple):
     topic: str
     number: int
 
+    def __str__(self) -> str:
+        return f"partition {self.number} of topic {self.topic}"
+
 
 Positions = dict[Partition, int]
 """The offset of the next record of each partition."""

@@ -1,9 +1,8 @@
 """Writes a processor's results and commits its offsets, at least once or exactly once.
 
-aiokafka does not send the group's generation with transactional offsets (KIP-447), so the group
-cannot fence an instance that has lost a partition. Each input partition therefore has a
-transactional id of its own (KIP-98). The partition's new owner starts a producer with that id,
-which fences the previous owner and ends that owner's transaction. Read next: `worker`.
+With exactly-once delivery, each input partition has a transactional id of its own (KIP-98). The
+partition's new owner starts a producer with that id, which fences the previous owner and ends that
+owner's transaction. Read next: `writing`, `worker`.
 """
 
 from __future__ import annotations
@@ -11,20 +10,24 @@ from __future__ import annotations
 import asyncio
 import collections
 import contextlib
-from collections.abc import Collection, Iterable
-from typing import Any
+from collections.abc import Awaitable, Callable, Collection
 
-from aiokafka import TopicPartition, errors
-
-from quorate_broker.processors.clients import Clients
-from quorate_broker.processors.records import Record
-from quorate_broker.processors.results import EncodedOutput, ProcessorError
+from quorate_broker.client.gateway import Partition, Positions
+from quorate_broker.client.group import GroupMember
+from quorate_broker.client.offsets import Committed
+from quorate_broker.client.producer import Producer
+from quorate_broker.client.tracker import Tracker
+from quorate_broker.client.transaction import TransactionalProducer
+from quorate_broker.errors import KafkaError
+from quorate_broker.processors.results import ProcessorError
 from quorate_broker.processors.status import Reason
+from quorate_broker.processors.writing import Outcome, Writer
+from quorate_broker.security.sasl import AuthenticationFailed
 
 MAX_TRANSACTIONAL_PARTITIONS = 128
-"""The maximum number of input partitions per instance with exactly-once processing. Each partition
-needs a producer with its own connections."""
-PARALLEL_STARTS = 8
+"""The maximum number of input partitions per instance with exactly-once processing."""
+PARALLEL_TRANSACTIONS = 16
+ABORT_TIMEOUT_S = 5.0
 OUTPUT_OVERHEAD_BYTES = 400
 """The approximate memory that an output needs besides its contents."""
 
@@ -33,45 +36,65 @@ class Batch:
     """The results that are not written yet, and the offsets to commit, by input partition."""
 
     def __init__(self) -> None:
-        self.outputs: dict[TopicPartition, list[EncodedOutput]] = collections.defaultdict(list)
-        self.offsets: dict[TopicPartition, int] = {}
+        self.by_partition: dict[Partition, list[Outcome]] = collections.defaultdict(list)
+        self.offsets: Positions = {}
         self.size = 0
-        self.processed = 0
-        self.dead_letters = 0
 
-    def add(self, record: Record, outputs: list[EncodedOutput]) -> None:
-        partition = TopicPartition(record.topic, record.partition)
-        self.outputs[partition] += outputs
-        self.offsets[partition] = record.offset + 1
-        self.size += sum(one.size + OUTPUT_OVERHEAD_BYTES for one in outputs)
-        self.processed += 1
+    @property
+    def outcomes(self) -> list[Outcome]:
+        return [one for some in self.by_partition.values() for one in some]
+
+    def add(self, outcome: Outcome) -> None:
+        self.by_partition[Partition(outcome.record.topic, outcome.record.partition)].append(outcome)
+        self.size += sum(one.size + OUTPUT_OVERHEAD_BYTES for one in outcome.outputs)
 
 
 class AtLeastOnce:
-    def __init__(self, clients: Clients, consumer: Any) -> None:
-        self._clients = clients
-        self._consumer = consumer
-        self._producer: Any = None
+    """If a dead letter cannot be written, `hold` waits for the next attempt. A new worker would
+    write the batch's other results again at each attempt."""
 
-    async def take_over(self, partitions: Collection[TopicPartition]) -> None:
-        if self._producer is None:
-            self._producer = await self._clients.open_producer()
+    def __init__(
+        self,
+        writer: Writer,
+        tracker: Tracker,
+        member: GroupMember,
+        hold: Callable[[ProcessorError], Awaitable[None]],
+    ) -> None:
+        self._writer = writer
+        self._tracker = tracker
+        self._member = member
+        self._hold = hold
+        self._producer: Producer | None = None
+
+    async def take_over(self, partitions: Collection[Partition]) -> None:
+        """Do nothing, because the group refuses the commits of the previous owners."""
 
     async def deliver(self, batch: Batch) -> None:
         """Write the results, and then commit the offsets, so that a crash loses no record."""
-        await write(self._producer, (one for some in batch.outputs.values() for one in some))
-        # The commit fails after a rebalance. The new owners then process these records again.
-        with contextlib.suppress(errors.CommitFailedError):
-            await self._consumer.commit(batch.offsets)
+        writer, member = self._writer, self._member
+        unwritten = [one for one in batch.outcomes if one.outputs]
+        while unwritten:
+            self._producer = self._producer or await Producer.start(writer.gateway)
+            try:
+                refused = await writer.write(self._producer, unwritten)
+                unwritten = list(refused)
+                for outcome, reason in refused.items():
+                    writer.fall_back(outcome, reason)
+            except ProcessorError as error:
+                await self._hold(error)
+        notes = {one: writer.topics.note(one) for one in batch.offsets}
+        if not await self._tracker.commit(writer.gateway, member.committer, batch.offsets, notes):
+            member.rejoin()  # the partitions' next owners process these records again
 
 
 class ExactlyOnce:
-    def __init__(self, clients: Clients) -> None:
-        self._clients = clients
-        self._producers: dict[TopicPartition, Any] = {}
-        self._starts = asyncio.Semaphore(PARALLEL_STARTS)
+    def __init__(self, writer: Writer, tracker: Tracker) -> None:
+        self._writer = writer
+        self._tracker = tracker
+        self._group = tracker.start.group
+        self._producers: dict[Partition, TransactionalProducer] = {}
 
-    async def take_over(self, partitions: Collection[TopicPartition]) -> None:
+    async def take_over(self, partitions: Collection[Partition]) -> None:
         """Fence the previous owners of the partitions. All producers are replaced, because another
         instance may have owned their partitions in the meantime."""
         if len(partitions) > MAX_TRANSACTIONAL_PARTITIONS:
@@ -80,39 +103,63 @@ class ExactlyOnce:
                 f"this node was assigned {len(partitions)} partitions, but exactly-once processing"
                 f" supports {MAX_TRANSACTIONAL_PARTITIONS} per node: use fewer input partitions",
             )
-        await self._clients.close_producers(self._producers.values())
-        self._producers.clear()
-        await asyncio.gather(*map(self._fence, partitions))
-
-    async def _fence(self, partition: TopicPartition) -> None:
-        transactional_id = f"{self._clients.group}.{partition.topic}.{partition.partition}"
-        async with self._starts:
-            self._producers[partition] = await self._clients.open_producer(transactional_id)
+        gateway = self._writer.gateway
+        self._producers = {
+            one: TransactionalProducer(gateway, f"{self._group}.{one.topic}.{one.number}")
+            for one in partitions
+        }
+        await _for_each(partitions, lambda one: self._producers[one].start())
 
     async def deliver(self, batch: Batch) -> None:
-        await asyncio.gather(*(self._commit(partition, batch) for partition in batch.offsets))
+        """Write each partition's results and offset in a transaction."""
+        gateway, coordinators = self._writer.gateway, set[int]()
 
-    async def _commit(self, partition: TopicPartition, batch: Batch) -> None:
-        """Write one partition's results and offset in a transaction. After an error, the
-        partition's next owner aborts that transaction."""
-        producer = self._producers[partition]
-        await producer.begin_transaction()
-        await write(producer, batch.outputs[partition])
-        offsets = {partition: batch.offsets[partition]}
-        await producer.send_offsets_to_transaction(offsets, self._clients.group)
-        await producer.commit_transaction()
+        async def prepare(partition: Partition) -> None:
+            producer = self._producers[partition]
+            await self._write(producer, batch.by_partition[partition])
+            offset = Committed(batch.offsets[partition], self._writer.topics.note(partition))
+            coordinators.add(await producer.add_offset(self._group, partition, offset))
 
-
-async def write(producer: Any, outputs: Iterable[EncodedOutput]) -> None:
-    """Write the records and wait for every acknowledgement. Without this wait, aiokafka would
-    commit a transaction even if one of its batches had failed."""
-    sent = [
-        (one.topic, await producer.send(one.topic, one.value, one.key, headers=list(one.headers)))
-        for one in outputs
-    ]
-    for topic, acknowledgement in sent:
         try:
-            await acknowledgement
-        except errors.KafkaError as error:
-            message = f"cannot write to topic {topic!r}: {error}"
-            raise ProcessorError(Reason.KAFKA_FAILED, message) from error
+            await _for_each(batch.offsets, prepare)
+            for node_id in coordinators:
+                await gateway.confirm_ids(node_id, self._tracker.ids)
+            await _for_each(batch.offsets, lambda one: self._producers[one].end(commit=True))
+        except Exception:
+            await self._abort(batch.offsets)
+            raise
+        self._tracker.committed |= batch.offsets
+
+    async def _write(self, producer: TransactionalProducer, outcomes: list[Outcome]) -> None:
+        unwritten = outcomes
+        while refused := await self._writer.write(producer, unwritten):
+            unwritten = list(refused)
+            if any(len(one.outputs) > 1 for one in refused):
+                await producer.end(commit=False)  # a dead letter replaces all results of its call
+                unwritten = outcomes
+            for outcome, reason in refused.items():
+                self._writer.fall_back(outcome, reason)
+
+    async def _abort(self, partitions: Collection[Partition]) -> None:
+        """Spare consumers the wait until the partitions' next owners end the transactions."""
+        with contextlib.suppress(TimeoutError, KafkaError, AuthenticationFailed):
+            async with asyncio.timeout(ABORT_TIMEOUT_S):
+                await _for_each(partitions, lambda one: self._producers[one].end(commit=False))
+
+
+async def _for_each(
+    partitions: Collection[Partition], work: Callable[[Partition], Awaitable[None]]
+) -> None:
+    """Work on some partitions at a time. The first error cancels the rest, and is raised."""
+    remaining = iter(partitions)
+
+    async def take_turns() -> None:
+        for one in remaining:
+            await work(one)
+
+    try:
+        async with asyncio.TaskGroup() as tasks:
+            for _ in range(min(len(partitions), PARALLEL_TRANSACTIONS)):
+                tasks.create_task(take_turns())
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from None

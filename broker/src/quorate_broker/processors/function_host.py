@@ -7,6 +7,7 @@ Each message on the socket is MessagePack, preceded by its length. The child fir
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import faulthandler
 import functools
@@ -17,7 +18,7 @@ import signal
 import socket
 import sys
 import traceback
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -67,23 +68,21 @@ def _check_parameters(function: Function) -> None:
 def call(function: Function, record: Record, topics: Sequence[str]) -> Result:
     try:
         returned = function(record)
-        if inspect.isasyncgen(returned):
-            returned = _collect(returned)
         if inspect.iscoroutine(returned):
             returned = _runner().run(returned)
+        if inspect.isasyncgen(returned):
+            return _runner().run(_encode_each(returned, results.Encoder(record, topics)))
         return results.encode(returned, record, topics)
     except (Exception, SystemExit) as error:  # noqa: BLE001 - the user's code may raise anything
         return _describe(Reason.FUNCTION_RAISED, error)
 
 
-async def _collect(items: AsyncIterator[object]) -> list[object]:
-    collected = []
-    async for item in items:
-        if item is not None:
-            collected.append(item)
-        if len(collected) > results.MAX_RESULT_RECORDS:
-            break  # `results.encode` reports the limit
-    return collected
+async def _encode_each(items: AsyncGenerator[object, None], encoder: results.Encoder) -> Result:
+    async with contextlib.aclosing(items):
+        async for item in items:
+            if failure := encoder.add(item):
+                return failure
+    return encoder.outputs
 
 
 @functools.cache

@@ -81,7 +81,10 @@ class FunctionProcess:
     async def call(self, record: Record) -> Result:
         """Call the function. Raises ProcessorError if it can no longer be imported."""
         child = await self.start()
-        child.writer.write(function_host.frame(record))
+        try:
+            child.writer.write(function_host.frame(record))
+        except UnicodeEncodeError:
+            return Failure(Reason.INVALID_INPUT, "a header's name is not UTF-8", is_retriable=False)
         return await self._receive(child, self._options.timeout_ms)
 
     async def _receive(self, child: _Child, timeout_ms: int) -> Result:

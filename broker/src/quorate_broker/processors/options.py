@@ -38,10 +38,14 @@ class Options:
     timeout_ms: int = 30_000
     dead_letter_topic: str = ""
     start_from: str = "earliest"
+    keep_timestamps: bool = False
+    decode: bool = False
     source: pathlib.Path | None = None
     bootstrap_servers: str = ""
     ca_file: pathlib.Path | None = None
     credentials_dir: pathlib.Path | None = None
+    registry: str = ""
+    registry_ca_file: pathlib.Path | None = None
     session_timeout_ms: int = 10_000
     create_topics: int = 0
     status_dir: pathlib.Path | None = None
@@ -59,6 +63,8 @@ class Options:
             yield f"--name: {self.name!r} is invalid: use up to 40 of a-z, 0-9 and inner hyphens"
         if not self.bootstrap_servers and self.credentials_dir is None:
             yield "the brokers' address is missing: add --bootstrap-servers or --credentials-dir"
+        if self.decode and not self.registry and self.credentials_dir is None:
+            yield "--decode needs a schema registry: add --registry URL"
         for field, (least, most) in _RANGES.items():
             if not least <= (value := getattr(self, field)) <= most:
                 yield f"{_flag(field)}: {value} is not a number from {least} to {most}"
@@ -119,6 +125,10 @@ def add_processing(add: Callable[..., object]) -> None:
     add("--dead-letter-topic", metavar="TOPIC", help=text)
     text = "Where to start in a partition without a committed offset (default: earliest)."
     add("--start-from", choices=["earliest", "latest"], help=text)
+    text = "Give each result the timestamp of its input record (default: the time of the write)."
+    add("--keep-timestamps", action="store_true", help=text)
+    text = "Decode input records by their schemas in the schema registry, for record.json()."
+    add("--decode", action="store_true", help=text)
     text = "Directory with the function's module, which is reloaded when a Python file changes."
     add("--source", metavar="DIR", type=pathlib.Path, help=text)
 
@@ -130,6 +140,9 @@ def add_deployment(add: Callable[..., object]) -> None:
     add("--ca-file", metavar="FILE", type=pathlib.Path, help=text)
     text = "Directory with the files of a BrokerUser's Secret, which are read again on a change."
     add("--credentials-dir", metavar="DIR", type=pathlib.Path, help=text)
+    add("--registry", metavar="URL", help="URLs of the schema registry, separated by commas.")
+    text = "PEM file with the CA certificates of the schema registry (default: the brokers')."
+    add("--registry-ca-file", metavar="FILE", type=pathlib.Path, help=text)
     text = "Time after which the partitions of a lost instance are reassigned (default: 10000)."
     add("--session-timeout-ms", metavar="MS", type=int, help=text)
     text = "Create missing input and output topics with this number of partitions."

@@ -25,6 +25,9 @@ class Record:
     partition: int = 0
     offset: int = 0
     timestamp_ms: int = -1
+    decoded_value: bytes | None = None
+    """With `--decode`, the value as JSON text, if the value has a schema."""
+    decoded_key: bytes | None = None
 
     def text(self) -> str:
         """Decode the value as UTF-8. Raises InvalidRecordError."""
@@ -36,8 +39,11 @@ class Record:
             raise InvalidRecordError(f"the value is not UTF-8: {error}") from None
 
     def json(self) -> Any:
-        """Parse the value as JSON. Raises InvalidRecordError."""
-        text = self.text()
+        """Parse the value as JSON, or return it as its schema has decoded it.
+
+        Raises InvalidRecordError.
+        """
+        text = self.decoded_value or self.text()
         try:
             return json.loads(text)
         except (ValueError, RecursionError) as error:
@@ -62,3 +68,5 @@ class Output:
     headers: Mapping[str, object] | Sequence[tuple[str, object]] = ()
     topic: str | None = None
     """One of the processor's output topics. The default is the first one."""
+    timestamp_ms: int | None = None
+    """Milliseconds since 1970. The default depends on `--keep-timestamps`."""

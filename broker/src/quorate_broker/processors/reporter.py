@@ -20,7 +20,7 @@ REPEAT_INTERVAL_MS = 60_000
 class Reporter:
     def __init__(self, options: Options, clock: Clock) -> None:
         self._directory = options.status_dir
-        self._clock = clock
+        self.clock = clock
         self._logged = ("", -REPEAT_INTERVAL_MS)
         """The last warning, and its time."""
         self.log = logging.getLogger(f"quorate_broker.processors.{options.name}")
@@ -42,13 +42,13 @@ class Reporter:
         current = self.status
         current.errors += 1
         current.restarts += failure.reason in (Reason.FUNCTION_CRASHED, Reason.FUNCTION_TIMED_OUT)
-        current.last_error = status.ReportedError(failure.reason, message, self._clock.wall_ms())
+        current.last_error = status.ReportedError(failure.reason, message, self.clock.wall_ms())
         self._warn(f"{failure.reason}: {message}", failure.traceback)
 
     def _warn(self, message: str, traceback: str = "") -> None:
         """Log at most one warning per second, and repeat a warning at most once a minute."""
         previous, at_ms = self._logged
-        now_ms = self._clock.monotonic_ms()
+        now_ms = self.clock.monotonic_ms()
         if now_ms - at_ms >= (REPEAT_INTERVAL_MS if message == previous else LOG_INTERVAL_MS):
             self._logged = message, now_ms
             self.log.warning("%s", message)

@@ -19,6 +19,7 @@ MAX_RECORD_BYTES = 1_000_000
 MAX_RESULT_BYTES = 8 << 20
 MAX_RESULT_RECORDS = 10_000
 HEADER_OVERHEAD_BYTES = 10
+NO_TIMESTAMP = -1
 ERROR_PREFIX = "quorate.error."
 
 
@@ -28,11 +29,12 @@ class EncodedOutput:
     key: bytes | None
     value: bytes | None
     headers: Headers
+    timestamp_ms: int | None = None
 
     @property
     def size(self) -> int:
         headers = sum(
-            len(name.encode()) + len(value or b"") + HEADER_OVERHEAD_BYTES
+            len(name.encode(errors="surrogateescape")) + len(value or b"") + HEADER_OVERHEAD_BYTES
             for name, value in self.headers
         )
         return len(self.key or b"") + len(self.value or b"") + headers
@@ -57,17 +59,22 @@ class ProcessorError(Exception):
         self.failure = Failure(reason, message, traceback)
 
 
-def encode(returned: object, record: Record, topics: Sequence[str]) -> Result:
-    """Encode what a function returned. The exceptions of a generator propagate."""
-    outputs: list[EncodedOutput] = []
-    size = 0
-    for item in returned if isinstance(returned, list | Iterator) else [returned]:
+class Encoder:
+    """Encodes each result of a call immediately, because a generator may change it afterwards."""
+
+    def __init__(self, record: Record, topics: Sequence[str]) -> None:
+        self.outputs: list[EncodedOutput] = []
+        self._record = record
+        self._topics = topics
+        self._size = 0
+
+    def add(self, item: object) -> Failure | None:
         if item is None:
-            continue
+            return None
         try:
-            outputs.append(encode_output(_to_output(item, record), topics))
-            size += outputs[-1].size
-            if size > MAX_RESULT_BYTES or len(outputs) > MAX_RESULT_RECORDS:
+            self.outputs.append(encode_output(_to_output(item, self._record), self._topics))
+            self._size += self.outputs[-1].size
+            if self._size > MAX_RESULT_BYTES or len(self.outputs) > MAX_RESULT_RECORDS:
                 raise ValueError(
                     f"one call may return at most {MAX_RESULT_RECORDS:,} records and"
                     f" {MAX_RESULT_BYTES >> 20} MiB"
@@ -75,7 +82,16 @@ def encode(returned: object, record: Record, topics: Sequence[str]) -> Result:
         except (TypeError, ValueError, RecursionError, msgspec.EncodeError) as error:
             message = f"the function's result is invalid: {error}"
             return Failure(Reason.INVALID_OUTPUT, message, is_retriable=False)
-    return outputs
+        return None
+
+
+def encode(returned: object, record: Record, topics: Sequence[str]) -> Result:
+    """Encode what a function returned. The exceptions of a generator propagate."""
+    encoder = Encoder(record, topics)
+    for item in returned if isinstance(returned, list | Iterator) else [returned]:
+        if failure := encoder.add(item):
+            return failure
+    return encoder.outputs
 
 
 def _to_output(item: object, record: Record) -> Output:
@@ -103,7 +119,12 @@ def encode_output(output: Output, topics: Sequence[str]) -> EncodedOutput:
         raise ValueError("a record needs a key or a value")
     pairs = output.headers.items() if isinstance(output.headers, Mapping) else output.headers
     headers = tuple((str(name), _to_bytes(value)) for name, value in pairs)
-    encoded = EncodedOutput(topic, _to_bytes(output.key), _to_bytes(output.value), headers)
+    for name, _ in headers:
+        name.encode()  # raises ValueError for a lone surrogate
+    at_ms = None if output.timestamp_ms == NO_TIMESTAMP else output.timestamp_ms
+    if at_ms is not None and (type(at_ms) is not int or not 0 <= at_ms < 2**63):
+        raise ValueError(f"timestamp_ms is {at_ms!r}; use an int of milliseconds since 1970")
+    encoded = EncodedOutput(topic, _to_bytes(output.key), _to_bytes(output.value), headers, at_ms)
     if encoded.size > MAX_RECORD_BYTES:
         raise ValueError(f"a record has {encoded.size:,} bytes; the limit is {MAX_RECORD_BYTES:,}")
     return encoded
@@ -128,11 +149,7 @@ def retry_delay_ms(options: Options, failure: Failure, attempts: int) -> int | N
 
 
 def dead_letter(options: Options, record: Record, failure: Failure, attempts: int) -> EncodedOutput:
-    """Copy a record for the dead-letter topic, with the error in its headers.
-
-    If the copy is too large to be written, only the error headers are kept, so that the record does
-    not block its partition. Those headers identify the original record.
-    """
+    """Copy a record for the dead-letter topic, with the error in its headers."""
     details = {
         "processor": options.name,
         "reason": failure.reason,
@@ -146,9 +163,25 @@ def dead_letter(options: Options, record: Record, failure: Failure, attempts: in
     }
     added = tuple((ERROR_PREFIX + name, str(value).encode()) for name, value in details.items())
     kept = tuple(one for one in record.headers if not one[0].startswith(ERROR_PREFIX))
-    # aiokafka refuses a record that has neither a key nor a value.
+    # A processor that copies this dead letter needs a key or a value.
     value = b"" if record.key is None and record.value is None else record.value
     letter = EncodedOutput(options.dead_letter_topic, record.key, value, kept + added)
-    if letter.size <= MAX_RECORD_BYTES:
-        return letter
-    return EncodedOutput(letter.topic, None, b"", (*added, (ERROR_PREFIX + "truncated", b"true")))
+    return letter if letter.size <= MAX_RECORD_BYTES else truncate(letter, record)
+
+
+def truncate(letter: EncodedOutput, record: Record) -> EncodedOutput:
+    """Keep only the error headers of a dead letter, so that it does not block its partition.
+
+    Those headers identify the original record. So does the key, which a compacted topic requires.
+    """
+    headers = {name: value for name, value in letter.headers if name.startswith(ERROR_PREFIX)}
+    if ERROR_PREFIX + "truncated" in headers:  # the topic has refused the shorter form too
+        headers[ERROR_PREFIX + "traceback"] = b""
+    headers[ERROR_PREFIX + "truncated"] = b"true"
+    key = f"{record.topic}/{record.partition}/{record.offset}".encode()
+    return EncodedOutput(letter.topic, key, b"", tuple(headers.items()))
+
+
+def locate(record: Record) -> str:
+    """Return the beginning of an error message about a record."""
+    return f"offset {record.offset} of {record.topic}-{record.partition}: "

@@ -47,10 +47,15 @@ class Reason(enum.StrEnum):
     VARIABLE_MISSING = "VariableMissing"
     TOPIC_MISSING = "TopicMissing"
     KAFKA_FAILED = "KafkaFailed"
+    REGISTRY_FAILED = "RegistryFailed"
+    # Changes of an input topic, after which the processor continues.
+    TOPIC_RECREATED = "TopicRecreated"
+    RECORDS_SKIPPED = "RecordsSkipped"
     # Errors of one call of the function.
     FUNCTION_RAISED = "FunctionRaised"
     FUNCTION_CRASHED = "FunctionCrashed"
     FUNCTION_TIMED_OUT = "FunctionTimedOut"
+    INVALID_INPUT = "InvalidInput"
     INVALID_OUTPUT = "InvalidOutput"
 
 

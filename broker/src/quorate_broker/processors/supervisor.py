@@ -9,21 +9,21 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import gc
-import logging
 import math
 import signal
 from collections.abc import Callable
 
-from aiokafka import errors
-
+from quorate_broker.client.gateway import DENIED
 from quorate_broker.clock import Clock
+from quorate_broker.errors import KafkaError
 from quorate_broker.processors import watched_files
 from quorate_broker.processors.options import Options
 from quorate_broker.processors.reporter import Reporter
 from quorate_broker.processors.results import Failure, ProcessorError
 from quorate_broker.processors.status import Reason, State
-from quorate_broker.processors.worker import KAFKA_TIMEOUT_S, Worker
+from quorate_broker.processors.topics import Topics
+from quorate_broker.processors.worker import Worker
+from quorate_broker.security.sasl import AuthenticationFailed
 
 CHECK_INTERVAL_S = 0.5
 FINISH_TIMEOUT_S = 5.0
@@ -33,25 +33,12 @@ STEADY_S = 30.0
 """After a worker has run for this long, the delay between restarts begins at its minimum again."""
 
 
-class _LastClientError(logging.Handler):
-    """Keeps aiokafka's last warning, which is the only place where the cause of a failed connection
-    appears. The warnings are not printed, because every failover causes hundreds of them."""
-
-    message = ""
-
-    def emit(self, record: logging.LogRecord) -> None:
-        with contextlib.suppress(TypeError):  # the arguments do not fit the format
-            self.message = record.getMessage()
-
-
 async def run(options: Options, clock: Clock) -> None:
     """Run a processor as the only work of this process."""
     stop, loop = asyncio.Event(), asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     reporter = Reporter(options, clock)
-    # aiokafka leaves the errors of lost connections in futures, which asyncio would log.
-    loop.set_exception_handler(lambda _, context: reporter.log.debug("%s", context["message"]))
     async with asyncio.TaskGroup() as tasks:
         writing = tasks.create_task(reporter.keep_writing())
         await _Supervisor(options, reporter, stop).run()
@@ -65,10 +52,7 @@ class _Supervisor:
         self._stop = stop
         self._now = asyncio.get_running_loop().time
         self._files = self._read_files()
-        self._client_error = _LastClientError(logging.WARNING)
-        client_log = logging.getLogger("aiokafka")
-        client_log.addHandler(self._client_error)
-        client_log.propagate = False
+        self._topics = Topics(options, reporter)
 
     async def run(self) -> None:
         delay_s = FIRST_DELAY_S
@@ -84,7 +68,6 @@ class _Supervisor:
                 self._reporter.set_idle(State.STARTING)
             started = self._now()
             await self._run_worker()
-            gc.collect()  # closes the connections of clients that did not stop in time
             if self._files != before or self._now() - started > STEADY_S:
                 delay_s = FIRST_DELAY_S
             await self._wait(delay_s)
@@ -109,39 +92,35 @@ class _Supervisor:
                     await self._stop.wait()
 
     async def _run_worker(self) -> None:
-        worker = Worker(self._options, self._reporter)
         async with asyncio.TaskGroup() as tasks:
+            worker = Worker(self._options, self._reporter, self._topics, tasks.create_task)
             working = tasks.create_task(self._work(worker))
             await self._wait(is_done=working.done)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(FINISH_TIMEOUT_S):
                     await worker.interrupt()
-            while working.cancel():  # aiokafka can swallow a cancellation
-                await asyncio.wait([working], timeout=CHECK_INTERVAL_S)
-        await worker.close()
+            working.cancel()
+            await asyncio.wait([working])
+            await worker.close()
 
     async def _work(self, worker: Worker) -> None:
-        self._client_error.message = ""
         try:
             await worker.run()
         except Exception as error:  # noqa: BLE001 - no error may end the container
-            self._reporter.add_error(_describe(error, self._client_error.message))
+            self._reporter.add_error(_describe(error))
             self._reporter.set_idle(State.FAILED)
 
 
-def _describe(error: Exception, client_error: str) -> Failure:
+def _describe(error: Exception) -> Failure:
     match error:
         case ProcessorError():
             return error.failure
-        case TimeoutError():
-            message = f"the brokers did not complete a request within {KAFKA_TIMEOUT_S:.0f} s"
-        case errors.BrokerResponseError():
-            is_denied = "Authorization" in type(error).__name__
-            advice = "; add the ACL for the processor's user" if is_denied else ""
-            return Failure(Reason.KAFKA_FAILED, f"{error}{advice}")
-        case errors.KafkaConnectionError():
-            message = "cannot connect to the brokers"
+        case AuthenticationFailed():
+            message = f"the brokers refuse the credentials (SaslAuthenticationFailed): {error}"
+        case KafkaError() if error.code in DENIED:
+            message = f"{error}; add the ACL for the processor's user"
+        case KafkaError():
+            message = str(error)
         case _:
             message = repr(error)
-    cause = f"; the client's last error was: {client_error}" if client_error else ""
-    return Failure(Reason.KAFKA_FAILED, message + cause)
+    return Failure(Reason.KAFKA_FAILED, message)

@@ -42,8 +42,7 @@ def is_suspended(options: Options) -> bool:
 
 def _paths(options: Options) -> Iterator[pathlib.Path | str]:
     yield from variables.list_files(os.environ)
-    if options.ca_file is not None:
-        yield options.ca_file
+    yield from filter(None, (options.ca_file, options.registry_ca_file))
     if options.credentials_dir is not None:
         yield from (options.credentials_dir / name for name in credentials.FILES)
     if options.source is not None:

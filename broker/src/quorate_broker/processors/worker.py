@@ -7,94 +7,144 @@ no record is processed twice. If a call of the function takes too long during th
 abandoned. Otherwise, a record that causes an endless loop would move from member to member, and
 never use up its retries.
 
-Any error of the clients ends the worker, and `supervisor` starts a new one from the committed
-offsets. Read next: `delivery`.
+An error that the client cannot retry ends the worker, and `supervisor` starts a new one from the
+committed offsets. Read next: `backlog`, `delivery`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import collections
-from typing import Any
+import contextlib
+from typing import TYPE_CHECKING
 
-from aiokafka import ConsumerRebalanceListener, TopicPartition
-
-from quorate_broker.processors import results
-from quorate_broker.processors.clients import Clients
-from quorate_broker.processors.delivery import AtLeastOnce, Batch, ExactlyOnce
+from quorate_broker.client.gateway import Gateway, Partition
+from quorate_broker.client.group import GroupMember, Membership, Spawn
+from quorate_broker.client.network import NetworkTransport
+from quorate_broker.client.reader import Reader
+from quorate_broker.client.tracker import Start, Tracker
+from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.processors import credentials, results
+from quorate_broker.processors.backlog import Backlog
+from quorate_broker.processors.delivery import (
+    PARALLEL_TRANSACTIONS,
+    AtLeastOnce,
+    Batch,
+    ExactlyOnce,
+)
 from quorate_broker.processors.function_process import FunctionProcess
-from quorate_broker.processors.options import Options
+from quorate_broker.processors.options import Options, group_id
 from quorate_broker.processors.records import Record
 from quorate_broker.processors.reporter import Reporter
-from quorate_broker.processors.results import Failure
+from quorate_broker.processors.results import Failure, ProcessorError
 from quorate_broker.processors.status import State
+from quorate_broker.processors.topics import Topics
+from quorate_broker.processors.writing import Outcome, Writer
 from quorate_broker.text import counted
 
-KAFKA_TIMEOUT_S = 60.0
-"""The time limit of each operation of the clients, which would otherwise retry forever."""
+if TYPE_CHECKING:
+    from quorate_broker.processors.schema_decoding import SchemaDecoding
+
+REQUEST_MS = 10_000
+RETRY_MS = 60_000
 POLL_MS = 500
-POLL_RECORDS = 32
-QUEUE_RECORDS = 5_000
 STEP_S = 1.0
 STEP_BYTES = 4 << 20
 COMMIT_INTERVAL_S = 0.1
 """A worker that is not busy polls at this interval, so that one commit covers many records."""
-BUSY_RECORDS = 500
-BUSY_BYTES = 64 << 10
-TOPIC_CHECK_INTERVAL_S = 30.0
+BUSY_BYTES = 100 << 10
 ABANDON_CALL_S = 2.0
+HOLD_S = 2.0
+LEAVE_S = 2.0
+_TOPIC_CHANGED = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INCONSISTENT_TOPIC_ID)
 
 
-class Worker(ConsumerRebalanceListener):  # type: ignore[misc]
-    def __init__(self, options: Options, reporter: Reporter) -> None:
+class Worker:
+    """Implements `client.group.Owner`."""
+
+    def __init__(self, options: Options, reporter: Reporter, topics: Topics, spawn: Spawn) -> None:
         self._options = options
         self._reporter = reporter
+        self._topics = topics
+        self._spawn = spawn
         self._now = asyncio.get_running_loop().time
-        self._clients = Clients(options)
         self._function = FunctionProcess(options)
-        self._consumer: Any = None
+        self._tracker = Tracker(Start(group_id(options.name), options.start_from), topics.history)
+        self._opened = contextlib.AsyncExitStack()
+        self.gateway: Gateway
+        self._reader: Reader
+        self._schemas: SchemaDecoding | None = None
         self._step_lock = asyncio.Lock()
         self._calls: asyncio.Timeout | None = None
         """The deadline of the current step's calls. `interrupt` sets it."""
         self._is_active = False
         """Whether the worker may process records. It is False from the start of a rebalance or
         shutdown until `_take_over` has applied a new assignment."""
-        self._assigned: set[TopicPartition] | None = None
+        self._assigned: set[Partition] | None = None
         """A new assignment that `_take_over` has not applied yet."""
-        self._committed: dict[TopicPartition, int | None] = {}
-        """The partitions that this worker owns, with their committed offsets."""
-        self._queue: collections.deque[Record] = collections.deque()
+        self._backlog = Backlog()
         self._attempts = 0
-        """The number of failed calls for the first record of the queue."""
+        """The number of failed calls for the backlog's next record."""
         self._retry_at = 0.0
         self._next_poll_at = 0.0
-        self._next_topic_check_at = 0.0
 
     async def run(self) -> None:
         """Process records until an error occurs. The group is joined only if the import succeeds,
         so that other instances keep the partitions."""
         await self._function.start()
-        async with asyncio.timeout(KAFKA_TIMEOUT_S):
-            await self._clients.connect()
-            await self._check_topics()
-            self._consumer = await self._clients.open_consumer()
-        self._consumer.subscribe(list(self._options.input), listener=self)
+        await self._connect()
+        await self._topics.check(self.gateway)
+        try:
+            await self._work(self._join())
+        except KafkaError as error:
+            if error.code in _TOPIC_CHANGED:
+                self.gateway.expire_metadata()
+                await self._topics.check(self.gateway)  # raises a more precise error
+            raise
+
+    async def _connect(self) -> None:
+        transport = NetworkTransport(credentials.load(self._options), PARALLEL_TRANSACTIONS)
+        clock = self._reporter.clock
+        self.gateway = Gateway(transport, clock, request_ms=REQUEST_MS, retry_ms=RETRY_MS)
+        self._opened.callback(self.gateway.close)
+        self._reader = Reader(self.gateway, self._tracker, self._spawn)
+        self._opened.callback(self._reader.close)
+        if self._options.decode:
+            from quorate_broker.processors.schema_decoding import SchemaDecoding
+
+            self._schemas = SchemaDecoding(credentials.load_registry(self._options))
+            self._opened.push_async_callback(self._schemas.close)
+        await self.gateway.metadata([])  # without retries, so that a wrong address shows at once
+
+    def _join(self) -> GroupMember:
+        session_ms = self._options.session_timeout_ms
+        membership = Membership(
+            group=self._tracker.start.group,
+            topics=self._options.input,
+            session_timeout_ms=session_ms,
+            rebalance_timeout_ms=session_ms,
+            heartbeat_interval_ms=min(1_000, session_ms // 4),
+        )
+        member = GroupMember(membership, self, self._spawn)
+        self._opened.push_async_callback(member.leave, LEAVE_S)
+        return member
+
+    async def _work(self, member: GroupMember) -> None:
+        writer = Writer(self._options, self.gateway, self._topics, self._reporter)
         delivery = (
-            ExactlyOnce(self._clients)
+            ExactlyOnce(writer, self._tracker)
             if self._options.exactly_once
-            else AtLeastOnce(self._clients, self._consumer)
+            else AtLeastOnce(writer, self._tracker, member, self._hold)
         )
         while True:
-            if not self._queue:
-                async with asyncio.timeout(KAFKA_TIMEOUT_S):
-                    await self._check_topics()
-                    await self._poll()
+            member.check()
+            await self._topics.check(self.gateway)
+            await self._tracker.follow(self.gateway, self._options.input)
+            if not self._is_active:
+                await asyncio.sleep(COMMIT_INTERVAL_S)
+            elif not self._attempts:
+                await self._poll()
             async with self._step_lock:
-                if self._is_active:
-                    await self._step(delivery)
-                else:
-                    async with asyncio.timeout(KAFKA_TIMEOUT_S):
-                        await self._take_over(delivery)
+                await (self._step if self._is_active else self._take_over)(delivery)
 
     async def interrupt(self) -> None:
         """Start no further calls, and wait until the results of the finished ones are committed."""
@@ -107,81 +157,75 @@ class Worker(ConsumerRebalanceListener):  # type: ignore[misc]
 
     async def close(self) -> None:
         await self._function.stop()
-        await self._clients.close()
+        await self._opened.aclose()
 
     # -- rebalances
 
-    async def on_partitions_revoked(self, revoked: set[TopicPartition]) -> None:
+    async def on_revoked(self) -> None:
         await self.interrupt()
 
-    def on_partitions_assigned(self, assigned: set[TopicPartition]) -> None:
-        """Store the assignment for `run`, because aiokafka ignores errors of this callback."""
-        self._assigned = assigned
+    async def on_assigned(self, partitions: set[Partition]) -> None:
+        self._assigned = partitions
 
     async def _take_over(self, delivery: AtLeastOnce | ExactlyOnce) -> None:
         """Drop the fetched records. If there is a new assignment, seek to its committed offsets."""
-        self._queue.clear()
-        self._attempts = 0
-        partitions, consumer = self._assigned, self._consumer
+        self._backlog, self._attempts = Backlog(), 0
+        partitions, tracker = self._assigned, self._tracker
+        tracker.assign(())
         if partitions is None:
             return
         # Fence the previous owners before reading the committed offsets. Until they are fenced,
         # they could still commit a later offset.
         await delivery.take_over(partitions)
-        committed = await self._clients.committed(partitions)
-        starts = dict(committed)
-        if unread := list(partitions - committed.keys()):
-            is_latest = self._options.start_from == "latest"
-            look_up = consumer.end_offsets if is_latest else consumer.beginning_offsets
-            starts |= await look_up(unread)
+        await self._topics.read_notes(self.gateway, tracker.topics)
+        tracker.assign(partitions)
+        await tracker.find_positions(self.gateway)
         if self._assigned is None:  # the next rebalance has begun
             return
-        for partition in partitions:
-            consumer.seek(partition, starts[partition])
-        self._committed = {partition: committed.get(partition) for partition in partitions}
         self._is_active, self._assigned = True, None
         self._reporter.log.info("Processing %s", counted(len(partitions), "partition"))
         await self._step(delivery)  # commits the start offsets, so that `latest` applies only once
 
     # -- steps
 
-    async def _check_topics(self) -> None:
-        """Check at intervals that the brokers respond and the topics exist, because aiokafka's
-        consumer reports neither problem."""
-        if self._now() >= self._next_topic_check_at:
-            await self._clients.ensure_topics()
-            self._next_topic_check_at = self._now() + TOPIC_CHECK_INTERVAL_S
-
     async def _poll(self) -> None:
-        """Fill the queue in small portions, because a compressed fetch can hold large records."""
+        """Fetch records for the partitions that have none waiting."""
+        backlog = self._backlog
         await asyncio.sleep(max(0, self._next_poll_at - self._now()))
-        size, wait_ms = 0, POLL_MS
-        while size < STEP_BYTES and len(self._queue) < QUEUE_RECORDS:
-            fetched = await self._consumer.getmany(timeout_ms=wait_ms, max_records=POLL_RECORDS)
-            if not fetched:
-                break
-            records = [to_record(one) for some in fetched.values() for one in some]
-            self._queue += records
-            size += sum(len(one.key or b"") + len(one.value or b"") for one in records)
-            wait_ms = 0
-        is_busy = size >= BUSY_BYTES or len(self._queue) >= BUSY_RECORDS
-        self._next_poll_at = self._now() + (0 if is_busy else COMMIT_INTERVAL_S)
+        await self._tracker.find_positions(self.gateway)
+        self._tracker.seek(backlog.make_room())
+        wait_ms = 0 if backlog.partitions else POLL_MS
+        backlog.add(await self._reader.poll(wait_ms, paused=backlog.partitions))
+        self._next_poll_at = self._now() + (0 if backlog.size >= BUSY_BYTES else COMMIT_INTERVAL_S)
 
     async def _step(self, delivery: AtLeastOnce | ExactlyOnce) -> None:
-        batch = Batch()
+        batch, failure = Batch(), None
         try:
             async with asyncio.timeout(None) as self._calls:
                 await self._process(batch)
         except TimeoutError:
             await self._function.stop()
+        except ProcessorError as error:  # the results of the earlier calls are still written
+            failure = error
         finally:
             self._calls = None
-        async with asyncio.timeout(KAFKA_TIMEOUT_S):
-            await self._add_positions(batch)
-            if batch.offsets:
-                await delivery.deliver(batch)
-        self._committed.update(batch.offsets)
+        # A position is also past transaction markers and aborted records, which are no lag.
+        reached = self._tracker.positions | self._backlog.next_offsets
+        moved = dict(reached.items() - self._tracker.committed.items())
+        batch.offsets = {one: reached[one] for one in (*moved, *batch.by_partition)}
+        if batch.offsets:
+            await delivery.deliver(batch)
         self._report(batch)
+        if failure is not None:
+            raise failure
+
+    async def _hold(self, error: ProcessorError) -> None:
+        """Wait before a write is tried again. A rebalance or a shutdown ends the attempts."""
+        if not self._is_active:
+            raise error
+        self._reporter.add_error(error.failure)
+        self._reporter.status.state = State.FAILED
+        await asyncio.sleep(HOLD_S)
 
     async def _process(self, batch: Batch) -> None:
         """Call the function until it is time to write the batch, or until a record has to wait for
@@ -189,58 +233,45 @@ class Worker(ConsumerRebalanceListener):  # type: ignore[misc]
         if self._attempts and (delay_s := self._retry_at - self._now()) > 0:
             await asyncio.sleep(min(delay_s, COMMIT_INTERVAL_S))
             return
-        due = self._now() + STEP_S
-        while self._queue and self._is_active and self._now() < due and batch.size < STEP_BYTES:
-            record = self._queue[0]
-            result = await self._function.call(record)
-            if isinstance(result, Failure):
-                if self._schedule_retry(record, result):
-                    return
-                result = [results.dead_letter(self._options, record, result, self._attempts)]
-                batch.dead_letters += 1
-            batch.add(self._queue.popleft(), result)
+        due, backlog = self._now() + STEP_S, self._backlog
+        while (
+            backlog.partitions and self._is_active and self._now() < due and batch.size < STEP_BYTES
+        ):
+            waiting = backlog.current[0]
+            if self._schemas is not None and not waiting.is_decoded:
+                await self._schemas.decode(backlog.current)
+            record = waiting.record
+            result = waiting.failure or await self._function.call(record)
+            if not isinstance(result, Failure):
+                batch.add(Outcome(record, result))
+            elif self._schedule_retry(record, result):
+                return
+            else:
+                letter = results.dead_letter(self._options, record, result, self._attempts)
+                batch.add(Outcome(record, [letter], is_dead_letter=True))
+            backlog.advance()
             self._attempts = 0
 
     def _schedule_retry(self, record: Record, failure: Failure) -> bool:
         """Report a failed call, and return whether the record gets another attempt."""
         self._attempts += 1
-        where = f"offset {record.offset} of {record.topic}-{record.partition}: "
-        self._reporter.add_error(failure, where)
+        self._reporter.add_error(failure, results.locate(record))
         delay_ms = results.retry_delay_ms(self._options, failure, self._attempts)
         self._retry_at = self._now() + (delay_ms or 0) / 1000
         return delay_ms is not None
 
-    async def _add_positions(self, batch: Batch) -> None:
-        """If all fetched records are processed, commit past transaction markers and aborted
-        records too. They would otherwise count as lag."""
-        for partition, committed in self._committed.items():
-            if self._queue or not self._is_active:
-                return
-            if (position := await self._consumer.position(partition)) != committed:
-                batch.offsets[partition] = position
-
     def _report(self, batch: Batch) -> None:
-        status = self._reporter.status
-        status.processed += batch.processed
-        status.produced += sum(map(len, batch.outputs.values())) - batch.dead_letters
-        status.dead_letters += batch.dead_letters
+        status, outcomes = self._reporter.status, batch.outcomes
+        status.processed += len(outcomes)
+        status.produced += sum(len(one.outputs) for one in outcomes if not one.is_dead_letter)
+        status.dead_letters += sum(one.is_dead_letter for one in outcomes)
         if self._is_active:
-            status.state = State.RETRYING if self._attempts else State.RUNNING
-            status.partitions = len(self._committed)
+            # With `latest`, a running processor must have chosen the start of each partition.
+            is_starting = self._tracker.pending and self._options.start_from == "latest"
+            running = State.STARTING if is_starting else State.RUNNING
+            status.state = State.RETRYING if self._attempts else running
+            status.partitions = len(self._tracker.assigned)
             status.lag = sum(
-                max(0, (self._consumer.highwater(partition) or 0) - (committed or 0))
-                for partition, committed in self._committed.items()
+                max(0, self._reader.high_watermarks.get(partition, 0) - committed)
+                for partition, committed in self._tracker.committed.items()
             )
-
-
-def to_record(fetched: Any) -> Record:
-    """Convert aiokafka's ConsumerRecord."""
-    return Record(
-        value=fetched.value,
-        key=fetched.key,
-        headers=tuple(fetched.headers),
-        topic=fetched.topic,
-        partition=fetched.partition,
-        offset=fetched.offset,
-        timestamp_ms=-1 if fetched.timestamp is None else fetched.timestamp,
-    )

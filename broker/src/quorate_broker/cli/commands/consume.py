@@ -1,7 +1,5 @@
 """`quorate consume`: prints the records of a topic.
 
-aiokafka fetches the records, filters aborted transactions and takes part in the group. The topic
-and the credentials are checked first with `connection.kafka`, whose errors are more precise.
 Offsets are committed only after their records have been written to standard output.
 """
 
@@ -9,31 +7,29 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import itertools
-import logging
 import sys
 from argparse import Namespace
-from collections.abc import Iterator
-from typing import Any
-
-import aiokafka
-import aiokafka.abc
-import aiokafka.errors
 
 from quorate_broker.cli import output, values
 from quorate_broker.cli.connection import offsets
-from quorate_broker.cli.connection.kafka import CLIENT_ID, NOT_ALLOWED, Kafka
+from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.cli.connection.session import Session
-from quorate_broker.cli.connection.target import Login
 from quorate_broker.cli.output import CommandError
 from quorate_broker.cli.record_printer import RecordPrinter
+from quorate_broker.client.gateway import NotFound, Partition, Positions
+from quorate_broker.client.group import GroupMember, Membership
+from quorate_broker.client.history import Change, History, Kind
+from quorate_broker.client.reader import Fetched, Reader
+from quorate_broker.client.tracker import Start, Tracker
 from quorate_broker.text import counted
 
 POLL_MS = 500
-POLL_RECORDS = 5_000
-IDLE_POLLS = 10
-"""After this many polls without records, the command checks that the partitions are available."""
+JOINING_MS = 50
 LEAVE_S = 5.0
+_CONSEQUENCES = {
+    Kind.DELETED: " Waiting until it is restored or created again.",
+    Kind.RECREATED: " Reading the new topic from its start.",
+}
 
 
 def consume(session: Session, chosen: Namespace) -> None:
@@ -48,122 +44,132 @@ def consume(session: Session, chosen: Namespace) -> None:
     partitions = kafka.partitions(topic, chosen.partition)
     ends = offsets.look_up(kafka, topic, partitions, offsets.LATEST, not chosen.read_uncommitted)
     starts = offsets.resolve(kafka, topic, chosen.start, ends)
-    logging.getLogger("aiokafka").addHandler(logging.NullHandler())
-    # aiokafka leaves the errors of lost connections in futures, which asyncio would log.
-    kafka.runner.get_loop().set_exception_handler(lambda *_: None)
-    reader, printer = _Reader(kafka, chosen, ends), RecordPrinter(session, chosen)
+    printer, consumer = RecordPrinter(session, chosen), _Consumer(kafka, chosen, ends)
+    what, printed = f"read topic {topic!r}", 0
     try:
-        kafka.runner.run(reader.start(starts))
+        kafka.run(what, lambda: consumer.start(starts))
+        if sys.stdout.isatty() and not chosen.until_end and not chosen.count:
+            output.note(f"Reading topic {topic}. Press Ctrl-C to stop.")
         printer.write_heading()
-        while not reader.read_until_idle(printer):
-            # aiokafka retries forever, so this request detects unavailable partitions.
-            offsets.look_up(kafka, topic, partitions, offsets.LATEST)
-    except (aiokafka.errors.KafkaError, TimeoutError, UnicodeError) as error:
-        is_denied = "Authorization" in type(error).__name__
-        advice = NOT_ALLOWED if is_denied else "check the cluster with `quorate status`"
-        raise CommandError(
-            f"cannot read topic {topic!r}: {str(error) or 'timed out'}; {advice}"
-        ) from None
+        with output.progress() as report:
+            while not consumer.is_done:
+                records = kafka.run(what, consumer.poll)
+                printer.write(records)
+                kafka.run(what, consumer.commit)
+                printed += len(records)
+                if sys.stdout.seekable() and not sys.stdout.isatty():  # redirected to a file
+                    report(f"Read {counted(printed, 'record')}")
     finally:
-        kafka.runner.run(reader.stop())
+        kafka.runner.run(consumer.stop())
         printer.close()
 
 
-class _Tokens(aiokafka.abc.AbstractTokenProvider):  # type: ignore[misc]
-    def __init__(self, login: Login) -> None:
-        self._login = login
-
-    async def token(self) -> str:
-        return self._login.read_token()
-
-
-class _Reader:
-    """Prints records until --count or --until-end is reached."""
+class _Consumer:
+    """Reads records until --count or --until-end is reached. Implements `client.group.Owner`."""
 
     def __init__(self, kafka: Kafka, chosen: Namespace, ends: dict[int, int]) -> None:
-        self._kafka, self._chosen, self._ends = kafka, chosen, ends
-        self._consumer: Any = None
-        self._printed = 0
-        self._committed: dict[Any, int] = {}
+        self.gateway = kafka.gateway
+        self._chosen, self._ends = chosen, ends
+        self._left: int = chosen.count or sys.maxsize
+        self._spawn = kafka.runner.get_loop().create_task
+        reset = "latest" if chosen.group and chosen.start == values.END else "earliest"
+        start = Start(chosen.group or "", reset, not chosen.read_uncommitted)
+        self._tracker = Tracker(start, History(self._report))
+        self._reader = Reader(self.gateway, self._tracker, self._spawn)
+        self._member: GroupMember | None = None
+        self._is_assigned = not chosen.group
+        self._printing = asyncio.Lock()
+        """Held from a poll until its commit, so that a rebalance repeats no record."""
+        self._refused: dict[tuple[Partition, int | None], int] = {}
+        """The offsets that the group has refused, by partition and previous committed offset."""
 
     async def start(self, starts: dict[int, int]) -> None:
-        kafka, chosen = self._kafka, self._chosen
-        _, tls, login, _ = kafka.target
-        self._consumer = aiokafka.AIOKafkaConsumer(
-            *([chosen.topic] if chosen.group else []),
-            bootstrap_servers=[str(one) for one in kafka.brokers.values()],
-            client_id=CLIENT_ID,
-            group_id=chosen.group,
-            enable_auto_commit=False,
-            auto_offset_reset="latest"
-            if chosen.group and chosen.start == values.END
-            else "earliest",
-            isolation_level="read_uncommitted" if chosen.read_uncommitted else "read_committed",
-            security_protocol=("SASL_" if kafka.mechanism else "")
-            + ("SSL" if tls else "PLAINTEXT"),
-            ssl_context=tls,
-            sasl_mechanism=kafka.mechanism or "PLAIN",
-            sasl_plain_username=login.user,
-            sasl_plain_password=login.password,
-            sasl_oauth_token_provider=_Tokens(login),
-        )
-        async with asyncio.timeout(kafka.timeout_s):
-            await self._consumer.start()
-        if not chosen.group:
-            assigned = [aiokafka.TopicPartition(chosen.topic, index) for index in starts]
-            self._consumer.assign(assigned)
-            for one in assigned:
-                self._consumer.seek(one, starts[one.partition])
-        if sys.stdout.isatty() and not chosen.until_end and not chosen.count:
-            output.note(f"Reading topic {chosen.topic}. Press Ctrl-C to stop.")
+        topic, group = self._chosen.topic, self._chosen.group
+        await self._tracker.follow(self.gateway, [topic])
+        if group:
+            self._member = GroupMember(Membership(group=group, topics=[topic]), self, self._spawn)
+        else:
+            positions = {Partition(topic, index): offset for index, offset in starts.items()}
+            self._tracker.assign(positions)
+            self._tracker.seek(positions)
 
     async def stop(self) -> None:
-        # aiokafka raises CancelledError if it is stopped before its own tasks have first run.
-        with contextlib.suppress(TimeoutError, aiokafka.errors.KafkaError, asyncio.CancelledError):
-            async with asyncio.timeout(LEAVE_S):
-                if self._consumer is not None:
-                    await self._consumer.stop()
+        self._reader.close()
+        if self._member is not None:
+            await self._member.leave(LEAVE_S)
 
-    def read_until_idle(self, printer: RecordPrinter) -> bool:
-        """Return True when the work is done, and False when no records have come for a while."""
-        chosen, run, idle = self._chosen, self._kafka.runner.run, 0
-        with output.progress() as report:
-            while idle < IDLE_POLLS:
-                most = min(POLL_RECORDS, (chosen.count or sys.maxsize) - self._printed)
-                fetched = run(self._poll(most))
-                idle = 0 if fetched else idle + 1
-                wanted = [one for one in fetched or () if one.offset < self._end(one.partition)]
-                printer.write(wanted)
-                self._printed += len(wanted)
-                is_at_end = run(asyncio.wait_for(self._advance(), self._kafka.timeout_s))
-                if is_at_end or self._printed == chosen.count:
-                    return True
-                if sys.stdout.seekable() and not sys.stdout.isatty():  # redirected to a file
-                    report(f"Read {counted(self._printed, 'record')}")
-        return False
+    async def on_assigned(self, partitions: set[Partition]) -> None:
+        self._tracker.assign(partitions)
+        self._is_assigned = True
+
+    async def on_revoked(self) -> None:
+        async with self._printing:
+            self._tracker.assign(())
+            self._is_assigned = False
+
+    @property
+    def is_done(self) -> bool:
+        is_at_end = self._is_assigned and self._finished() == self._tracker.assigned
+        return not self._left or (self._chosen.until_end and is_at_end and not self._refused)
+
+    def _finished(self) -> set[Partition]:
+        return {one for one, at in self._tracker.positions.items() if at >= self._end(one.number)}
 
     def _end(self, partition: int) -> int:
         return self._ends.get(partition, 0) if self._chosen.until_end else sys.maxsize
 
-    async def _poll(self, most: int) -> Iterator[Any] | None:
-        """The result is an iterator, because `Runner.run` would compute the repr of a list."""
-        fetched = await self._consumer.getmany(timeout_ms=POLL_MS, max_records=most)
-        return itertools.chain(*fetched.values()) if fetched else None
+    async def poll(self) -> list[Fetched]:
+        """Return the records to print. The positions end up after exactly these records."""
+        await self._printing.acquire()
+        await self._update()
+        finished = self._finished()
+        if self.is_done:
+            return []
+        wanted: list[Fetched] = []
+        unprinted: Positions = {}
+        for one in await self._reader.poll(POLL_MS if self._is_assigned else JOINING_MS, finished):
+            if len(wanted) < self._left and one.offset < self._end(one.partition):
+                wanted.append(one)
+            else:
+                unprinted.setdefault(Partition(one.topic, one.partition), one.offset)
+        self._tracker.seek(unprinted)
+        self._left -= len(wanted)
+        return wanted
 
-    async def _advance(self) -> bool:
-        """Commit the offsets of the printed records, and return whether --until-end is reached."""
-        consumer = self._consumer
-        try:
-            reached = {
-                one: min(await consumer.position(one), self._end(one.partition))
-                for one in consumer.assignment()
-            }
-            finished = [one for one, at in reached.items() if at == self._end(one.partition)]
-            consumer.pause(*finished)
-            if self._chosen.group and reached and reached != self._committed:
-                await consumer.commit(reached)
-                self._committed = reached
-        except (aiokafka.errors.CommitFailedError, aiokafka.errors.IllegalStateError):
-            output.note("The group has rebalanced, so the last records may be delivered again.")
-            return False
-        return bool(self._chosen.until_end) and len(finished) == len(reached)
+    async def _update(self) -> None:
+        chosen, tracker = self._chosen, self._tracker
+        await tracker.follow(self.gateway, [chosen.topic])
+        if self._member is not None:
+            self._member.check()
+        elif not (chosen.partition or chosen.until_end) and chosen.topic in tracker.topics:
+            count = len(tracker.topics[chosen.topic].leaders)
+            if count > len(tracker.assigned):
+                tracker.assign(Partition(chosen.topic, index) for index in range(count))
+        await tracker.find_positions(self.gateway)
+        if self._is_assigned and not tracker.pending:
+            # A slow pipe can outlast the session. Unless another member has continued since then,
+            # the printed records must not be printed again, or the command would never advance.
+            for (one, before), offset in self._refused.items():
+                if tracker.committed.get(one) == before:
+                    tracker.seek({one: offset})
+            self._refused = {}
+
+    async def commit(self) -> None:
+        tracker, member = self._tracker, self._member
+        moved = dict(tracker.positions.items() - tracker.committed.items())
+        with contextlib.suppress(NotFound):  # the next poll reports the change
+            if member and moved and not await tracker.commit(self.gateway, member.committer, moved):
+                output.note("The group has rebalanced, so the last records may be delivered again.")
+                self._refused |= {(p, tracker.committed.get(p)): at for p, at in moved.items()}
+                tracker.assign(())
+                self._is_assigned = False
+                member.rejoin()
+        self._printing.release()
+
+    def _report(self, change: Change) -> None:
+        if change.kind is not Kind.OUT_OF_RANGE:
+            self._refused = {}
+            if self._chosen.until_end:
+                raise CommandError(f"{change.message} before its end was reached")
+        sentence = change.message[0].upper() + change.message[1:]
+        output.note(f"{sentence}.{_CONSEQUENCES.get(change.kind, '')}")

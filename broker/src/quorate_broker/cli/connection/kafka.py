@@ -102,7 +102,7 @@ class Kafka:
             loop_factory=(lambda: _ForwardingLoop(forward)) if forward else None
         )
         limit_s = min(RESPONSE_S, timeout_s)
-        self._dialer = Dialer(
+        dialer = Dialer(
             bootstrap=target.addresses,
             connect=self._connect,
             source=random.SystemRandom(),
@@ -110,7 +110,7 @@ class Kafka:
             mechanism=target.login.mechanism,
             timeout_s=limit_s,
         )
-        self._transport = NetworkTransport(self._dialer)
+        self._transport = NetworkTransport(dialer)
         self.gateway = Gateway(
             self._transport,
             SystemClock(),
@@ -119,10 +119,6 @@ class Kafka:
         )
         self._last_reached: Address | None = None
         self._has_answered = False
-
-    @property
-    def mechanism(self) -> str:
-        return self._dialer.mechanism
 
     def close(self) -> None:
         self.gateway.close()

@@ -1,33 +1,30 @@
-"""One consumer instance: maps the requests of an HTTP client to an aiokafka consumer.
+"""One consumer instance: maps the requests of an HTTP client to a Kafka consumer.
 
     fetched ──offer──▶ being sent ──confirm──▶ being processed ──next poll or commit──▶ done
 
 A position advances only on `confirm`. If the client or a forwarding node disappears during a poll,
 the next poll therefore returns the same records. A lock serializes the operations that change the
 instance. A poll waits for records without that lock, and starts over when a change interrupts it.
-Read next: `kafka_consumer`.
+Read next: `consumer`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import importlib
 from collections.abc import AsyncIterator, Callable, Collection, Set
-from typing import TYPE_CHECKING
 
 from quorate_broker.client import offsets
-from quorate_broker.client.gateway import NotFound, Partition, Positions, by_topic
+from quorate_broker.client.gateway import NotFound, Partition, Positions, Recreated, by_topic
 from quorate_broker.proxy.consumers import calls, subscriptions
 from quorate_broker.proxy.consumers.calls import FAILURES, WRONG_STATE
+from quorate_broker.proxy.consumers.consumer import Consumer
 from quorate_broker.proxy.consumers.shapes import Commit, Options, Subscription
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading import rendering
-from quorate_broker.proxy.reading.fetching import Access, Fetcher, OutOfRange
+from quorate_broker.proxy.reading.fetching import Access, OutOfRange
 from quorate_broker.proxy.reading.pages import Page, Wanted
-
-if TYPE_CHECKING:
-    from quorate_broker.proxy.consumers.kafka_consumer import KafkaConsumer
+from quorate_broker.proxy.reading.service import Reading
 
 HANDOVER_S = 30.0
 """How long a rebalance waits for a client that is still processing records."""
@@ -48,7 +45,7 @@ class Instance:
         group: str,
         options: Options,
         access: Access,
-        fetcher: Fetcher,
+        reading: Reading,
         check_room: Callable[[int], None],
     ) -> None:
         self.group = group
@@ -60,8 +57,9 @@ class Instance:
         """The number of partitions of each topic that the instance reads."""
         self.ended = asyncio.Event()
         self._assigned: Set[Partition] = frozenset()
-        self._consumer: KafkaConsumer | None = None
-        self._fetcher = fetcher
+        self._consumer = Consumer(self, reading.tasks.create_task)
+        self._tracker = self._consumer.tracker
+        self._fetcher = reading.fetcher
         self._check_room = check_room
         self._now_ms = access.gateway.clock.monotonic_ms
         self._lock = asyncio.Lock()
@@ -69,7 +67,6 @@ class Instance:
         """Cleared while the client processes records."""
         self._is_done.set()
         self._offered: Positions = {}
-        self._committed: Positions = {}
         self._matched_ms = 0
         self._polls = 0
         self._changes = 0
@@ -77,124 +74,109 @@ class Instance:
 
     @property
     def partitions(self) -> set[Partition]:
-        return self._consumer.partitions if self._consumer else set()
+        return self._tracker.assigned
 
     @contextlib.asynccontextmanager
-    async def _turn(self) -> AsyncIterator[KafkaConsumer]:
+    async def _turn(self) -> AsyncIterator[None]:
         async with self._lock:
             if self.ended.is_set():
                 raise calls.no_instance(self.group, self.options.name)
-            usable = self._consumer if self._consumer and not self._consumer.has_failed else None
-            yield usable or await self._restart()
+            yield
 
-    async def _restart(self) -> KafkaConsumer:
-        """Replace the consumer with one for the current subscription or assignment."""
-        # Importing aiokafka on the event loop would delay a broker's heartbeats.
-        await asyncio.to_thread(importlib.import_module, "aiokafka")
-        from quorate_broker.proxy.consumers.kafka_consumer import KafkaConsumer
-
-        positions = self._consumer.positions if self._consumer else {}
-        await self._stop()
-        consumer = KafkaConsumer(self.group, self.options, lambda: self.access, self._hand_over)
-        await consumer.start()
-        if self._assigned:
-            consumer.take(self._assigned)
-            consumer.move(positions)
-        elif self.topics:
-            consumer.join(self.topics)
-        self._consumer = consumer
-        return consumer
-
-    async def _stop(self) -> None:
-        consumer, self._consumer = self._consumer, None
-        self._offered, self._committed = {}, {}
-        self._interrupt()
-        if consumer is not None:
-            await asyncio.shield(consumer.leave())
+    async def _read_topics(self, topics: Collection[str]) -> None:
+        """Give up all partitions, and join the group with these topics if there are any."""
+        self._offered = {}
+        self.interrupt()
+        await self._consumer.join(topics)
 
     async def end(self) -> None:
         """Leave the group without a commit, because the client may have crashed."""
         self.ended.set()
         async with self._lock:
-            await self._stop()
+            await self._read_topics(())
 
     # -- choosing partitions
 
     async def subscribe(self, subscription: Subscription) -> None:
-        async with self._turn() as consumer:
+        async with self._turn():
             if self._assigned:
                 raise _exclusive("assigned partitions")
-            await self._match(consumer, subscription)
+            await self._match(subscription)
 
-    async def _match(self, consumer: KafkaConsumer, subscription: Subscription) -> None:
+    async def _match(self, subscription: Subscription) -> None:
         topics = await subscriptions.resolve(self.access.gateway, subscription)
         has_changed = topics.keys() != self.topics.keys()
         if has_changed:
-            await self._finish_records(consumer)
+            await self._finish_records()
+        added = topics.keys() - self.topics.keys()
         self._set_topics(topics)
+        if subscription is self.subscription:
+            self._consumer.expect(added)
         self.subscription, self._matched_ms = subscription, self._now_ms()
         if has_changed:
-            await self._stop()
-            await self._restart()
+            await self._read_topics(list(topics))
 
     async def unsubscribe(self) -> None:
-        async with self._turn() as consumer:
+        async with self._turn():
             try:
-                await self._finish_records(consumer)
+                await self._finish_records()
             finally:
                 self.subscription, self.topics, self._assigned = None, {}, frozenset()
-                await self._stop()
+                await self._read_topics(())
 
     async def assign(self, partitions: Set[Partition]) -> None:
-        async with self._turn() as consumer:
+        async with self._turn():
             if self.subscription is not None:
                 raise _exclusive("a subscription")
             await self._check_partitions(partitions)
             named = Subscription(tuple(by_topic(partitions)))
             topics = await subscriptions.resolve(self.access.gateway, named)
-            await self._finish_records(consumer)
+            await self._finish_records()
             self._set_topics(topics)
             self._assigned = partitions
-            await self._restart()
+            self.interrupt()
+            await self._consumer.take(partitions)
 
     async def seek(self, positions: Positions) -> None:
-        async with self._turn() as consumer:
-            if others := positions.keys() - consumer.partitions:
+        async with self._turn():
+            if others := positions.keys() - self.partitions:
                 topic, number = min(others)
                 problem = f"this instance does not have {topic}/{number}"
                 raise Refusal(WRONG_STATE, f"{problem}: assign it, or poll until it is assigned")
-            consumer.move(positions)
+            await self._consumer.follow_topics()
+            self._tracker.seek(positions)
             self._offered = {}
-            self._interrupt()
+            self.interrupt()
 
     def _set_topics(self, topics: dict[str, int]) -> None:
         self._check_room(sum(topics.values()) - sum(self.topics.values()))
         self.topics = topics
 
     async def _check_partitions(self, partitions: Collection[Partition]) -> None:
-        """Raise NotFound for a partition that does not exist, which aiokafka would wait for."""
+        """Raise NotFound for a partition that does not exist."""
         gateway = self.access.gateway
         await gateway.retry(lambda: gateway.by_leader(partitions))
 
-    async def _hand_over(self) -> None:
+    async def hand_over(self) -> None:
         """Delay a rebalance until the client has processed the records of its last poll."""
-        self._interrupt()
+        self.interrupt()
         with contextlib.suppress(TimeoutError, *FAILURES):
             async with asyncio.timeout(HANDOVER_S):
                 await self._is_done.wait()
                 async with self._lock:
-                    if self._consumer is not None:
-                        await self._finish_records(self._consumer)
-        self._offered, self._committed = {}, {}
+                    await self._finish_records()
+        self._offered = {}
         self._is_done.set()
 
     # -- commits
 
     async def commit(self, asked: Commit) -> None:
-        async with self._turn() as consumer:
-            positions = consumer.positions if asked.positions is None else asked.positions
+        async with self._turn():
+            positions = (
+                dict(self._tracker.positions) if asked.positions is None else asked.positions
+            )
             await self._check_partitions(positions)
-            if positions and not await consumer.store(positions, asked.metadata):
+            if positions and not await self._consumer.store(positions, asked.metadata):
                 raise Refusal(
                     WRONG_STATE,
                     f"nothing was committed, because group {self.group} has rebalanced or has "
@@ -205,23 +187,24 @@ class Instance:
             if not self.options.auto_commit:
                 self._is_done.set()
 
-    async def committed(self, partitions: Set[Partition]) -> dict[Partition, tuple[int, str]]:
-        async with self._turn() as consumer:
+    async def committed(self, partitions: Set[Partition]) -> dict[Partition, offsets.Committed]:
+        async with self._turn():
             await self._check_partitions(partitions)
-            return await consumer.stored(partitions)
+            return await offsets.committed(
+                self.access.gateway, self.group, partitions, require_stable=False
+            )
 
-    async def _finish_records(self, consumer: KafkaConsumer) -> None:
+    async def _finish_records(self) -> None:
         """Treat all delivered records as processed, and commit them if commits are automatic."""
         self._offered = {}
         self._is_done.set()
         if not self.options.auto_commit:
             return
-        moved = dict(consumer.positions.items() - self._committed.items())
+        moved = dict(self._tracker.positions.items() - self._tracker.committed.items())
         for topic in by_topic(moved).values():
             positions = {one: moved[one] for one in topic}
             with contextlib.suppress(NotFound):  # a deleted topic must not block the others
-                if await consumer.store(positions, {}):
-                    self._committed |= positions
+                await self._consumer.store(positions, {})
 
     # -- polls
 
@@ -230,7 +213,7 @@ class Instance:
         this poll."""
         until_ms = self._now_ms() + timeout_ms
         self._polls = receipt = self._polls + 1
-        self._interrupt()
+        self.interrupt()
         while await self._prepare(receipt):
             changes = self._changes
             if page := await self._read_until_change(until_ms, max_bytes):
@@ -246,25 +229,25 @@ class Instance:
         return b"[]", 0
 
     def confirm(self, receipt: int) -> None:
-        if receipt == self._polls and self._consumer is not None:
-            self._consumer.move(self._offered)
+        if receipt == self._polls:
+            self._tracker.seek(self._offered)
 
     async def _prepare(self, receipt: int) -> bool:
         """Commit and update the topics before a fetch. Return False if a newer poll has started."""
-        async with self._turn() as consumer:
+        async with self._turn():
             wanted = self.subscription
             if wanted is None and not self._assigned:
                 raise Refusal(
                     WRONG_STATE, "this instance reads no topic: subscribe or assign first"
                 )
             if receipt == self._polls:
-                await self._finish_records(consumer)
-                await consumer.raise_errors()
+                await self._finish_records()
                 if wanted is not None and self._now_ms() - self._matched_ms >= REVIEW_MS:
-                    await self._match(consumer, wanted)
+                    await self._match(wanted)
+                await self._consumer.update()
         return receipt == self._polls
 
-    def _interrupt(self) -> None:
+    def interrupt(self) -> None:
         self._changes += 1
         while self._waiting:
             self._waiting.pop().reschedule(0)
@@ -280,10 +263,9 @@ class Instance:
         return None
 
     async def _read(self, until_ms: int, max_bytes: int) -> Page | None:
-        consumer, options, changes = self._consumer, self.options, self._changes
-        assert consumer is not None
-        positions = consumer.positions if consumer.is_stable else {}
-        is_settled = consumer.is_stable and len(positions) == len(consumer.partitions)
+        consumer, options, tracker = self._consumer, self.options, self._tracker
+        positions = tracker.positions if consumer.is_stable else {}
+        is_settled = consumer.is_stable and not tracker.pending
         schemas = self.access.schemas
         wanted = Wanted(
             render=rendering.v2(options.format),
@@ -293,24 +275,18 @@ class Instance:
                 max(0, until_ms - self._now_ms()), REVIEW_MS if is_settled else PENDING_MS
             ),
             read_committed=options.read_committed,
+            topic_ids=tracker.ids,
         )
         try:
-            if not is_settled:
+            if len(positions) < len(self._assigned):
                 await self._check_partitions(self._assigned)
             return await self._fetcher.read(self.access, positions, wanted)
-        except NotFound:
-            if self.subscription is None:
+        except NotFound as error:  # the next attempt follows the change
+            if self.subscription is None and not isinstance(error, Recreated):
                 raise
-            await consumer.refresh_metadata()
+            await asyncio.sleep(PENDING_MS / 1000)
         except OutOfRange as error:
-            if options.reset == "none":
-                raise calls.no_offset(*error.partition) from None
-            at = offsets.EARLIEST if options.reset == "earliest" else offsets.LATEST
-            found = await offsets.find(
-                self.access.gateway, [error.partition], at, options.read_committed
-            )
-            if changes == self._changes:
-                consumer.move(found)
+            await consumer.recover(error.partition)
         return None
 
 

@@ -71,7 +71,7 @@ class Registry:
             raise Refusal(429, f"{problem}, {advice}", 1)
         if len(self._entries) >= MAX_INSTANCES:
             raise Refusal(503, f"this node has {MAX_INSTANCES} consumer instances, {advice}", 1)
-        instance = Instance(key.group, options, access, self._reading.fetcher, self._check_room)
+        instance = Instance(key.group, options, access, self._reading, self._check_room)
         entry = self._entries[key] = _Entry(instance, self._now_ms())
         task = self._reading.tasks.create_task(self._keep(key, entry), name="proxy consumer")
         self._tasks.add(task)

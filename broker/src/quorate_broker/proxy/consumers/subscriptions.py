@@ -1,7 +1,6 @@
 """Finds the topics of a subscription.
 
-Patterns are not passed to aiokafka, because it matches them with Python's `re`. A client could then
-block the node indefinitely with a slow pattern.
+Patterns are not matched with Python's `re`, with which a slow pattern could block the node.
 """
 
 from __future__ import annotations

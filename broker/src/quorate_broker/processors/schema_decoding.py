@@ -1,0 +1,76 @@
+"""Decodes input records by their schemas, for `--decode`.
+
+A record that does not fit its schema becomes a dead letter. If the registry is unreachable or
+refuses the user, the processor fails instead, because the records are not at fault.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import urllib.parse
+from collections.abc import Sequence
+
+from quorate_broker.processors.backlog import Waiting
+from quorate_broker.processors.results import Failure, ProcessorError
+from quorate_broker.processors.status import Reason
+from quorate_broker.registry import decoding
+from quorate_broker.registry.calls import Call, Caller, Reply
+from quorate_broker.registry.client import RegistryClient
+from quorate_broker.schemas.worker import WorkerEngine
+from quorate_broker.web.admin_client import AdminClient
+from quorate_broker.wire.records import Record
+
+RESPONSE_TIMEOUT_S = 10.0
+
+
+class _Registry:
+    """Implements `registry.calls.Backend` for requests without a body."""
+
+    def __init__(self, clients: Sequence[AdminClient]) -> None:
+        self._clients = clients
+
+    async def answer(self, caller: Caller, call: Call) -> Reply:
+        path = "".join(f"/{urllib.parse.quote(one, safe='')}" for one in call.path)
+        url = f"{path}?{urllib.parse.urlencode(call.query)}"
+        for one in self._clients:
+            try:
+                sending = asyncio.to_thread(one.send, call.method, url, None, RESPONSE_TIMEOUT_S)
+                return Reply(*await sending)
+            except OSError as error:
+                failure = f"cannot reach the schema registry at {one.host}:{one.port}: {error}"
+        raise decoding.UnavailableError(failure)
+
+    async def close(self) -> None:
+        """Do nothing, because each request closes its own connection."""
+
+
+class SchemaDecoding:
+    def __init__(self, clients: Sequence[AdminClient]) -> None:
+        self._engine = WorkerEngine()
+        self._client = RegistryClient(_Registry(clients), Caller())
+        self._decoder = decoding.RecordDecoder(self._client, self._engine)
+
+    async def close(self) -> None:
+        await self._engine.close()
+
+    async def decode(self, queue: Sequence[Waiting]) -> None:
+        """Decode the first records of a queue in place. Raises ProcessorError."""
+        records = (Record(one.record.key, one.record.value, one.record.headers) for one in queue)
+        try:
+            decoded = await self._decoder.decode(next(decoding.in_chunks(records)))
+        except decoding.UnavailableError as error:
+            raise ProcessorError(Reason.REGISTRY_FAILED, str(error)) from None
+        for waiting, parts in zip(queue, decoded, strict=False):
+            if isinstance(parts.value, decoding.Undecodable):
+                reason = parts.value.reason
+                if parts.value.is_denied:
+                    raise ProcessorError(Reason.REGISTRY_FAILED, reason)
+                waiting.failure = Failure(Reason.INVALID_INPUT, reason, is_retriable=False)
+                # The decoder caches failed look-ups, but the schema may be registered later.
+                self._decoder = decoding.RecordDecoder(self._client, self._engine)
+            key, value = (one.json if isinstance(one, decoding.Document) else None for one in parts)
+            waiting.record = dataclasses.replace(
+                waiting.record, decoded_key=key, decoded_value=value
+            )
+            waiting.is_decoded = True
