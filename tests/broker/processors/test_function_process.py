@@ -70,3 +70,10 @@ def test_exceptions_crashes_and_endless_loops_fail_only_their_own_call(tmp_path)
 def test_a_failed_import_is_explained(tmp_path, code: str, message: str) -> None:
     with pytest.raises(ProcessorError, match=f"cannot import rules:run: .*{message}"):
         call(tmp_path, code, b"fine")
+
+
+@pytest.mark.parametrize("kind", ["def", "async def"])
+def test_a_generator_may_change_what_it_has_yielded(tmp_path, kind: str) -> None:
+    code = f"{kind} run(record):\n  one = {{}}\n  for one['n'] in (1, 2, 3):\n    yield one\n"
+    (outputs,) = call(tmp_path, code, b"")
+    assert [one.value for one in outputs] == [b'{"n":1}', b'{"n":2}', b'{"n":3}']

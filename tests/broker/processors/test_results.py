@@ -37,6 +37,7 @@ def test_a_result_becomes_none_one_or_several_records(returned, expected) -> Non
         (True, "its type is bool"),
         (("key", "value"), "its type is tuple"),
         (["fine", Output(1, topic="c")], "'c' is not among the output topics (a)"),
+        (Output(1, timestamp_ms=1.5), "timestamp_ms is 1.5"),
         (Output(None), "needs a key or a value"),
         ({"n": object()}, "unsupported"),
         (Output(bytes(1_000_001)), "1,000,001 bytes"),

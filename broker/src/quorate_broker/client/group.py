@@ -74,8 +74,7 @@ class GroupMember:
         """The error that has ended the membership. Temporary errors are retried instead."""
         self._membership = membership
         self._owner = owner
-        self._outage: tuple[Exception, int] | None = None
-        """The last temporary error, and the time of the first one since a success."""
+        self._lasting_error: Exception | None = None
         self._counts: dict[str, int] = {}
         """On the group's leader, the partition counts on which the assignment is based."""
         self._must_join = asyncio.Event()
@@ -84,12 +83,8 @@ class GroupMember:
 
     def check(self) -> None:
         """Raise `failure`, or a temporary error that has outlasted the gateway's `retry_ms`."""
-        if self.failure is not None:
-            raise self.failure
-        if self._outage is not None:
-            (error, since_ms), gateway = self._outage, self._owner.gateway
-            if _now_ms() - since_ms > gateway.retry_ms:
-                raise error
+        if error := self.failure or self._lasting_error:
+            raise error
 
     def rejoin(self) -> None:
         """Join again without waiting for a heartbeat, after the group has refused a commit."""
@@ -133,18 +128,22 @@ class GroupMember:
 
     async def _persist(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Repeat after temporary errors. The owner may also get a new credential in time."""
+        since_ms = None
         while True:
             try:
                 result = await attempt()
             except (KafkaError, AuthenticationFailed) as error:
                 if isinstance(error, KafkaError) and not is_temporary(error):
                     raise
-                self._outage = error, self._outage[1] if self._outage else _now_ms()
                 with contextlib.suppress(AuthenticationFailed):
-                    self._owner.gateway.expire_metadata()
+                    gateway = self._owner.gateway
+                    gateway.expire_metadata()
+                    since_ms = since_ms or gateway.clock.monotonic_ms()
+                    if gateway.clock.monotonic_ms() - since_ms > gateway.retry_ms:
+                        self._lasting_error = error
                 await asyncio.sleep(RETRY_S)
             else:
-                self._outage = None
+                self._lasting_error = None
                 return result
 
     async def _ask(self, request: object, wait_ms: int = 0) -> Any:
@@ -235,10 +234,6 @@ class GroupMember:
             with contextlib.suppress(KafkaError, AuthenticationFailed):  # the next check retries
                 if await self._count(self._counts) != self._counts:
                     self._must_join.set()
-
-
-def _now_ms() -> int:
-    return int(asyncio.get_running_loop().time() * 1000)
 
 
 def _decode(kind: type[T], data: bytes) -> T:

@@ -155,7 +155,7 @@ def check_hosts(options: Options) -> list[str]:
 def processors(options: Options, directory: pathlib.Path) -> list[processor_options.Options]:
     """The complete options of the processors of the flanking node in `directory`."""
     host = LOOPBACKS.get(options.host, options.host)
-    brokers = range(options.nodes if options.registry_port else 0)
+    brokers = range(options.nodes)
     urls = [f"http://{config.Address(host, registry_port(options, index))}" for index in brokers]
     return [
         dataclasses.replace(

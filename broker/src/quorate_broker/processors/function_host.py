@@ -19,7 +19,7 @@ import socket
 import sys
 import traceback
 from collections.abc import AsyncGenerator, Callable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -77,7 +77,7 @@ def call(function: Function, record: Record, topics: Sequence[str]) -> Result:
         return _describe(Reason.FUNCTION_RAISED, error)
 
 
-async def _encode_each(items: AsyncGenerator[object, None], encoder: results.Encoder) -> Result:
+async def _encode_each(items: AsyncGenerator[object, Any], encoder: results.Encoder) -> Result:
     async with contextlib.aclosing(items):
         async for item in items:
             if failure := encoder.add(item):
