@@ -83,7 +83,8 @@ class RemoteReader:
         self.records = DownloadCache(cache_bytes * 13 // 16)
         self._store = functools.cache(store)
         self._clock = clock
-        self._damaged_ms: dict[str, int] = BoundedMap(MAX_NAMED)
+        self._damage: dict[str, tuple[int, tuple[int, int]]] = BoundedMap(MAX_NAMED)
+        """For each key in `stats.damaged`, the time and the byte range of the failed read."""
         self._error_ms = 0
         self._log_limit = LogRateLimit(lines=5, window_ms=60_000)
 
@@ -100,8 +101,8 @@ class RemoteReader:
                 self._forget_problems(self._clock.monotonic_ms() - RECENT_MS)
 
     def _forget_problems(self, before_ms: int) -> None:
-        for key in [key for key, at_ms in self._damaged_ms.items() if at_ms < before_ms]:
-            del self.stats.damaged[key], self._damaged_ms[key]
+        for key in [key for key, (at_ms, _) in self._damage.items() if at_ms < before_ms]:
+            del self.stats.damaged[key], self._damage[key]
         if self._error_ms < before_ms:
             self.stats.error = ""
 
@@ -144,11 +145,14 @@ class RemoteReader:
                 f"the object {key} with offsets {span.base_offset} to {span.next_offset - 1} is "
                 f"{problem}: put the original object back, or continue at offset {span.next_offset}"
             )
-            self.stats.damaged[key], self._damaged_ms[key] = message, self._clock.monotonic_ms()
+            self.stats.damaged[key] = message
+            self._damage[key] = self._clock.monotonic_ms(), (position, size)
             raise self._report(key, ErrorCode.KAFKA_STORAGE_ERROR, message) from error
         except Exception as error:  # even a bug in a cloud client must not stop the broker
             self.stats.error, self._error_ms = str(error), self._clock.monotonic_ms()
             raise self._report("", ErrorCode.REQUEST_TIMED_OUT, str(error)) from error
+        if key in self._damage and self._damage[key][1] == (position, size):
+            del self.stats.damaged[key], self._damage[key]
         self.stats.read_bytes += size
         self.stats.error = ""
         return result
