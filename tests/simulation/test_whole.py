@@ -16,7 +16,9 @@ from quorate_testkit.broker.simulation import journal_mutations
 from quorate_testkit.broker.simulation.batch import Batch, run_twice
 from quorate_testkit.broker.simulation.checkers import ViolationError
 from quorate_testkit.broker.simulation.layers import TRANSACTIONS, WHOLE
-from quorate_testkit.broker.simulation.whole import options, recreated, run
+from quorate_testkit.broker.simulation.mutations import Mutation
+from quorate_testkit.broker.simulation.mutations import is_caught as is_violation
+from quorate_testkit.broker.simulation.whole import mutations, options, recreated, run
 
 SHORT, ROWS = 1, 4
 """Each row has every kind of fault; the last ones run with the long tests."""
@@ -28,7 +30,13 @@ seen_so_far = Batch()
 
 
 @pytest.fixture
-def pure_python(monkeypatch: pytest.MonkeyPatch) -> None:
+def plain_world(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keeps the clusters small and undamaged, for tests that are about something else."""
+    monkeypatch.setattr(options, "draw_world", lambda drawn, _: drawn)
+
+
+@pytest.fixture
+def pure_python(plain_world: None, monkeypatch: pytest.MonkeyPatch) -> None:
     """Runs all seeds without the native data path, for events that were found without it."""
     draw = options.draw
     monkeypatch.setattr(options, "draw", lambda *dice: dataclasses.replace(draw(*dice), native=0.0))
@@ -108,6 +116,22 @@ def test_a_run_leaves_nothing_in_memory(printed_by_hash_seed: Callable[[str], se
     assert printed_by_hash_seed(_LEFT) == {"[]\n"}
 
 
+def test_the_seeds_draw_every_cluster_size_and_mixed_replication_factors() -> None:
+    drawn = [options.of_seed(seed) for seed in range(200)]
+    assert {each.nodes for each in drawn} == set(range(1, 8))
+    assert {each.replication_factor for each in drawn if each.other_replicas} >= {1, 2, 3, 4}
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("mutate", mutations.NEEDS)
+def test_trust_in_a_shorter_log_is_caught(
+    mutate: Mutation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mutate(monkeypatch)
+    seeds = itertools.islice(mutations.list_likely_seeds(mutate), 20)
+    assert any(is_violation(WHOLE.run(seed, None)) for seed in seeds)
+
+
 def is_caught(words: str, pinned: int) -> bool:
     """Whether a seed fails with these words. A change of the code may change what the pinned one
     meets; then others are tried."""
@@ -116,6 +140,7 @@ def is_caught(words: str, pinned: int) -> bool:
 
 
 @pytest.mark.quick
+@pytest.mark.usefixtures("plain_world")
 def test_a_leader_that_reports_no_end_for_a_consumed_epoch_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -125,6 +150,7 @@ def test_a_leader_that_reports_no_end_for_a_consumed_epoch_is_caught(
 
 
 @pytest.mark.quick
+@pytest.mark.usefixtures("plain_world")
 def test_an_abort_that_consumers_do_not_learn_of_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -133,6 +159,7 @@ def test_an_abort_that_consumers_do_not_learn_of_is_caught(
 
 
 @pytest.mark.quick
+@pytest.mark.usefixtures("plain_world")
 def test_records_that_go_before_a_slow_group_has_read_them_are_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -146,16 +173,18 @@ def test_records_that_go_before_a_slow_group_has_read_them_are_caught(
 
 
 @pytest.mark.quick
+@pytest.mark.usefixtures("plain_world")
 def test_a_broker_that_does_not_replay_its_append_journal_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """A leader then lacks a committed entry, or has another entry in its place."""
+    """A replica then lacks a committed entry that it has synced."""
     assert WHOLE.run(36, None).error == ""
     journal_mutations.the_journal_is_not_replayed(monkeypatch)
-    assert is_caught(", and at ", 36)  # "N leads P, and at INDEX it has TERM, not TERM"
+    assert is_caught(", which ends at ", 36)
 
 
 @pytest.mark.quick
+@pytest.mark.usefixtures("plain_world")
 def test_a_broker_that_lends_no_log_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DataPath, "lend", lambda *_: None)
     monkeypatch.setattr(run, "HEAL_US", 5_000_000)

@@ -20,6 +20,7 @@ Where to read next: `view` (reading), `flushing` (creating jobs), `layout` (the 
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING
 
 from quorate_broker.log import checkpoint as checkpoints
@@ -44,6 +45,8 @@ from quorate_broker.wire.batch import BatchHeader, InternalKind
 
 if TYPE_CHECKING:
     from quorate_native import Summary
+
+log = logging.getLogger(__name__)
 
 
 class Log(LogView):
@@ -173,6 +176,7 @@ class Log(LogView):
         self._reindex(segment, position, index)
         dropped = layout.cut(index, position)
         assert layout.active is segment, "the truncated segment must now be the active segment"
+        log.info("%s: truncating uncommitted entries at offset %d", self._path, layout.next_offset)
         self._cache.truncate_after(index)
         self._flusher.schedule_truncation(PendingTruncation(index, segment, position, dropped))
 

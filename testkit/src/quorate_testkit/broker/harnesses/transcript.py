@@ -13,6 +13,7 @@ passes, no message arrives and nothing is written to disk without a command.
     pause 1 | resume 1         its disk is full, has space again
     round 1 | confirmed 1      node 1 starts a read index round; whether a majority confirmed it
     lose 2                     node 2 crashes and loses its log, but not its journal
+    copy 2 | restore 2         saves its log and journal; node 2 restarts with the saved ones
     recover 2 with 2 3         node 2 continues alone, since only 2 and 3 can still vote
     rot 2                      node 2 detects corruption: its log is quarantined and starts empty
     log 2 1 1 2                before anything else: node 2 has synced batches of terms 1, 1, 2
@@ -36,6 +37,7 @@ from typing import cast
 
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.log import Log
+from quorate_broker.log.suspicion import COPIED
 from quorate_broker.partition.replica import Effects, GroupMember, Replica
 from quorate_broker.raft import membership
 from quorate_broker.raft.membership import Membership
@@ -101,6 +103,7 @@ class Node:
     log: MemoryLog = field(default_factory=MemoryLog)
     journal: HardState = field(default_factory=HardState)
     replica: Replica | None = None
+    copy: tuple[MemoryLog, HardState] | None = None
     is_up: bool = True
     hard_state: HardState | None = None
     job: MemoryJob | None = None
@@ -187,6 +190,18 @@ class Cluster:
     def _do_lose(self, words: Sequence[str]) -> None:
         self._do_crash(words)
         self.nodes[int(words[0])].log = MemoryLog(recovering=True)
+
+    def _do_copy(self, words: Sequence[str]) -> None:
+        node = self.nodes[int(words[0])]
+        node.copy = (node.log.crash(), node.journal)
+
+    def _do_restore(self, words: Sequence[str]) -> None:
+        self._do_crash(words)
+        node = self.nodes[int(words[0])]
+        assert node.copy is not None, "`copy` must come first"
+        node.log, node.journal = node.copy
+        node.log.recovering, node.log.suspicion = True, COPIED
+        self._do_restart(words)
 
     def _do_recover(self, words: Sequence[str]) -> None:
         node_id, voting = int(words[0]), [int(word) for word in words[2:]]

@@ -72,8 +72,8 @@ class SimulatedWriter:
         self._disk.sync(handle)
 
 
-def corrupt_block(disk: SimDisk, dice: random.Random) -> bool:
-    """Flips a bit in a block that has a successor. Returns False if there is no such block."""
+def corrupt_block(disk: SimDisk, dice: random.Random, is_newest: bool = False) -> bool:
+    """Flips a bit in the newest block or in an earlier one. Returns False if there are too few."""
     folder = f"{ROOT}/{blocks.FOLDER}"
     found = [
         (f"{folder}/{name}", block)
@@ -82,7 +82,7 @@ def corrupt_block(disk: SimDisk, dice: random.Random) -> bool:
     ]
     if len(found) < 2:
         return False
-    path, block = dice.choice(found[:-1])
+    path, block = found[-1] if is_newest else dice.choice(found[:-1])
     disk.flip(path, dice.randrange(block.position, block.end), 1 << dice.randrange(8))
     return True
 

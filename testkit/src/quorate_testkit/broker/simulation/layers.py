@@ -51,6 +51,8 @@ TROUBLES = {
     ),
     200: (
         *faults.KINDS,
+        "damage",
+        "slow sync",
         "power cut within a job",
         "wiped",
         "old disk",
@@ -71,6 +73,7 @@ TROUBLES = {
         "heartbeat sent natively",
     ),
     1_000: (
+        *(f"damage: {harm}" for harm in options.HARMS),
         "EIO in sync",
         "EIO in pwrite",
         "reassigned",
@@ -84,7 +87,7 @@ TROUBLES = {
 
 def run_whole(seed: int, write_line: LineWriter | None = None) -> Outcome:
     """Runs one seed of whole brokers."""
-    return _run_without_collector(seed, lambda: WholeSimulation(seed, write_line))
+    return _run_without_collector(seed, lambda: WholeSimulation(seed, write_line, draws_world=True))
 
 
 def run_backups(seed: int, write_line: LineWriter | None = None) -> Outcome:

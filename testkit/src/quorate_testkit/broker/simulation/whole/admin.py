@@ -66,8 +66,8 @@ class Admin(Client):
         """The replication factor. It is as high as possible if the run may lose data, because two
         replicas might not survive that."""
         options = self.cluster.options
-        least = options.nodes if options.wipe or options.rot or options.misread else 1
-        return min(3, max(self.nodes, least))
+        may_lose = options.wipe or options.rot or options.misread or options.damage
+        return min(options.replicas, max(self.nodes, options.nodes if may_lose else 1))
 
     async def meddle(self, number: int) -> None:
         """Performs one admin action, which may fail."""

@@ -150,8 +150,7 @@ class Producer(Client):
         partition = self._dice.randrange(self.partitions)
         key = self.key()
         made_us = self.cluster.scheduler.now_us
-        padding = bytes(self.cluster.options.record_bytes).replace(b"\0", b".")
-        value = f"{self.name}-{self._made}:".encode() + padding
+        value = f"{self.name}-{self._made}:".encode() + self._make_padding(partition)
         self._made += 1
         self.history.was_sent(value, key)
         while True:
@@ -165,6 +164,14 @@ class Producer(Client):
         self._sequences[partition] += 1
         self.history.was_acked((self.topic, partition, offset), value, key)
         self.acked_us = max(self.acked_us, made_us)
+
+    def _make_padding(self, partition: int) -> bytes:
+        options = self.cluster.options
+        unit = b"." if options.payload == "dots" else b"\0"
+        if options.payload == "batches":  # with an offset that could follow in the log
+            offset = self._sequences[partition] * options.producers + 1
+            unit = bytes(batch.build([Record(None, b"")], base_offset=offset, timestamp_ms=0))
+        return (unit * options.record_bytes)[: options.record_bytes]
 
     async def _try(self, partition: int, record: Record) -> int | None:
         """Returns the record's offset, or None if the record may or may not be in the log."""

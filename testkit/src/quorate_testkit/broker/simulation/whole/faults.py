@@ -8,6 +8,7 @@ from typing import Protocol
 from quorate_broker.cluster.records import MOVING
 from quorate_broker.node.maintenance.disk_space import SCARCE_RESERVES
 from quorate_testkit.broker.simulation import journal_writer
+from quorate_testkit.broker.simulation.whole import damage
 from quorate_testkit.broker.simulation.whole.cluster import Cluster
 from quorate_testkit.broker.simulation.whole.machine import CLIENTS, RESERVE_BYTES, Machine
 from quorate_testkit.broker.simulation.whole.versions import NEWER, OLDER, Version
@@ -38,6 +39,8 @@ KINDS = (
     "short_disk",
     "undelete",
 )
+_ALL_KINDS = (*KINDS, "damage")
+"""Only seeds that draw their world have the last kind."""
 
 
 class Run(Protocol):
@@ -74,14 +77,19 @@ class Faults:
         """The only machine whose data may be corrupted, so that a majority has intact copies. With
         two brokers, the other broker has them, provided that no broker joins and the corrupt data
         is not read at startup (fault atlas)."""
-        self._weights = [getattr(cluster.options, kind) for kind in KINDS]
+        self._may_rot = False
+        self._weights = [getattr(cluster.options, kind) for kind in _ALL_KINDS]
+        self._next_damage_us = 0
 
     def begin(self) -> None:
         options, count = self._cluster.options, len(self._machines)
         may_rot = options.rot and (count >= 3 or (count == 2 and not options.joins))
-        if may_rot or (options.misread and count >= 3):
+        self._may_rot = bool(may_rot)
+        if may_rot or options.damage or (options.misread and count >= 3):
             self._bad = self._any()
             self._bad.lies = count >= 3
+        if options.damage:  # later, other faults often leave no moment with all replicas in sync
+            self._after(1_000_000, self._damage)
         self._next()
         self._keep_alive()
 
@@ -96,7 +104,7 @@ class Faults:
         if self._is_over:
             return
         if any(self._weights):
-            kind = self._cluster.dice.choices(KINDS, self._weights)[0]
+            kind = self._cluster.dice.choices(_ALL_KINDS, self._weights)[0]
             self._cluster.seen[kind] += 1
             self._cluster.trace(kind)
             getattr(self, f"_{kind}")()
@@ -206,6 +214,8 @@ class Faults:
 
     def _rot(self) -> None:
         copies = min(3, len(self._machines))
+        if not self._may_rot or self._cluster.scheduler.now_us < self._next_damage_us:
+            return
         if self._bad is None or self._bad.is_rotten or not self._run.is_whole(copies):
             return
         self._bad.kill()
@@ -217,6 +227,14 @@ class Faults:
             self._cluster.seen["corrupt append journal"] += 1
             return
         self._cluster.seen["rotten segment"] += self._bad.rot(is_read_late=copies == 2)
+
+    def _damage(self) -> None:
+        now_us, victim = self._cluster.scheduler.now_us, self._bad
+        if victim is None or victim.is_rotten or now_us < self._next_damage_us:
+            return
+        if self._run.is_whole(1) and self._run.level >= MOVING:
+            self._next_damage_us = now_us + damage.LAG_US + damage.REPAIR_US
+            damage.Damage(self._cluster, self._machines, victim, self._isolate).begin()
 
     def _upgrade(self) -> None:
         older = [machine for machine in self._machines if machine.is_older]
@@ -298,16 +316,24 @@ class Faults:
         for other in self._machines:
             self._cluster.fabric.reset_some(one, other.address)
 
+    def _isolate(self, machines: list[Machine], duration_us: int) -> None:
+        some = [each.address for each in machines]
+        others = [each.address for each in self._machines if each not in machines]
+        self._block(some, others, both=True, duration_us=duration_us)
+        for one in some:
+            for other in others:
+                self._cluster.fabric.reset_some(one, other)
+
     def _shuffled(self) -> list[str]:
         addresses = [machine.address for machine in self._machines]
         self._cluster.dice.shuffle(addresses)
         return addresses
 
-    def _block(self, some: list[str], others: list[str], both: bool) -> None:
+    def _block(self, some: list[str], others: list[str], both: bool, duration_us: int = 0) -> None:
         links = {(a, b) for a in some for b in others}
         if both:
             links |= {(b, a) for a, b in links}
         blocked = self._cluster.fabric.blocked
         blocked.update(links)
-        delay_us = self._cluster.dice.choice((500_000, 2_000_000, 5_000_000))
+        delay_us = duration_us or self._cluster.dice.choice((500_000, 2_000_000, 5_000_000))
         self._after(delay_us, lambda: blocked.difference_update(links))

@@ -49,6 +49,7 @@ BALLAST_BYTES = 1 << 16
 RESERVE_BYTES = 1 << 14
 """The reserve of disks that get almost full. A pass must delete less data than is stored."""
 _SLOW_US = 300_000
+_SLOW_SYNC_US = 800_000
 _SURROUNDING_BYTES = 64
 
 
@@ -183,7 +184,7 @@ class Machine:
         source = random.Random(cluster.dice.getrandbits(64))
         self.is_native = bool(cluster.options.native) and source.random() < cluster.options.native
         cluster.seen["start in pure Python"] += not self.is_native
-        cluster.seen["start with a journal"] += bool(self._listed(f"/data/{blocks.FOLDER}"))
+        cluster.seen["start with a journal"] += bool(self.list_folder(f"/data/{blocks.FOLDER}"))
         world = Environment(
             clock=self.clock,
             random=source,
@@ -296,7 +297,7 @@ class Machine:
             self._cluster.seen["too old"] += 1
             self.next_version = NEWER  # an administrator has read the error
         must(
-            self.disk.exists("/data/node.json") or not self._listed("/data/groups"),
+            self.disk.exists("/data/node.json") or not self.list_folder("/data/groups"),
             f"J: node {self.node_id} leaves data of nobody behind: it cannot begin anew",
         )
         self._cluster.seen["exit" if what is None else "exit with an error"] += 1
@@ -356,6 +357,9 @@ class Machine:
         delay_us = cluster.dice.randint(options.work_low_us, options.work_high_us)
         if cluster.scheduler.now_us < self.slow_until_us:
             delay_us += _SLOW_US
+        if options.slow_sync and self.has_faults and cluster.dice.random() < options.slow_sync:
+            cluster.seen["slow sync"] += 1
+            delay_us += _SLOW_SYNC_US
         return delay_us
 
     def later(self, loop: VirtualLoop, event: Callable[[], None]) -> None:
@@ -409,7 +413,7 @@ class Machine:
 
         With `is_read_late`, the byte is not read at startup, so the damage is found in an open log.
         """
-        names = [f"/data/groups/{name}" for name in self._listed("/data/groups")]
+        names = [f"/data/groups/{name}" for name in self.list_folder("/data/groups")]
         among = self._read_late if is_read_late else self._sealed
         sealed = [f"{name}/{segment}" for name in names for segment in among(name)]
         if not sealed:
@@ -453,7 +457,7 @@ class Machine:
         return any(f"/{each.group}/" in path for each in replicas)
 
     def _sealed(self, folder: str) -> list[str]:
-        return [name for name in self._listed(folder) if name.endswith(".log")][:-1]
+        return [name for name in self.list_folder(folder) if name.endswith(".log")][:-1]
 
     def _read_late(self, folder: str) -> list[str]:
         """Returns the segments before the last segment that the checkpoint lists."""
@@ -461,7 +465,7 @@ class Machine:
         before = {segment_name(each.base_offset) for each in known.segments[:-1]}
         return [name for name in self._sealed(folder) if name in before]
 
-    def _listed(self, folder: str) -> list[str]:
+    def list_folder(self, folder: str) -> list[str]:
         return self.disk.listdir(folder) if self.disk.exists(folder) else []
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass, fields, replace
 
+HARMS = ("old copy", "newest batch", "earlier batch", "vanished batch", "newest journal block")
+
 
 @dataclass(frozen=True, slots=True)
 class Options:
@@ -77,6 +79,22 @@ class Options:
     """The size of each file of the append journal."""
     scarce_files: float = 0.0
     """Probability that a broker finds its file descriptors scarce when it counts them."""
+    replicas: int = 3
+    """The replication factor of the main topic, if there are that many brokers."""
+    other_replicas: tuple[int, ...] = ()
+    """The replication factors of further topics, which have no records."""
+    payload: str = "dots"
+    """What fills the records: dots, zeros, or valid batches."""
+    slow_sync: float = 0.0
+    """Probability that a disk operation takes most of a second."""
+    damage: int = 0
+    """Weight of making a broker's logs shorter (`damage`)."""
+    harm: str = HARMS[0]
+    """How the logs become shorter."""
+
+    @property
+    def replication_factor(self) -> int:
+        return min(self.replicas, self.nodes)
 
     def describe(self) -> str:
         return " ".join(f"{field.name}={getattr(self, field.name)}" for field in fields(self))
@@ -84,7 +102,28 @@ class Options:
 
 def of_seed(seed: int) -> Options:
     """The options that a run of this seed draws."""
-    return draw(random.Random(seed), random.Random(~seed))
+    return draw_world(draw(random.Random(seed), random.Random(~seed)), seed)
+
+
+def draw_world(options: Options, seed: int) -> Options:
+    """Varies the cluster's size, the replication factors, the records and the disks."""
+    dice = random.Random(f"world {seed}")
+    options = replace(
+        options,
+        nodes=dice.choice((*[options.nodes] * 8, 1, 2, 4, 5, 5, 6, 7)),
+        replicas=dice.choice((1, 2, 3, 3, 3, 3, 3, 4, 5)),
+        other_replicas=dice.choice(((), (), (), (1,), (2,), (1, 2))),
+        payload=dice.choice(("dots", "zeros", "zeros", "batches")),
+        slow_sync=dice.choice((0.0, 0.0, 0.0, 0.01)),
+        damage=dice.choice((0, 6, 20)),
+        harm=dice.choice(HARMS if options.native else HARMS[:-1]),
+    )
+    if options.payload != "dots" and not options.short_disk:  # large enough to fill a sector
+        options = replace(options, record_bytes=1_100, segment_bytes=4 * options.segment_bytes)
+        options = replace(options, segment_bytes=min(options.segment_bytes, 1 << 30))
+    if options.other_replicas or options.replicas < 3:  # these faults could hit an only copy
+        options = replace(options, misread=0.0, wipe=0, old_disk=0, restore=0)
+    return options
 
 
 def draw(dice: random.Random, younger: random.Random) -> Options:

@@ -70,9 +70,13 @@ _MOST_EVENTS = 3_000_000
 class WholeSimulation:
     """The run of one seed with whole brokers."""
 
-    def __init__(self, seed: int, write_line: LineWriter | None = None) -> None:
+    def __init__(
+        self, seed: int, write_line: LineWriter | None = None, draws_world: bool = False
+    ) -> None:
         dice = random.Random(seed)
         self.options = self._adapt(drawing.draw(dice, random.Random(~seed)))
+        if draws_world:
+            self.options = drawing.draw_world(self.options, seed)
         self.scheduler = Scheduler()
         self.seen: Counter[str] = Counter()
         self.trace = Trace(self.scheduler, write_line)
@@ -153,10 +157,7 @@ class WholeSimulation:
         try:
             healed_us = self._run()
         finally:
-            for machine in self.machines:
-                machine.kill()
-            self.cluster.fabric.process_died(self._loop, without_reset=True)
-            self._loop.abandon()
+            self.close()
         return Report(
             self.trace.checksum,
             self.scheduler.events,
@@ -164,6 +165,13 @@ class WholeSimulation:
             healed_us,
             self.seen,
         )
+
+    def close(self) -> None:
+        """Ends all brokers and clients."""
+        for machine in self.machines:
+            machine.kill()
+        self.cluster.fabric.process_died(self._loop, without_reset=True)
+        self._loop.abandon()
 
     def _run(self) -> int:
         for machine in self.machines:
@@ -214,7 +222,10 @@ class WholeSimulation:
     async def _make_topics(self) -> None:
         replicas = min(3, self.options.nodes)
         retention = {"retention.bytes": self.options.retention_bytes}
-        await self._admin.make(TOPIC, self._partitions, replicas, retention)
+        await self._admin.make(TOPIC, self._partitions, self.options.replication_factor, retention)
+        for factor in self.options.other_replicas:
+            nodes = self.options.nodes
+            await self._admin.make(f"factor-{factor}", -(-nodes // factor), min(factor, nodes))
         if self.options.retention_bytes >= 0:
             for index in range(self._partitions):
                 self.history.may_begin_at(index, FOREVER)

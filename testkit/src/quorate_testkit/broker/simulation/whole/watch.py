@@ -8,6 +8,7 @@ turn covers every event.
   voters; commit indexes and high watermarks never go back; all replicas commit an entry of the same
   term at an index.
 - I: a replica whose disk has failed neither leads nor commits any more.
+- J: a replica that opens without a committed entry that it had synced is marked as recovering.
 
 Next: `history`, the view of clients.
 """
@@ -16,7 +17,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from quorate_broker.log.log import Log
 from quorate_broker.net.peers.mesh import Mesh
@@ -54,6 +55,8 @@ class _Commits:
     """Term of the entry at each index that was a commit index."""
     highest: dict[int, tuple[int, int]]
     """For each term with a commit, the highest index committed so far and its entry's term."""
+    held: dict[Peer, int] = field(default_factory=dict)
+    """The highest committed index that each member has had on its disk."""
     count: int = 0
     """How often `highest` has changed."""
 
@@ -91,7 +94,22 @@ class Watch:
             if state.commit_index != seen.commit_index:
                 self._has_committed(node_id, partition, seen)
 
+    def forget(self, group: str) -> None:
+        """Forgets the commits of a group whose only replica was replaced by an old copy."""
+        self._commits.pop(group, None)
+
+    def excuse(self, replica: Replica) -> None:
+        """Allows the replica to open with a shorter log, because the damage has left no trace."""
+        self._commits[replica.member.group].held.pop(replica.member.me, None)
+
     def _begin(self, replica: Replica) -> Seen:
+        member, log = replica.member, replica.log
+        held = self._commits[member.group].held.get(member.me, -1)
+        must(
+            log.last_index >= held or log.recovering or replica.error is not None,
+            f"J: node {member.me.node_id} trusts {member.group}, which ends at {log.last_index} "
+            f"instead of {held}",
+        )
         return Seen(replica, replica._raft._state, self._commits[replica.member.group])
 
     def _look_at_failed(self, node_id: int, partition: Partition, seen: Seen) -> None:
@@ -142,6 +160,7 @@ class Watch:
         if index < 0 or term is None:
             return
         known = self._commits[group]
+        known.held[replica.member.me] = min(index, replica.log.synced_index)
         first = known.terms.setdefault(index, term)
         must(first == term, f"E: {group} has {first} and {term} committed at {index}")
         if index > max((highest for highest, _ in known.highest.values()), default=-1):
