@@ -82,7 +82,7 @@ def _show_group(group: Group, console: Console) -> None:
                 f"{remote['bytes']} bytes in {remote['objects']} objects"
             )
         if known["hollow"]:
-            console.print("  [yellow]recovering[/]: its log is incomplete, so it cannot lead")
+            console.print("  [yellow]recovering[/]: its log may lack acknowledged records")
     if group.membership is not None:
         parts = [f"voters {group.membership['voters']}"]
         parts += [f"{name} {group.membership[name]}" for name in ("outgoing", "learners")]

@@ -151,7 +151,7 @@ class ReplicaState:
         """Whether the replica can vote. A replica that has lost data can vote only if the partition
         has two voters, and then only for the other voter."""
         return not self._raft.is_failed and (
-            not self._log.recovering or self._raft.partner is not None
+            not self._log.recovering or (self._raft.partner is not None and not self._log.suspicion)
         )
 
     @property
