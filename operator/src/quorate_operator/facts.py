@@ -124,6 +124,8 @@ class View:
     """A version that changes with credentials, ACLs or quotas. Older brokers report 0."""
     store_holds_records: bool | None = None
     """Whether tiered topics have records in the object store. Older brokers report None."""
+    exceeded_replica_limits: Mapping[int, int] = dataclasses.field(default_factory=dict)
+    """The limit of each broker that has more partition replicas than that, by node id."""
 
     def member(self, node_id: int) -> Member | None:
         return next((one for one in self.members if one.node_id == node_id), None)

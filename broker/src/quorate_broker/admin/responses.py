@@ -34,6 +34,16 @@ class TieredStorageError(TypedDict):
     message: str
 
 
+class TooManyReplicas(TypedDict):
+    """A broker with more partition replicas than a restart is known to work with."""
+
+    node_id: int
+    replicas: int
+    limit: int
+    message: str
+    advice: str
+
+
 class HealthOverview(TypedDict):
     """The lists of partitions may be truncated, but the counts are exact."""
 
@@ -50,6 +60,7 @@ class HealthOverview(TypedDict):
     under_replicated_partitions: list[str]
     under_replicated_count: int
     high_disk_usage_nodes: list[int]
+    too_many_replicas: list[TooManyReplicas]
     bytes_in_cloud_storage: int | None
     tiered_storage_errors: list[TieredStorageError]
     store_holds_records: bool
@@ -237,6 +248,7 @@ class ClusterState(TypedDict):
     replicated_leaderless: bool
     under_replicated: bool
     unwritable: bool
+    too_many_replicas: list[TooManyReplicas]
     topics_version: int
     users_version: int
     store_holds_records: bool

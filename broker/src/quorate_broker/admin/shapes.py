@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
 from quorate_broker import config
-from quorate_broker.admin import responses
+from quorate_broker.admin import replica_limit, responses
 from quorate_broker.admin.flanking_registry import FlankingNode
 from quorate_broker.admin.view import (
     BrokerInfo,
@@ -75,6 +75,7 @@ def health_overview(overview: Overview, awaiting_dns: list[int]) -> responses.He
         "under_replicated_partitions": list(under_replicated[:MAX_LISTED_PARTITIONS]),
         "under_replicated_count": len(under_replicated),
         "high_disk_usage_nodes": [m.node_id for m in overview.members if _disk_is_full(m)],
+        "too_many_replicas": _too_many_replicas(overview),
         "bytes_in_cloud_storage": None,
         "store_holds_records": overview.store_holds_records,
         "tiered_storage_errors": [
@@ -85,6 +86,19 @@ def health_overview(overview: Overview, awaiting_dns: list[int]) -> responses.He
         "cluster_id": overview.cluster_id,
         "term": overview.term,
     }
+
+
+def _too_many_replicas(overview: Overview) -> list[responses.TooManyReplicas]:
+    return [
+        {
+            "node_id": one.node_id,
+            "replicas": one.replicas,
+            "limit": one.limit,
+            "message": one.message,
+            "advice": replica_limit.ADVICE,
+        }
+        for one in overview.too_many_replicas
+    ]
 
 
 def _disk_is_full(member: BrokerInfo) -> bool:
@@ -307,6 +321,7 @@ def watch(overview: Overview) -> responses.ClusterState:
         > overview.unavailable_singles,
         "under_replicated": bool(overview.under_replicated_partitions),
         "unwritable": bool(overview.unwritable_partitions),
+        "too_many_replicas": _too_many_replicas(overview),
         "topics_version": overview.topics_version,
         "users_version": overview.users_version,
         "store_holds_records": overview.store_holds_records,

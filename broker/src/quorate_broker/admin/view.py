@@ -17,6 +17,7 @@ from typing import NamedTuple, Protocol, TypeVar
 import msgspec
 
 from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.replica_limit import Excess
 from quorate_broker.api.client_metrics.collector import ClientReport
 from quorate_broker.cluster.commands import (
     Command,
@@ -232,6 +233,7 @@ class Overview:
     under_replicated_partitions: tuple[str, ...] = ()
     unwritable_partitions: tuple[str, ...] = ()
     """The partitions with a leader, but fewer in-sync replicas than `min.insync.replicas`."""
+    too_many_replicas: tuple[Excess, ...] = ()
     feature_level: int = 0
     newest_level: int = 0
     """The highest feature level that this broker supports."""

@@ -17,6 +17,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from quorate_broker import config
+from quorate_broker.admin import replica_limit
 from quorate_broker.admin.backups import Backups, RetentionHold, no_restore
 from quorate_broker.admin.controller_status import ControllerStatus
 from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
@@ -411,6 +412,7 @@ class NodeView:
             unavailable_singles=found.leaderless_singles,
             under_replicated_partitions=found.under_replicated,
             unwritable_partitions=found.unwritable,
+            too_many_replicas=replica_limit.find_excess(controller.image),
             feature_level=controller.image.feature_level,
             newest_level=controller.knows,
             settings=controller.image.settings.get(0, {}),

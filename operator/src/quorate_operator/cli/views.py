@@ -27,6 +27,7 @@ WARNINGS = (
     "DroppingRecords",
     "RestoreNeedsReview",
     "TieredStorageFailing",
+    "TooManyReplicas",
     "EvenBrokers",
     "Paused",
     "ConsentGiven",

@@ -274,6 +274,10 @@ def parse(body: Any) -> View:
             replicated_leaderless=bool(body.get("replicated_leaderless", True)),
             under_replicated=bool(body.get("under_replicated")),
             unwritable=bool(body.get("unwritable")),
+            exceeded_replica_limits={
+                int(one["node_id"]): int(one["limit"])
+                for one in body.get("too_many_replicas") or ()
+            },
             departed=tuple(int(node_id) for node_id in body.get("departed") or ()),
             topics_version=int(body.get("topics_version") or 0),
             users_version=int(body.get("users_version") or 0),

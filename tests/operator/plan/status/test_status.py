@@ -268,6 +268,17 @@ def test_a_failing_object_store_is_reported_and_leaves_the_cluster_ready(scene):
     assert event.note.endswith("credentials. orders-broker-1: 503 Slow Down")
 
 
+def test_a_broker_with_too_many_replicas_is_named_and_leaves_the_cluster_ready(scene):
+    view = scene.view(2, 5, exceeded_replica_limits={2: 3500})
+    below = status_of(serving(scene))
+    above = status_of(serving(scene, views=scene.views(view, view, view)))
+    assert below.condition("TooManyReplicas") is None
+    assert conditions(above)["TooManyReplicas"] == ("True", "ReplicaLimitExceeded")
+    assert above.summary == "healthy"
+    (event,) = events.find_events(below, above)
+    assert event.note.endswith("more than 3,500 partition replicas: orders-broker-1")
+
+
 def test_the_lag_of_a_broker_is_reported_while_any_broker_answers(scene):
     members = tuple(Member(n, f"inc-{n}", "0.1.0", behind=100 if n == 3 else 0) for n in (1, 2, 3))
     view = scene.view(2, 5, members=members)

@@ -17,13 +17,15 @@ NAMED_PARTITIONS = 3
 
 def status(session: Session, chosen: Namespace) -> None:
     health, brokers = _observe(session)
-    findings = _findings(health, brokers)
+    findings, warnings = _findings(health, brokers), _warnings(health)
     result = {
         key: health[key]
         for key in ("cluster_id", "is_healthy", "leaderless_count", "under_replicated_count")
     }
-    lines = [_headline(health, findings), *_sentences(findings), "", *_table(brokers)]
-    output.show(chosen, result | {"findings": findings, "brokers": brokers}, lines)
+    lines = [_headline(health, findings), *_sentences(findings + warnings), "", *_table(brokers)]
+    output.show(
+        chosen, result | {"findings": findings, "warnings": warnings, "brokers": brokers}, lines
+    )
     if chosen.check and findings:
         raise CommandError(f"the cluster has {counted(len(findings), 'problem')}")
 
@@ -35,11 +37,11 @@ def list_brokers(session: Session, chosen: Namespace) -> None:
 
 def explain(session: Session, chosen: Namespace) -> None:
     health, brokers = _observe(session)
-    findings = _findings(health, brokers)
-    lines = [_headline(health, findings), *_sentences(findings)]
+    findings, warnings = _findings(health, brokers), _warnings(health)
+    lines = [_headline(health, findings), *_sentences(findings + warnings)]
     if name := session.options.cluster:
         lines.append(f"`kubectl quorate explain {name}` shows what the operator is doing.")
-    output.show(chosen, {"findings": findings}, lines)
+    output.show(chosen, {"findings": findings, "warnings": warnings}, lines)
 
 
 def explain_group(session: Session, chosen: Namespace) -> None:
@@ -85,6 +87,19 @@ def _headline(health: Json, findings: list[Json]) -> str:
 
 def _sentences(findings: list[Json]) -> Iterator[str]:
     return (line.text for line in shared.describe_findings(findings))
+
+
+def _warnings(health: Json) -> list[Json]:
+    """Return the risks of a cluster that works. They do not fail `--check`, because scripts wait
+    for it between restarts."""
+    return [
+        {
+            "kind": "too_many_replicas",
+            "message": f"Warning: {one['message']}",
+            "advice": one["advice"],
+        }
+        for one in health.get("too_many_replicas", ())  # older brokers lack the field
+    ]
 
 
 def _findings(health: Json, brokers: list[Json]) -> list[Json]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate_broker.admin import replica_limit
 from quorate_broker.admin.view import BrokerInfo, Overview
 from quorate_broker.dashboard.views.listing import Json
 from quorate_broker.text import counted
@@ -58,6 +59,8 @@ def _of_partitions(overview: Overview) -> Iterator[Json]:
             f"Replicas are out of sync in {counted(number, 'partition')}.",
             "They catch up when their broker is running. Stop no other broker until then.",
         )
+    for excess in overview.too_many_replicas:
+        yield finding("warning", excess.message, replica_limit.ADVICE)
 
 
 def _of_broker(member: BrokerInfo) -> Iterator[Json]:

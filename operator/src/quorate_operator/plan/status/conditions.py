@@ -8,7 +8,7 @@
 - RacksKnown is present only with rack awareness, and CertificatesReady only with TLS.
 - ProcessorsReady is present only with processors.
 - Scaled=False and the warnings Drift, Insecure, DroppingRecords, EvenBrokers, Mutated, NameTaken,
-  TieredStorageFailing, RestoreNeedsReview, Paused and ConsentGiven are present only while
+  TieredStorageFailing, RestoreNeedsReview, TooManyReplicas, Paused and ConsentGiven are present only while
   they apply.
 
 Messages contain no counters and no times, so that the status changes only when the cluster's state
@@ -73,6 +73,7 @@ def build_verdicts(
         _check_config(context, cluster, passed),
         *_check_drift(context, cluster),
         *_find_warnings(context, passed),
+        *_check_replica_count(context, cluster),
         *_check_consents(context),
     ]
 
@@ -372,6 +373,20 @@ def _find_warnings(context: ReconcileContext, passed: ExecutionResult) -> list[V
             message = f"{message} Postponed: {several}{more}."[:MESSAGE_LIMIT]
         found.append(Verdict("Paused", "True", "Paused", message))
     return found
+
+
+def _check_replica_count(context: ReconcileContext, cluster: ClusterState) -> list[Verdict]:
+    """Returns `TooManyReplicas`. Without a leader, any broker's view is used, because the warning
+    may explain the outage."""
+    view = cluster.view or next(iter(context.observed.views.values()), None)
+    if view is None or not (limits := view.exceeded_replica_limits):
+        return []
+    head = (
+        "A restart may interrupt clients for a long time. Increase spec.replicas, or delete topics."
+        f" These brokers have more than {min(limits.values()):,} partition replicas: "
+    )
+    message = join_message(head, tuple(map(context.names.broker_pod, sorted(limits))))
+    return [Verdict("TooManyReplicas", "True", "ReplicaLimitExceeded", message)]
 
 
 def _check_consents(context: ReconcileContext) -> list[Verdict]:

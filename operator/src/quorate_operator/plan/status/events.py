@@ -50,6 +50,7 @@ def find_events(before: BrokerClusterStatus, after: BrokerClusterStatus) -> Iter
     for name, action in (
         ("Stalled", "Reconcile"),
         ("Drift", "Observe"),
+        ("TooManyReplicas", "Observe"),
         ("DroppingRecords", "Observe"),
         ("RestoreNeedsReview", "Observe"),
         ("TieredStorageFailing", "Observe"),
