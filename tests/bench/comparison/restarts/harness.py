@@ -13,6 +13,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 from comparison import load_programs, systems
 from comparison.cases import JAVA
+from comparison.everyday.loads import Load
 from comparison.load_programs import LoadProgram
 from comparison.restarts import events, timeline
 from comparison.restarts.timeline import Placement, Progress, Timeline
@@ -38,6 +39,28 @@ def started(create: Create, partitions: int, folder: pathlib.Path) -> Iterator[H
         yield harness
 
 
+def start_load(program: LoadProgram, load: Load, settings: str) -> None:
+    """Connects the clients with the settings in this file, and makes them write until the end."""
+    program.run(
+        "open",
+        settings=settings,
+        topics=",".join(timeline.TOPIC_NAMES),
+        partitions=load.partitions,
+        producers=load.producers,
+        members=load.members,
+        group="group",
+        record_bytes=load.record_bytes,
+        has_keys=int(load.has_keys),
+    )
+    os.sync()
+    program.run("continue", per_s=load.records_per_s)
+
+
+def figures_of(line: Timeline, program: LoadProgram) -> dict[str, float]:
+    expected = line.expected()
+    return line.figures(program.run("count", first=expected.start, end=expected.stop)["read"])
+
+
 def _delete_data(folder: pathlib.Path) -> None:
     for data in [folder / "clients", *folder.glob("*/data")]:
         shutil.rmtree(data)
@@ -50,7 +73,6 @@ class Harness:
         self._system, self._program, self._folder = system, program, folder
         self._brokers = events.Brokers(system, self.say)
         self._topics = Topics(system.bootstrap, len(events.NODES))
-        self._names = [f"load-{number}" for number in range(timeline.TOPICS)]
         self._cpu: dict[int, tuple[float, float, float]] = {}
         # Kafka returns leadership only every five minutes, so it is asked to between the events.
         self._returns_leadership = not isinstance(system, systems.Kafka)
@@ -64,23 +86,11 @@ class Harness:
     def start(self, partitions: int) -> None:
         load = timeline.load_of(partitions)
         self._brokers.start(*events.NODES)
-        self._topics.create_all(self._names, load.partitions)
+        self._topics.create_all(timeline.TOPIC_NAMES, load.partitions)
         self.say(f"created {partitions} partitions at {self._system.bootstrap}")
         settings = self._folder / "clients" / "client.properties"
         settings.write_text(f"bootstrap.servers={self._system.bootstrap}\n")
-        self._program.run(
-            "open",
-            settings=str(settings),
-            topics=",".join(self._names),
-            partitions=load.partitions,
-            producers=load.producers,
-            members=load.members,
-            group="group",
-            record_bytes=load.record_bytes,
-            has_keys=int(load.has_keys),
-        )
-        os.sync()
-        self._program.run("continue", per_s=load.records_per_s)
+        start_load(self._program, load, str(settings))
 
     def warm_up(self, seconds: float, limit_s: float) -> None:
         self._follow("warm-up", [seconds], limit_s)
@@ -92,9 +102,7 @@ class Harness:
         behind_s = self._progress().delay_s
         event = events.EVENTS[name]
         line = self._follow(event.label, event.steps(self._brokers, victim), limit_s)
-        expected = line.expected()
-        read = self._program.run("count", first=expected.start, end=expected.stop)["read"]
-        return line.figures(read) | {"behind_before_s": behind_s}
+        return figures_of(line, self._program) | {"behind_before_s": behind_s}
 
     def _follow(self, title: str, steps: Iterable[float], limit_s: float) -> Timeline:
         self.say(f"--- {title}")
@@ -146,7 +154,7 @@ class Harness:
         return Progress(**self._program.run("progress"))
 
     def _placement(self) -> Placement | None:
-        found = self._topics.all_partitions(self._names)
+        found = self._topics.all_partitions(timeline.TOPIC_NAMES)
         if not found:
             return None
         lacking = sum(one.leader < 0 or len(one.isrs) < len(events.NODES) for one in found)

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from comparison.everyday.loads import Load
 
 TOPICS = 10
+TOPIC_NAMES = tuple(f"load-{number}" for number in range(TOPICS))
 PARTITIONS = (1_000, 3_000)
 NORMAL_DELAY_S = 1.0
 CALM_S = 5
