@@ -12,7 +12,7 @@ _STORE_FORMS = "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or
 _STORE = Option("--store", "URL", f"Use this object store instead of a cluster: {_STORE_FORMS}.")
 _STORE_ACCESS = (
     Option("--endpoint", "URL", "Server of the store (default: that of the cloud provider)."),
-    Option("--region", "NAME", "Region of the S3 bucket (default: us-east-1)."),
+    Option("--region", "NAME", "Region of the S3 bucket (default: AWS_REGION, or us-east-1)."),
     Option("--account", "NAME", "Azure storage account."),
     Option(
         "--credentials-source",

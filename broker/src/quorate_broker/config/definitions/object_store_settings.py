@@ -41,7 +41,9 @@ class ObjectStoreSettings(ShareGroupSettings):
         "URL of the object store's server. If empty, the cloud provider's endpoint is used",
     )
     object_store_region: str = string(
-        "object.store.region", "", "Region of the S3 bucket. If empty, us-east-1 is used"
+        "object.store.region",
+        "",
+        "Region of the S3 bucket. If empty, AWS_REGION or else us-east-1 is used",
     )
     object_store_account: str = string(
         "object.store.account", "", "Name of the Azure storage account"
