@@ -33,7 +33,7 @@ _SUFFICIENT = {
     "gs": [["GOOGLE_SERVICE_ACCOUNT_KEY"]],
     "az": [["AZURE_STORAGE_ACCOUNT_KEY"], ["AZURE_STORAGE_SAS_TOKEN"]],
 }
-_FALLBACKS = {
+_FALLBACKS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
     "s3": {
         "endpoint": ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"),
         "region": ("AWS_REGION", "AWS_DEFAULT_REGION"),

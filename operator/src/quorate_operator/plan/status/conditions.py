@@ -8,8 +8,8 @@
 - RacksKnown is present only with rack awareness, and CertificatesReady only with TLS.
 - ProcessorsReady is present only with processors.
 - Scaled=False and the warnings Drift, Insecure, DroppingRecords, EvenBrokers, Mutated, NameTaken,
-  TieredStorageFailing, RestoreNeedsReview, TooManyReplicas, Paused and ConsentGiven are present only while
-  they apply.
+  TieredStorageFailing, RestoreNeedsReview, TooManyReplicas, Paused and ConsentGiven are present
+  only while they apply.
 
 Messages contain no counters and no times, so that the status changes only when the cluster's state
 changes.
