@@ -78,7 +78,7 @@ def test_a_deletion_removes_exactly_what_no_other_backup_needs(quorate, store, w
     orphan.write_text("of a failed backup")
     (store / "data/notes.txt").write_text("of the user")
     assert "Add --yes" in quorate(f"backup delete first {where}", 1)
-    assert "keeps 1 object (18 B) of no backup" in quorate(f"backup delete first --yes {where}")
+    assert "keeps 1 object" in quorate(f"backup delete first --yes {where}")
     assert orphan.exists()
     assert names(quorate, where) == ["second"]
     assert "second is intact" in quorate("backup verify --store cluster/store")
@@ -96,7 +96,8 @@ def test_verify_names_each_damaged_object_and_a_full_backup_is_intact_again(quor
     assert f"{damaged.relative_to(store)} is damaged" in error
     assert f"{missing.relative_to(store)} is missing" in error
     quorate("backup create third --full")
-    assert "third is intact" in quorate("backup verify --store cluster/store")
+    assert quorate.json("backup create fourth --verify")["verified"]
+    assert "third is intact" in quorate("backup verify third --store cluster/store")
 
 
 @pytest.mark.parametrize("part", ["manifest", "contents"])

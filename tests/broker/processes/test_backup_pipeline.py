@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 
+from quorate_testkit.broker import repository
 from quorate_testkit.broker.processes import Cluster, cluster, eventually
 
 pytestmark = pytest.mark.process
@@ -157,3 +158,29 @@ def test_the_output_has_each_input_of_the_backup_exactly_once(tmp_path: Path) ->
         eventually(lambda: sorted(read(new, "out").values()) == expected, "each input exactly once")
     finally:
         new.stop()
+
+
+def test_a_backup_of_the_last_release_restores_a_cluster_and_a_topic(tmp_path: Path) -> None:
+    store = f"store.url={tmp_path}/store"
+    old = Cluster(tmp_path / "old", 1, settings=[*FEW, f"object.{store}", "native.enable=false"])
+    old.sources[1] = repository.source_of(repository.RELEASED, tmp_path / "source")
+    try:
+        old.start()
+        old.wait_ready()
+        old.change(1, "/v1/topics", {"create": [{"name": "in", "partitions": 3}]})
+        producer = Producer({"bootstrap.servers": old.bootstrap, "enable.idempotence": True})
+        for number in range(30):
+            producer.produce("in", b"%d" % number, b"%d" % number, partition=number % 3)
+        assert producer.flush(PATIENCE_S) == 0
+        written = read(old, "in")
+        assert (len(written), old.post(1, "/v1/backups/old", "PUT")) == (30, 202)
+        eventually((tmp_path / "store/manifests/old.json").exists, "the backup")
+    finally:
+        old.stop()
+    with cluster(
+        tmp_path / "new", 1, settings=[*FEW, f"object.{store}", f"restore.{store}"]
+    ) as new:
+        path = "/v1/restore/topics/copy"
+        eventually(lambda: new.post(1, f"{path}?topic=in&request_id=1", "PUT") == 202, "level 10")
+        eventually(lambda: (new.get(1, path) or {}).get("state") == "completed", "the topic")
+        assert read(new, "in") == read(new, "copy") == written

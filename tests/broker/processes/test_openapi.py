@@ -48,7 +48,7 @@ def fill(broker: Cluster) -> None:
     producer.produce("orders", b"x")
     assert producer.flush(60) == 0
     assert broker.post(1, "/v1/backups/nightly", "PUT") == 202
-    eventually(lambda: broker.get(1, "/v1/backups")["backups"], "a backup")
+    eventually(lambda: (broker.get(1, "/v1/backups") or {}).get("backups") or None, "a backup")
     assert broker.post(1, "/v1/restore/topics/copy?topic=orders", "PUT") == 202
 
 

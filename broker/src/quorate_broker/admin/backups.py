@@ -1,4 +1,4 @@
-"""Starts backups and restores of topics, and reports the progress of backups and restores.
+"""Starts and deletes backups, restores topics, and reports the progress of backups and restores.
 
 The client chooses the name of a backup, so it can repeat its request after a lost response.
 Read next: `node.backups.service`.
@@ -16,6 +16,7 @@ from quorate_broker.admin.openapi import Endpoint, Query
 from quorate_broker.api.topics import topic_names
 
 MAX_REQUEST_ID = 64
+KEEP_UNKNOWN_MS = 7 * 86_400_000
 
 
 class _NewerFields(TypedDict, total=False):
@@ -40,6 +41,16 @@ class Backup(_NewerFields):
     partitions: int
     size_bytes: int
     uploaded_bytes: int
+
+
+class DeletedBackup(TypedDict):
+    """The unknown objects belong to no backup, and are still kept."""
+
+    removed_objects: int
+    removed_bytes: int
+    warning: str
+    unknown_objects: int
+    unknown_bytes: int
 
 
 class Candidate(TypedDict):
@@ -133,6 +144,8 @@ class Backups(Protocol):
 
     async def describe(self, name: str) -> Backup: ...
 
+    async def delete(self, name: str, keep_unknown_ms: int) -> DeletedBackup: ...
+
 
 class View(Protocol):
     """What these routes need from the broker."""
@@ -154,6 +167,12 @@ def routes(view: View) -> list[Endpoint]:
 
     async def describe_backup(request: Request) -> Backup:
         return await view.require_backups().describe(request.path_params["name"])
+
+    async def delete_backup(request: Request) -> DeletedBackup:
+        keep_ms = requests.integer(request, "keep_unknown_ms", KEEP_UNKNOWN_MS)
+        if keep_ms < 0:
+            raise HTTPException(400, f"keep_unknown_ms must be at least 0, not {keep_ms}")
+        return await view.require_backups().delete(request.path_params["name"], keep_ms)
 
     async def describe_restore(request: Request) -> RestoreStatus:
         return {**view.restore, **view.report_retention_hold()}
@@ -182,6 +201,12 @@ def routes(view: View) -> list[Endpoint]:
             status=202,
         ),
         Endpoint("GET /v1/backups/{name}", describe_backup, "Get the state of a backup"),
+        Endpoint(
+            "DELETE /v1/backups/{name}",
+            delete_backup,
+            "Delete a backup, and those of its objects that no other backup needs",
+            query=[Query("keep_unknown_ms", int, "How long objects of no backup are kept.")],
+        ),
         Endpoint("GET /v1/restore", describe_restore, "Get the progress of this broker's restore"),
         Endpoint(
             "PUT /v1/restore/topics/{name}",

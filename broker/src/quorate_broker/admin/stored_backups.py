@@ -1,14 +1,13 @@
-"""Lists and deletes the backups in the cluster's object store, including those of other clusters.
+"""Lists the backups in the cluster's object store, including those of other clusters.
 
 The modules for stores are imported by the first request, because most brokers never need them. Read
-next: `backup.catalog`.
+next: `backup.reading`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 import random
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, TypedDict
@@ -16,18 +15,15 @@ from typing import TYPE_CHECKING, TypedDict
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from quorate_broker.admin import requests
-from quorate_broker.admin.openapi import Endpoint, Query
+from quorate_broker.admin.openapi import Endpoint
 from quorate_broker.admin.shapes import format_time
 from quorate_broker.admin.view import ClusterView
-from quorate_broker.clock import SystemClock
 
 if TYPE_CHECKING:
     from quorate_broker.backup.formats import Manifest
     from quorate_broker.backup.reading import Listing
     from quorate_broker.object_store.store import ObjectStore, StoredObject
 
-log = logging.getLogger(__name__)
 
 LIST_TIMEOUT_S = 9
 """The time limit of a listing, which is shorter than the operator's timeout. A repeated request
@@ -54,34 +50,14 @@ class BackupList(TypedDict):
     unreadable: dict[str, str]
 
 
-class DeletedBackup(TypedDict):
-    removed_objects: int
-    removed_bytes: int
-    warning: str
-    unknown_objects: int
-    unknown_bytes: int
-
-
 def routes(view: ClusterView) -> list[Endpoint]:
     stored = StoredBackups(view)
 
     async def list_backups(request: Request) -> BackupList:
         return await stored.list_all()
 
-    async def delete_backup(request: Request) -> DeletedBackup:
-        keep_ms = requests.integer(request, "keep_unknown_ms", 7 * 86_400_000)
-        if keep_ms < 0:
-            raise HTTPException(400, f"keep_unknown_ms must be at least 0, not {keep_ms}")
-        return await stored.delete(request.path_params["name"], keep_ms)
-
     return [
         Endpoint("GET /v1/backups", list_backups, "List the stored backups, oldest first"),
-        Endpoint(
-            "DELETE /v1/backups/{name}",
-            delete_backup,
-            "Delete a backup, and those of its objects that no other backup needs",
-            query=[Query("keep_unknown_ms", int, "How long objects of no backup are kept.")],
-        ),
     ]
 
 
@@ -93,7 +69,6 @@ class StoredBackups:
         self._opened: ObjectStore | None = None
         self._manifests: dict[StoredObject, Manifest] = {}
         self._listing = asyncio.Lock()
-        self._deleting = asyncio.Lock()
 
     async def list_all(self) -> BackupList:
         with self._store() as store:
@@ -103,38 +78,12 @@ class StoredBackups:
                 listing = await reading.list_manifests(store, self._manifests)
         return describe(self._view.settings.object_store_url, listing)
 
-    async def delete(self, name: str, keep_unknown_ms: int) -> DeletedBackup:
-        with self._store() as store:
-            from quorate_broker.backup import catalog, formats
-
-            if not formats.NAME.fullmatch(name):
-                raise HTTPException(400, f"the name of a backup must be {formats.NAME_RULE}")
-            if self._deleting.locked():
-                raise HTTPException(409, "a deletion is still running: try again later")
-            async with self._deleting:
-                source, wall_ms = random.SystemRandom(), SystemClock().wall_ms
-                done = await catalog.delete(store, name, source, wall_ms, keep_unknown_ms)
-        if done.unknown_objects:
-            log.warning(
-                "The store has %d objects (%d bytes) of no backup, which are kept for now",
-                done.unknown_objects,
-                done.unknown_bytes,
-            )
-        return {
-            "removed_objects": done.removed_objects,
-            "removed_bytes": done.removed_bytes,
-            "warning": done.warning,
-            "unknown_objects": done.unknown_objects,
-            "unknown_bytes": done.unknown_bytes,
-        }
-
     @contextlib.contextmanager
     def _store(self) -> Iterator[ObjectStore]:
         location = self._view.settings.object_store
         if location is None:
             raise HTTPException(400, "this broker has no object store: set object.store.url")
         from quorate_broker.backup.formats import BackupError
-        from quorate_broker.backup.leases import StoreBusyError
         from quorate_broker.object_store import opening, store
 
         self._opened = self._opened or opening.open_store(location, random.SystemRandom())
@@ -146,8 +95,7 @@ class StoredBackups:
         except store.StoreError as error:
             raise HTTPException(503, str(error)) from None
         except BackupError as error:
-            status = 409 if isinstance(error, StoreBusyError) else 400
-            raise HTTPException(status, str(error)) from None
+            raise HTTPException(409, str(error)) from None
 
 
 def describe(url: str, listing: Listing) -> BackupList:

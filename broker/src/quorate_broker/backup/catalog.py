@@ -94,7 +94,7 @@ async def delete(
     name: str,
     source: random.Random,
     wall_ms: Callable[[], int],
-    keep_unknown_ms: int = unknown_objects.KEEP_MS,
+    keep_unknown_ms: int,
 ) -> Deletion:
     """Delete a backup if it exists. Raises StoreBusyError while a backup or a restore runs."""
     async with leases.hold(store, leases.Kind.DELETION, source, wall_ms) as lease:

@@ -51,7 +51,7 @@ class Lease:
 
     def __init__(self, store: ObjectStore, key: str) -> None:
         self._store = store
-        self._key = key
+        self.key = key
         self._now_s = asyncio.get_running_loop().time
         self._valid_until_s = self._now_s() + LIFETIME_S / 2
         self._written_s: float | None = None
@@ -63,22 +63,29 @@ class Lease:
         return self._written_s is not None
 
     async def write(self, content: bytes = b"") -> None:
-        await self._store.put(self._key, content)
+        await self._store.put(self.key, content)
         self._written_s = self._now_s()
 
     async def release(self) -> None:
-        if self._written_s is not None:
-            await asyncio.sleep(max(0, self._written_s + WRITE_INTERVAL_S - self._now_s()))
+        try:
+            if self._written_s is not None:
+                await asyncio.sleep(max(0, self._written_s + WRITE_INTERVAL_S - self._now_s()))
+        except asyncio.CancelledError:
+            await self._delete()
+            raise
+        await self._delete()
+
+    async def _delete(self) -> None:
         with contextlib.suppress(StoreError, TimeoutError):
             async with asyncio.timeout(RELEASE_S):
-                await self._store.delete(self._key)
+                await self._store.delete(self.key)
 
     def check(self) -> None:
         """Raise BackupError if the lease may have expired. Call this before writing a manifest,
         and before deleting an object."""
         if self.is_written and self._now_s() >= self._valid_until_s:
             raise BackupError(
-                f"the lease {self._key} could not be renewed for {LIFETIME_S // 2} s: check the "
+                f"the lease {self.key} could not be renewed for {LIFETIME_S // 2} s: check the "
                 "connection to the object store, and try again"
             )
 
@@ -130,6 +137,10 @@ async def hold(
 async def check_no_conflict(store: ObjectStore, kind: Kind, now_ms: int) -> None:
     """Raise StoreBusyError if another process holds a lease that conflicts with this kind."""
     await _check_others(store, kind, await _list(store), now_ms)
+
+
+async def exists(store: ObjectStore, key: str) -> bool:
+    return key in await _list(store)
 
 
 async def check_writable(store: ObjectStore, source: random.Random) -> None:

@@ -16,7 +16,6 @@ import msgspec
 from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore, StoreError
 
 KEY = "unknown-backup-objects.json"
-KEEP_MS = 7 * 86_400_000
 
 
 async def load(store: ObjectStore) -> dict[str, int]:

@@ -47,10 +47,24 @@ async def test_the_extents_of_a_log_with_another_history_are_not_reused(site: Si
         async with site.serving(1):
             await site.write(await site.create("t"), value)
             site.broker.parts.random.seed(value)
+            await site.broker.parts.store_owner.take(force=False)
             await site.back_up(value.decode())
     assert len({key.split("/")[1] for key in site.data_keys()}) == 1
     async with site.serving(1, RESTORE):
         assert consume(await site.leader("t")) == [b"b"]
+
+
+@on_site
+async def test_a_verified_backup_replaces_a_damaged_object_of_an_earlier_one(site: Site) -> None:
+    async with site.serving(1):
+        await site.write(await site.create("t"), b"a")
+        await site.back_up("first")
+        (key,) = site.data_keys()
+        site.store.objects[key] = site.store.objects[key][::-1]
+        await site.backups().start("second", False, verifies=True)
+        assert (await site.finished("second"))["verified"]
+    async with site.serving(1, RESTORE):
+        assert consume(await site.leader("t")) == [b"a"]
 
 
 @on_site

@@ -92,7 +92,7 @@ async def test_a_backup_fails_with_the_name_of_a_missing_tiered_object(site: Sit
         topic = await TieredTopic.create(site)
         await topic.upload(b"a")
         (key,) = topic.keys()
-        delete_tiered_objects(site)
+        del site.store.objects[key]
         await site.backups().start("b", False)
         assert f"{key} with offsets 0 to 0 is missing" in (await site.finished("b"))["error"]
 

@@ -16,7 +16,9 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from quorate_broker.admin import stored_backups
-from quorate_broker.backup import catalog, formats, reading, unknown_objects
+from quorate_broker.admin.backups import KEEP_UNKNOWN_MS
+from quorate_broker.api.topics.topic_names import find_name_problem
+from quorate_broker.backup import catalog, formats, reading
 from quorate_broker.cli import output
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
@@ -71,7 +73,9 @@ def _delete_older(session: Session, new: Json, keep: int) -> None:
 
 def restore(session: Session, chosen: Namespace) -> None:
     name = chosen.new_name or chosen.topic
-    path = f"/v1/restore/topics/{urllib.parse.quote(name, safe='')}"
+    if problem := find_name_problem(name):
+        raise CommandError(problem)
+    path = f"/v1/restore/topics/{name}"
     backup = _checked(chosen.backup) if chosen.backup else ""
     query = {"topic": chosen.topic, "backup": backup, "request_id": secrets.token_hex(8)}
     found = session.admin.call("PUT", f"{path}?{urllib.parse.urlencode(query)}")
@@ -173,7 +177,7 @@ def delete(session: Session, chosen: Namespace) -> None:
     output.confirm(chosen, f"Delete backup {name} from {found['store']} permanently?")
     if chosen.store:
         source, wall_ms = random.SystemRandom(), SystemClock().wall_ms
-        keep_ms = unknown_objects.KEEP_MS if chosen.keep_unknown is None else chosen.keep_unknown
+        keep_ms = KEEP_UNKNOWN_MS if chosen.keep_unknown is None else chosen.keep_unknown
         deletion = _in_store(
             chosen, lambda one: catalog.delete(one, name, source, wall_ms, keep_ms)
         )

@@ -57,6 +57,12 @@ class Describe(msgspec.Struct, frozen=True, tag="describe"):
     """Ask for the running and the failed backups of the receiver."""
 
 
+class FindLease(msgspec.Struct, frozen=True, tag="find-lease"):
+    """Ask whether the receiver's store has this lease, and so is the same store as the sender's."""
+
+    key: str
+
+
 class Completed(msgspec.Struct, frozen=True, tag="completed"):
     """Announce a complete backup."""
 
@@ -73,6 +79,7 @@ class TopicProgress(msgspec.Struct, frozen=True):
     free_bytes: int = 1 << 62
     restored_bytes: int = 0
     expiring_records: int = 0
+    is_building: bool = False
     error: str = ""
 
 
@@ -89,7 +96,7 @@ class Reply(msgspec.Struct, frozen=True):
 
 
 AttemptRequest = RunStep | Compare | Upload | Finish
-Request = AttemptRequest | Describe | Completed | DescribeTopic
+Request = AttemptRequest | Describe | FindLease | Completed | DescribeTopic
 
 
 def upload_timeout_ms(settings: Settings) -> int:

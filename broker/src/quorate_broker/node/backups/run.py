@@ -15,10 +15,12 @@ import logging
 import uuid
 from typing import NamedTuple
 
+import msgspec
+
 from quorate_broker.backup import catalog, extents, formats, leases, reading
 from quorate_broker.backup.formats import BackupError, Manifest
 from quorate_broker.cluster import snapshot
-from quorate_broker.node.backups import ancestry
+from quorate_broker.node.backups import ancestry, messages
 from quorate_broker.node.backups.attempt import Attempt, Send, Taken, Uploads
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.resources import BrokerResources
@@ -69,14 +71,17 @@ class BackupRun:
         """Take the backup and return its manifest. Raises BackupError and StoreError."""
         async with contextlib.AsyncExitStack() as stack:
             lease = await self._acquire_lease(stack)
-            stored = (await reading.list_manifests(self._store)).manifests
+            await self._check_shared(send, lease)
+            listing = await reading.list_manifests(self._store)
+            stored = listing.manifests
             if not self._options.is_full:
                 await self._load_previous(stored)
             try:
                 manifest = await self._write_contents(await self._attempt(send), stored)
                 if self._options.verifies:
                     await reading.read_contents(self._store, manifest)
-                await self._check_name_is_free(stored)
+                await self._check_name_is_free(listing)
+                await self._parts.store_owner.check()
                 lease.check()
             except (BackupError, StoreError):
                 await self._discard_uploads()
@@ -86,9 +91,32 @@ class BackupRun:
             )
             return manifest
 
-    async def _check_name_is_free(self, stored: list[Manifest]) -> None:
-        is_listed = any(one.name == self.name for one in stored)
-        if is_listed or await reading.read_manifest(self._store, self.name):
+    async def _check_shared(self, send: Send, lease: leases.Lease) -> None:
+        """Raise BackupError if another broker sees another store, as with an unmounted share."""
+
+        async def lacks_lease(node_id: int) -> bool:
+            try:
+                return not msgspec.msgpack.decode(
+                    await send(node_id, messages.FindLease(lease.key))
+                )
+            except BackupError:  # the broker is down or older, which proves nothing
+                return False
+
+        me = self._parts.settings.node_id
+        others = sorted(self._parts.controller.image.brokers.keys() - {me})
+        answers = await asyncio.gather(*map(lacks_lease, others))
+        if apart := list(itertools.compress(others, answers)):
+            raise BackupError(
+                f"brokers {apart} do not see what broker {me} writes: make sure that "
+                "object.store.url names the same store on all brokers, and that it is mounted"
+            )
+
+    async def _check_name_is_free(self, listing: reading.Listing) -> None:
+        names = [
+            *(one.name for one in listing.manifests),
+            *map(catalog.name_of, listing.unreadable),
+        ]
+        if self.name in names or await reading.read_manifest(self._store, self.name):
             raise BackupError(f"the store already has a backup {self.name}: choose another name")
 
     async def _discard_uploads(self) -> None:

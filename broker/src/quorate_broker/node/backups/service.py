@@ -1,4 +1,4 @@
-"""Starts backups, reports their states, and serves the requests of other brokers about them.
+"""Starts, describes and deletes backups, and serves the requests of other brokers about them.
 
 The store is the only durable record of backups. A running or failed backup is known only to the
 broker that took it, so the other brokers ask that broker. Read next: `run`.
@@ -11,12 +11,13 @@ import logging
 
 import msgspec
 
-from quorate_broker.admin.backups import Backup
+from quorate_broker.admin.backups import Backup, DeletedBackup
 from quorate_broker.admin.shapes import format_time
 from quorate_broker.api.error_messages import message_of
-from quorate_broker.backup import formats, reading
+from quorate_broker.backup import catalog, formats, leases, reading
 from quorate_broker.backup.formats import BackupError, Manifest
 from quorate_broker.bounded_map import BoundedMap
+from quorate_broker.cluster.store_claim import StoreState
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import REQUEST_TIMEOUT_MS, PeerLost
 from quorate_broker.node.backups import METHOD, messages
@@ -61,6 +62,7 @@ class BackupService:
         self._running: BackupRun | None = None
         self._started: asyncio.Queue[BackupRun] = asyncio.Queue(1)
         self._starting = asyncio.Lock()
+        self._deleting = asyncio.Lock()
         self._failed: BoundedMap[str, Backup] = BoundedMap(MAX_FAILURES)
 
     async def run(self) -> None:
@@ -111,6 +113,7 @@ class BackupService:
                     ErrorCode.DUPLICATE_RESOURCE,
                     f"the backup {running[0]['name']} is running: try again when it has finished",
                 )
+            await self._check_owner()
             self._failed.pop(name, None)
             options = Options(is_full, verifies)
             self._running = BackupRun(self._resources, self._parts, self._store, name, options)
@@ -133,6 +136,38 @@ class BackupService:
         if not known:
             raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"there is no backup {name}")
         return known[-1]
+
+    async def delete(self, name: str, keep_unknown_ms: int) -> DeletedBackup:
+        _check_name(name)
+        await self._check_owner()
+        if self._deleting.locked():
+            message = "a deletion is still running: try again later"
+            raise KafkaError(ErrorCode.DUPLICATE_RESOURCE, message)
+        source, wall_ms = self._parts.random, self._parts.clock.wall_ms
+        try:
+            async with self._deleting:
+                done = await catalog.delete(self._store, name, source, wall_ms, keep_unknown_ms)
+        except leases.StoreBusyError as error:
+            raise KafkaError(ErrorCode.DUPLICATE_RESOURCE, str(error)) from error
+        except BackupError as error:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
+        except StoreError as error:
+            raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
+        if done.unknown_objects:
+            counts = done.unknown_objects, done.unknown_bytes
+            log.warning("The store keeps %d objects (%d bytes) of no backup for now", *counts)
+        return msgspec.convert(msgspec.to_builtins(done), DeletedBackup)
+
+    async def _check_owner(self) -> None:
+        try:
+            await self._parts.store_owner.check()
+        except StoreError as error:
+            is_refused = self._parts.store_owner.state in (
+                StoreState.NOT_OWNER,
+                StoreState.WRONG_STORE,
+            )
+            code = ErrorCode.INVALID_REQUEST if is_refused else ErrorCode.NETWORK_EXCEPTION
+            raise KafkaError(code, str(error)) from error
 
     async def _read_manifest(self, name: str) -> Manifest | None:
         try:
@@ -167,6 +202,8 @@ class BackupService:
             self._last.record(request.cut_ms)
             return b""
         try:
+            if isinstance(request, messages.FindLease):
+                return msgspec.msgpack.encode(await leases.exists(self._store, request.key))
             if isinstance(request, messages.DescribeTopic):
                 return msgspec.msgpack.encode(await self.topic_builder.describe(request.topic_id))
             return msgspec.msgpack.encode(await self._participant.serve(request))

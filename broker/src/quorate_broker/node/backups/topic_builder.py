@@ -56,6 +56,7 @@ class TopicBuilder:
         self._restored: dict[uuid.UUID, dict[int, int]] = {}
         """The restored bytes of each partition."""
         self._errors: dict[uuid.UUID, str] = {}
+        self._building: uuid.UUID | None = None
 
     async def describe(self, topic_id: str) -> messages.TopicProgress:
         parts = self._parts
@@ -66,6 +67,7 @@ class TopicBuilder:
         return messages.TopicProgress(
             restored_bytes=sum(self._restored.get(topic.id, {}).values()),
             expiring_records=retention_hold.count_expiring(parts, topic)["records"],
+            is_building=self._building == topic.id,
             error=self._errors.get(topic.id, ""),
         )
 
@@ -73,6 +75,7 @@ class TopicBuilder:
         """Work until no replica is left. Every failure is reported and retried."""
         while topic_ids := sorted({topic_id for topic_id, _ in self._parts.unrestored}):
             for topic_id in topic_ids:
+                self._building = topic_id
                 try:
                     await self._restore_topic(topic_id)
                 except (BackupError, StoreError, OSError) as error:
@@ -85,6 +88,7 @@ class TopicBuilder:
                     await asyncio.sleep(RETRY_S)
                 else:
                     self._errors.pop(topic_id, None)
+        self._building = None
         known = self._parts.controller.image.topics_by_id
         self._restored = {one: sizes for one, sizes in self._restored.items() if one in known}
 

@@ -56,6 +56,7 @@ class TopicRestores:
             )
         if name not in parts.controller.image.topics:
             try:
+                await parts.store_owner.check()
                 manifest, contents = await self._find(old_name, backup)
                 new = await self._plan(manifest, contents, old_name, request_id)
             except BackupError as error:
@@ -151,6 +152,7 @@ class TopicRestores:
         is_done = all(parts.leaders.get(one).leader_id != NO_LEADER for one in groups)
         holders = sorted({node_id for info in topic.partitions for node_id in info.replicas})
         replies = (await self._ask(holders, str(topic.id))).values()
+        is_done = is_done and not any(one.is_building for one in replies)
         restored = sum(one.restored_bytes for one in replies)
         return {
             "name": name,

@@ -15,6 +15,7 @@ from quorate_broker.backup import cut, extents
 from quorate_broker.cluster import commands
 from quorate_broker.node.backups.attempt import Attempt
 from quorate_broker.node.broker import Broker
+from quorate_broker.node.main import Node
 from quorate_broker.object_store.retrying import RetryingStore
 from quorate_broker.partition.partition import Partition
 from quorate_broker.wire.messages import delete_records
@@ -46,6 +47,7 @@ class Site:
         self.clock = virtual_time.LoopClock()
         self.store = MemoryStore(self.clock.wall_ms)
         self._dice = random.Random(1)
+        self.settings: tuple[str, ...] = SETTINGS
 
     def store_of(self, source: random.Random) -> MemoryStore:
         """The store that the node with this source of randomness sees."""
@@ -57,7 +59,7 @@ class Site:
     ) -> AsyncIterator[None]:
         self.cluster = InProcessCluster(
             count,
-            *SETTINGS,
+            *self.settings,
             *settings,
             open_store=lambda _, source: RetryingStore(self.store_of(source), source, 1_000),
             disks=disks,
@@ -65,9 +67,17 @@ class Site:
         async with asyncio.TaskGroup() as tasks:
             for node in self.cluster.nodes.values():
                 node._random.seed(self._dice.random())
-                tasks.create_task(node.run())
+                tasks.create_task(self._run(node))
             yield
             self.cluster.stop.set()
+
+    async def _run(self, node: Node) -> None:
+        cluster = self.cluster
+        await node.run()
+        while node.restarts and not cluster.stop.is_set():
+            node = Node(node._settings, node._environment, cluster.stop)
+            cluster.nodes[node._settings.node_id] = node
+            await node.run()
 
     @contextlib.asynccontextmanager
     async def serving(

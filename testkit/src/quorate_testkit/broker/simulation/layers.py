@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from quorate_testkit.broker.fakes import memory_store
 from quorate_testkit.broker.simulation import batch
-from quorate_testkit.broker.simulation.backups import interference
+from quorate_testkit.broker.simulation.backups import interference, mistake_run
 from quorate_testkit.broker.simulation.backups.run import BackupSimulation
 from quorate_testkit.broker.simulation.batch import Layer, Outcome, attempt
 from quorate_testkit.broker.simulation.mistakes import mistakes, site
@@ -95,6 +95,11 @@ def run_backups(seed: int, write_line: LineWriter | None = None) -> Outcome:
     return _run_without_collector(seed, lambda: BackupSimulation(seed, write_line))
 
 
+def run_backup_mistakes(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of backups and restores under the mistakes of people and stores."""
+    return attempt(seed, mistake_run.MistakeSimulation(seed, write_line))
+
+
 def run_registry(seed: int, write_line: LineWriter | None = None) -> Outcome:
     """Runs one seed of whole brokers that serve the schema registry."""
     return _run_without_collector(seed, lambda: RegistrySimulation(seed, write_line))
@@ -143,6 +148,7 @@ BACKUPS = Layer(
             "backup deleted",
             "deletion refused",
             "crash during a restore",
+            "topic restored from a backup",
         ),
         200: (
             *faults.KINDS,
@@ -151,6 +157,7 @@ BACKUPS = Layer(
         ),
     },
 )
+BACKUP_MISTAKES = Layer(run_backup_mistakes, {20: mistake_run.KINDS})
 REGISTRY = Layer(
     run_registry,
     {
@@ -180,6 +187,7 @@ LAYERS = {
     "whole": WHOLE,
     "transactions": TRANSACTIONS,
     "backups": BACKUPS,
+    "backup-mistakes": BACKUP_MISTAKES,
     "registry": REGISTRY,
     "tiering": TIERING,
     "mistakes": MISTAKES,

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from quorate_broker.backup import cut, leases
+from quorate_broker.backup import catalog, choice, cut, leases, reading, restored_settings
 from quorate_broker.backup.cut import Action, Step, Subject
+from quorate_broker.config import dynamic_config
 from quorate_broker.node.backups import participant
 from quorate_broker.node.backups.participant import Participant
+from quorate_broker.node.backups.run import BackupRun
+from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.node.maintenance.log_maintenance.task import MaintenanceTask
+from quorate_broker.node.tiering.ownership import StoreOwner
 
 if TYPE_CHECKING:
     from quorate_testkit.broker.simulation.mutations import Patch
@@ -97,3 +101,76 @@ def new_partitions_are_ignored(patch: Patch) -> None:
 
 def leases_are_ignored(patch: Patch) -> None:
     patch.setattr(leases, "_check_others", _do_nothing)
+
+
+# -- the layer `backup-mistakes` must detect these
+
+
+def a_404_means_no_backup(patch: Patch) -> None:
+    list_manifests = reading.list_manifests
+
+    async def trust(*arguments: Any) -> reading.Listing:
+        return (await list_manifests(*arguments))._replace(unreadable={})
+
+    patch.setattr(reading, "list_manifests", trust)
+
+
+def only_listed_manifests_protect_objects(patch: Patch) -> None:
+    patch.setattr(catalog._Sweep, "_read_doubtful", _do_nothing)
+
+
+def unknown_objects_are_deleted_at_once(patch: Patch) -> None:
+    patch.setattr(catalog._Sweep, "_has_expired", lambda *_: True)
+
+
+def manifests_are_listed_once(patch: Patch) -> None:
+    patch.setattr(reading, "LISTINGS", 1)
+
+
+def leases_are_listed_once(patch: Patch) -> None:
+    patch.setattr(leases, "LISTINGS", 1)
+
+
+def a_lease_is_always_required(patch: Patch) -> None:
+    hold = leases.hold
+    patch.setattr(leases, "hold", lambda *arguments: hold(*arguments[:3]))
+
+
+def a_name_is_checked_only_at_the_start(patch: Patch) -> None:
+    patch.setattr(BackupRun, "_check_name_is_free", _do_nothing)
+
+
+def purges_ignore_backups(patch: Patch) -> None:
+    patch.setattr(Participant, "_before_purge", _do_nothing)
+
+
+def uploads_are_not_verified(patch: Patch) -> None:
+    patch.setattr(BackupRun, "_verify", _do_nothing)
+
+
+def the_owner_is_not_checked(patch: Patch) -> None:
+    patch.setattr(StoreOwner, "check", _do_nothing)
+
+
+def the_store_is_assumed_to_be_shared(patch: Patch) -> None:
+    patch.setattr(BackupRun, "_check_shared", _do_nothing)
+
+
+def the_newest_backup_always_wins(patch: Patch) -> None:
+    patch.setattr(choice, "_check_unambiguous", lambda *_: None)
+
+
+def cluster_names_are_ignored(patch: Patch) -> None:
+    patch.setattr(choice, "_find_matching", lambda manifests, *_: manifests)
+
+
+def stale_choices_are_accepted(patch: Patch) -> None:
+    patch.setattr(choice, "_check_not_stale", lambda *_: None)
+
+
+def retention_is_not_held(patch: Patch) -> None:
+    patch.setattr(LogRetention, "_is_held", lambda *_: False)
+
+
+def the_file_overrides_the_retention(patch: Patch) -> None:
+    patch.setattr(restored_settings, "overrides", lambda file, _: dynamic_config.seeds(file))

@@ -69,11 +69,15 @@ class Probe:
     def purge(self) -> None:
         """Deletes the records that the group has consumed, as Kafka Streams does."""
 
-        def move_start(partition: Partition) -> None:
-            moved = partition.move_start(self._committed_schemas)
-            moved.add_done_callback(lambda done: done.exception())
+        async def delete_records(machine: Machine, partition: Partition, offset: int) -> None:
+            assert machine.node is not None
+            context = machine.node.context
+            await context.before_purge(context.image.topics[SCHEMAS_TOPIC].id, 0, offset)
+            with contextlib.suppress(KafkaError):
+                await partition.move_start(offset)
 
-        self.on_leader(SCHEMAS_TOPIC, move_start)
+        if (found := self.leader(SCHEMAS_TOPIC)) and found[0].loop is not None:
+            found[0].loop.start(delete_records(*found, self._committed_schemas))
 
     def _register(self, partition: Partition) -> None:
         partition.refresh()

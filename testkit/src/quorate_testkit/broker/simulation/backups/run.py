@@ -14,11 +14,12 @@ from collections.abc import Coroutine, Iterator
 from typing import Any
 from unittest import mock
 
-from quorate_broker.backup import catalog, extents, formats
+from quorate_broker.admin.backups import KEEP_UNKNOWN_MS
+from quorate_broker.backup import catalog, extents, formats, leases
 from quorate_broker.backup.cut import SCHEMAS_TOPIC, Step, Subject
 from quorate_broker.backup.leases import StoreBusyError
 from quorate_broker.errors import KafkaError
-from quorate_broker.node.backups import log_builder, restore
+from quorate_broker.node.backups import log_builder, restore, topic_builder
 from quorate_broker.node.backups.attempt import Attempt
 from quorate_broker.node.broker import Broker
 from quorate_broker.object_store.retrying import RetryingStore
@@ -35,6 +36,7 @@ from quorate_testkit.broker.simulation.whole.transactional import TRANSACTIONAL
 from quorate_testkit.broker.simulation.whole.watch import Watch
 
 _STORE_TIMEOUT_MS = 600
+_COPY = "copy"
 
 
 class BackupSimulation(WholeSimulation):
@@ -88,6 +90,8 @@ class BackupSimulation(WholeSimulation):
             mock.patch.multiple(extents, OBJECT_BYTES=8_000, SMALL_BYTES=500),
             mock.patch.multiple(log_builder, CHECKPOINT_BYTES=4_000),
             mock.patch.multiple(restore, RETRY_S=0.5),
+            mock.patch.multiple(topic_builder, RETRY_S=0.5),
+            mock.patch.multiple(leases, WRITE_INTERVAL_S=0),
         ):
             yield
 
@@ -125,7 +129,7 @@ class BackupSimulation(WholeSimulation):
             try:
                 if older:
                     name = catalog.name_of(self._dice.choice(older))
-                    await catalog.delete(store, name, self._dice, store._wall_ms)
+                    await catalog.delete(store, name, self._dice, store._wall_ms, KEEP_UNKNOWN_MS)
                     self.seen["backup deleted"] += 1
             except StoreBusyError:
                 self.seen["deletion refused"] += 1
@@ -191,7 +195,37 @@ class BackupSimulation(WholeSimulation):
         if self._transactional:
             done = self._client(self._read_restored(backup))
             self._until(done.done, HEAL_US, "M: the restored cluster cannot be read")
+        self._restore_topic(backup, TRANSACTIONAL if self._transactional else CACHED)
         self._check()
+
+    def _restore_topic(self, backup: StoredBackup, topic: str) -> None:
+        """Restores a copy of a topic into the running cluster, while one of its brokers crashes."""
+        machine, old = self._dice.choice(self.machines), set(self._store.objects)
+        assert machine.loop and machine.node and machine.node.broker  # noqa: PT018 - it is at rest
+        started = machine.loop.start(_start_copy(machine.node.broker, topic, backup.name))
+        self._until(started.done, HEAL_US, "M: the restore of a topic does not start")
+        if not started.result():
+            return
+        for _ in range(400):
+            if any(
+                key.startswith("leases/restore") and key not in old for key in self._store.objects
+            ):
+                break
+            self._pass(5_000)
+        self._pass(self._dice.randint(0, 8 * self.options.work_high_us + 40_000))
+        self._dice.choice((machine.kill, machine.power_cut))()
+        self._until(
+            lambda: self._probe.leader(_COPY) is not None and self._is_at_rest(),
+            HEAL_US,
+            "M: the restore of a topic does not finish:",
+        )
+        for _, one in self._probe.replicas(_COPY):
+            log, stored = one.replica.log, backup.logs[topic, 0]
+            entries = log.walk(log.first_index, STEP)
+            data = b"".join(data for _, header, data in entries if not header.is_internal)
+            found = StoredLog(log.start_offset, log.next_offset, data)
+            must(found.values() == stored.values(), "M: the restored topic differs from the backup")
+        self.seen["topic restored from a backup"] += 1
 
     def _replace_cluster(self, name: str, nodes: int) -> None:
         self.trace(f"{name} is restored on {nodes} brokers")
@@ -206,6 +240,7 @@ class BackupSimulation(WholeSimulation):
             watch=Watch(self.seen),
             settings=(
                 "restore.store.url=/store",
+                "object.store.url=/store",
                 f"restore.backup={name}",
                 "log.cleaner.enable=false",
             ),
@@ -242,6 +277,14 @@ class BackupSimulation(WholeSimulation):
 async def _start_backup(broker: Broker, name: str) -> None:
     with contextlib.suppress(KafkaError):
         await broker.backups.load().start(name, is_full=False)
+
+
+async def _start_copy(broker: Broker, topic: str, backup: str) -> bool:
+    try:
+        await broker.backups.load().topics.start(_COPY, topic, backup, "")
+    except KafkaError:  # for example, the disks are too small
+        return False
+    return True
 
 
 def _compare_restored(partition: Partition, stored: StoredLog) -> None:
