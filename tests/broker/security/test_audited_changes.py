@@ -82,7 +82,7 @@ async def test_offsets_are_logged_and_a_busy_consumer_does_not_hide_a_reset(site
     async with site.serving(1):
         await site.create("t")
         await site.broker.context.ensure_internal_topic()
-        await asyncio.sleep(5)
+        await site.leader("__consumer_offsets")
         line = "the offsets of group 'g\\n' in topic 't', partitions: 0"
         with logged(*[f"set {line}=7"] * audit.COMMITS_PER_WINDOW, f"set {line}=0"):
             for _ in range(30):
