@@ -104,10 +104,10 @@ def test_a_container_mounts_only_its_own_volumes_and_no_missing_object_holds_up_
         assert not any("secret" in volumes[one["name"]] for one in node["volumeMounts"])
         assert volumes["processor-alerts-source"]["configMap"]["optional"]
         assert own["env"][0]["valueFrom"]["secretKeyRef"]["optional"]
-        told = {one["name"]: one["value"] for one in own["env"][1:]}
+        given = {one["name"]: one["value"] for one in own["env"][1:]}
         mounts = {one["mountPath"]: volumes[one["name"]] for one in own["volumeMounts"]}
-        assert told[variables.REQUIRED] == "KEY"
-        assert mounts[told[variables.DIRECTORY]]["projected"]["sources"] == [
+        assert given[variables.REQUIRED] == "KEY"
+        assert mounts[given[variables.DIRECTORY]]["projected"]["sources"] == [
             {"secret": {"name": "api", "items": [{"key": "key", "path": "KEY"}], "optional": True}}
         ]
         assert (alerts["image"], own["image"]) == (node["image"], "own:1")

@@ -25,7 +25,7 @@ from quorate_operator.plan.status.events import Event
 COMPLETED, FAILED, RUNNING = "Completed", "Failed", "Running"
 NOT_IN_STORE: Final = Problem("NotInStore", "The cluster's object store does not have this backup.")
 MAX_ATTEMPTS: Final = 3
-"""A broker that restarts forgets its running backup. The backup itself may be the cause."""
+"""A broker that restarts loses its running backup. The backup itself may be the cause."""
 GIVEN_UP: Final = Problem(
     FAILED,
     f"The backup was interrupted {MAX_ATTEMPTS} times by a restart or a change of the leader. Check"

@@ -31,7 +31,7 @@ def find_creation_problem(context: ReconcileContext) -> str:
     return location.find_volume_problem(context.spec) if is_new else ""
 
 
-def is_blind(context: ReconcileContext) -> bool:
+def lacks_previous_spec(context: ReconcileContext) -> bool:
     """Whether a change could go unnoticed, because the previous spec could not be read."""
     status = context.previous.object_store
     is_at_risk = status is not None and status.holds_records is not False

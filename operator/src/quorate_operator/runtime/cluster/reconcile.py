@@ -244,7 +244,7 @@ class Reconciler:
             if last_valid_spec.KIND in observed.unseen:
                 return await self._report_list_failure(observed)
             return await self._report_invalid(observed, _describe_validation_error(error))
-        if store_changes.is_blind(context):
+        if store_changes.lacks_previous_spec(context):
             return await self._report_list_failure(observed)
         if problem := store_changes.find_creation_problem(context):
             return await self._report_invalid(observed, problem)
