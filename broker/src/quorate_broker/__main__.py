@@ -497,9 +497,10 @@ def _add_admin(add: Add, which: str) -> None:
     for name, what in (
         ("--cacert", "CA certificates to verify the Admin API (default: the system's)."),
         ("--cert", "Client certificate of a user with permission to alter the cluster."),
-        ("--key", "Private key for --cert (default: the --cert file)."),
     ):
         add(name, metavar="FILE", default="", help=f"{what} The file must be PEM.")
+    what = "Private key for --cert, as PEM (default: the --cert file)."
+    add("--cert-key", "--key", dest="key", metavar="FILE", default="", help=what)
     what = "File with the name:password of a user, as an alternative to --cert."
     add("--credentials", metavar="FILE", default="", help=what)
 

@@ -11,6 +11,7 @@ import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from quorate_broker.cli import main as quorate
 from quorate_testkit.broker.processes import Cluster, broker_python, eventually
 
 pytestmark = pytest.mark.process
@@ -117,8 +118,9 @@ def test_one_command_recovers_the_cluster_from_the_only_disk_left(three: Cluster
     three.start(1)
     three.wait_ready(1)
     assert consume(three, 1, "pair", 300) == before
-    begun = recover(three, 1, "--begin-empty", "gone", "--yes")
-    assert begun.returncode == 0, begun.stderr
+    words = ["recover", "--admin", three.url(1), "--begin-empty", "gone"]
+    assert quorate.run(words) == 1
+    assert quorate.run([*words, "--yes"]) == 0
     produce(three, "gone", "anew")
     assert consume(three, 1, "gone", 1) == ["anew"]
 

@@ -1,8 +1,8 @@
-"""`quorate-broker recover`: shows possible data loss, asks for confirmation, then recovers.
+"""`quorate recover`: shows possible data loss, asks for confirmation, then recovers.
 
 The command calls the Admin API of a surviving broker (`admin.recovery`), and that broker makes all
-decisions. The command runs on the machine or in the container of that broker, and may be repeated
-after an interruption.
+decisions. The command may be repeated after an interruption. `main` runs it as
+`quorate-broker recover`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import sys
 import time
 import urllib.parse
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
@@ -57,18 +57,22 @@ class Options:
     """The PEM file with the client certificate, or the empty string."""
     key: str = ""
     credentials: str = ""
+    program: str = "quorate-broker"
+    send: Callable[[str, str, str | None], Json] | None = None
+    """Sends a method, a path and a body, in place of a connection to `admin`."""
 
 
 def main(options: Options) -> NoReturn:
     """Run the command and exit."""
     try:
-        sys.exit(_recover(options))
+        sys.exit(run(options))
     except (RefusedError, UnreachableError) as error:
         print(f"quorate-broker: {error}", file=sys.stderr)
         sys.exit(EXIT_FAILED)
 
 
-def _recover(options: Options) -> int:
+def run(options: Options) -> int:
+    """Return the exit code. Raises RefusedError or UnreachableError."""
     found = _find_losses(options)
     if options.as_json:
         print(json.dumps(found, indent=2))
@@ -80,7 +84,7 @@ def _recover(options: Options) -> int:
         return 0
     if found["refusal"]:
         raise RefusedError(found["refusal"])
-    if not options.is_confirmed and not _confirm(found, waiting):
+    if not options.is_confirmed and not _confirm(options.program, found, waiting):
         return EXIT_UNCONFIRMED
     return _run_passes(options)
 
@@ -102,7 +106,7 @@ def _find_losses(options: Options) -> Json:
         time.sleep(PAUSE_S)
 
 
-def _confirm(found: Json, waiting: Sequence[str]) -> bool:
+def _confirm(program: str, found: Json, waiting: Sequence[str]) -> bool:
     gone = [str(one["node_id"]) for one in found["brokers"] if one["disk"] in ("lost", "replaced")]
     print()
     if gone:
@@ -111,14 +115,14 @@ def _confirm(found: Json, waiting: Sequence[str]) -> bool:
     if empty := set(waiting) - tiered:
         print(f"{len(empty)} lost partitions will start empty, at offset 0.")
     if not sys.stdin.isatty():
-        print("quorate-broker: nothing was changed: confirm with --yes", file=sys.stderr)
+        print(f"{program}: nothing was changed: confirm with --yes", file=sys.stderr)
         return False
     try:
         answer = input("Recover the cluster without the lost data? Type yes: ")
     except EOFError:
         answer = ""
     if answer.strip().lower() != "yes":
-        print("quorate-broker: nothing was changed", file=sys.stderr)
+        print(f"{program}: nothing was changed", file=sys.stderr)
         return False
     return True
 
@@ -248,6 +252,8 @@ def _topics(partitions: Sequence[Json]) -> Iterator[str]:
 
 
 def _request(options: Options, method: str, path: str, body: str | None = None) -> Json:
+    if options.send:
+        return options.send(method, path, body)
     try:
         content: Json = request(options, method, path, body)
     except UnknownPathError as error:

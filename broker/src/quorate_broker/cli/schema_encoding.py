@@ -33,7 +33,6 @@ class SchemaEncoding:
 
     def __init__(self, session: Session, chosen: Namespace) -> None:
         self._kafka = session.kafka
-        self._kafka.metadata([])  # the brokers know the registry's address
         target = session.find_registry()
         if target is None:
             raise CommandError(f"the cluster has no schema registry; {registry.ADVICE}")
@@ -61,7 +60,7 @@ class SchemaEncoding:
                 key, value = keys.get(number, one.key), values.get(number, one.value)
                 if isinstance(key, str) or isinstance(value, str):
                     yield encoded
-                    raise CommandError(f"line {number}: {key if isinstance(key, str) else value}")
+                    raise CommandError(f"line {number}: {key if isinstance(key, str) else value!s}")
                 encoded[number] = Record(key, value, one.headers)
             yield encoded
 

@@ -60,6 +60,10 @@ def number(least: int, most: int = 2**31 - 1) -> Callable[[str], int]:
     return parse
 
 
+def broker_ids(text: str) -> tuple[int, ...]:
+    return tuple(number(1)(one.strip()) for one in text.split(","))
+
+
 def name(text: str) -> str:
     try:
         length = len(text.encode())

@@ -7,6 +7,7 @@ from quorate_broker.cli.grammar.table import (
     YES,
     Command,
     Option,
+    repeated,
 )
 
 _BROKER = Option("id", "ID", "ID of the broker.", type=values.number(0))
@@ -60,6 +61,32 @@ COMMANDS = {
         "Cancel the removal of a broker.",
         "4",
         _BROKER,
+    ),
+    "recover": Command(
+        "quorate_broker.cli.commands.recovery:run",
+        "Recover a cluster that has permanently lost a majority of its disks, after a preview.",
+        "--lost 2,3 --admin broker-1:9644",
+        Option(
+            "--lost",
+            "IDS",
+            "Brokers whose disks are permanently lost, separated by commas.",
+            type=values.broker_ids,
+            default=(),
+        ),
+        repeated(
+            "--begin-empty",
+            "NAME",
+            "Partitions without a replica that may start empty: TOPIC, TOPIC/PARTITION or '*'.",
+        ),
+        Option(
+            "--wait",
+            "SECONDS",
+            "How long to wait for brokers that do not respond (default: 60).",
+            type=values.number(0, 3600),
+            default=60,
+        ),
+        Option("--json", "", "Print every partition as JSON, and change nothing."),
+        YES,
     ),
     "processors list": Command(
         "quorate_broker.cli.commands.processors:list_all",
