@@ -89,6 +89,22 @@ def test_the_names_of_a_converter_are_kept_everywhere() -> None:
     assert "  pg-prod.2024" in PROTOBUF.parse(PROTOBUF.schema(user, {"v.proto": CONVERTED}))
 
 
+def test_a_schema_that_no_compiler_has_seen_can_be_used() -> None:
+    references: dict[str, object] = {"../item.proto": HEAD + "message Item {}"}
+    text = (
+        HEAD
+        + """import "../item.proto"; enum Size { S = 1; SMALL = 1; }
+        message A { Size size = 1 [default = S]; line line = 2; message line { Item item = 1; } }"""
+    )
+    schema = PROTOBUF.schema(PROTOBUF.parse(PROTOBUF.schema(text, references)), references)
+    assert PROTOBUF.parse(schema) == schema.text
+    assert "Size size = 1 [default = S];\n  line line = 2;" in schema.text
+    assert descriptor(schema).dependency == ["../item.proto"]
+    assert [one.name for one in descriptor(schema).enum_type[0].value] == ["S", "SMALL"]
+    for payload in (b"\0", b"\0\x08\1\x12\2\n\0"):
+        assert PROTOBUF.encode(schema, PROTOBUF.decode(schema, payload)) == payload
+
+
 def test_unresolved_options_are_kept_and_compared_by_their_values() -> None:
     assert PROTOBUF.parse(ANNOTATED) == ANNOTATED
     respelled = ANNOTATED.replace(
@@ -133,6 +149,7 @@ def test_the_rewriting_of_real_files_changes_only_their_package() -> None:
         ("int32 a = 1; int32 a = 2;", '"a" is already defined in "a-b.M"'),
         ("int32 a = 1 [(x) = {\n}];\n Item b = 2;", 'line 3: "Item" is not defined'),
         ("int32 a = 1 [(x) = ];", "line 1"),
+        (r'string a = 1 [(x) = "\d"];', "Invalid escape"),
         ("int32 a = 1 [", "line 1"),
     ],
 )

@@ -19,6 +19,16 @@ def escape(name: str) -> str:
     return _LEADING_DIGIT.sub("Qz0PadzQ", name).replace("-", _HYPHEN)
 
 
+def escape_path(path: str) -> str:
+    """Escape the parts of an import, such as `..`, that protoc does not allow."""
+    return "/".join(part if part.strip(".") else f"Qz0PadzQ{part}" for part in path.split("/"))
+
+
+def is_placeholder(name: str) -> bool:
+    """Whether this is the value that `lenient` adds to an enum without the number 0."""
+    return restore(name) == "0"
+
+
 def distinguish(name: str, owner: str) -> str:
     """Add a suffix, so that the name collides only with the same name in the same owner."""
     return f"{name}Qz0Pad{zlib.crc32(f'{owner}.{name}'.encode())}zQ"

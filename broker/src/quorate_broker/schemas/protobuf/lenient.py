@@ -2,8 +2,11 @@
 
     a name with a hyphen or a leading digit        is escaped
     fields with the same JSON name                 get suffixes
-    enum values that collide within their scope    get suffixes
+    fields and enum values whose names are taken   get suffixes
+    a proto3 enum without the number 0             gets a placeholder
+    an enum with two names for one number          gets the option allow_alias
     a custom or unknown option                     becomes opaque
+    a default in proto3                            becomes opaque
     a repeated import                              is removed
 
 Kafka Connect's converter makes such names from those of topics and columns. All other errors stay
@@ -22,7 +25,7 @@ from quorate_broker.schemas.protobuf import descriptors, escaping, opaque_option
 
 _BLOCKS = {"enum": "Enum", "oneof": "Oneof", "service": "Service", "rpc": "Method"}
 _NAME = re.compile(r"[\w.][\w.-]*", re.ASCII)
-_BUILT_IN_OPTION = re.compile(r"\(\.?confluent\.\w+_meta\)|default=|json_name=")
+_BUILT_IN_OPTION = re.compile(r"\(\.?confluent\.\w+_meta\)|json_name=")
 
 
 class _Block(NamedTuple):
@@ -31,6 +34,8 @@ class _Block(NamedTuple):
     name: str
     scope: int
     """Identifies the message or file in which the block's members must have distinct names."""
+    start: int = 0
+    """The position of the opening brace."""
 
 
 def rewrite(text: str) -> str:
@@ -45,6 +50,9 @@ class _Rewriter:
         self._words = [one[0] for one in self._tokens]
         self._output = [_adapt(word) for word in self._words]
         self._blocks = [_Block("File", "", -1)]
+        self._is_proto3 = "proto3" in "".join(self._words[:3])
+        self._types: set[Hashable] = set()
+        self._numbers: dict[_Block, list[str]] = {}
         self._imports: set[str] = set()
         self._rivals: dict[Hashable, list[tuple[int, str]]] = {}
         """The positions and owners of the names that protoc considers equal."""
@@ -53,7 +61,10 @@ class _Rewriter:
         position = 0
         while position < len(self._words):
             position = self._statement(position) + 1
-        for at, owner in {x for rivals in self._rivals.values() if rivals[1:] for x in rivals}:
+        colliding = (
+            found for key, found in self._rivals.items() if found[1:] or key in self._types
+        )
+        for at, owner in {one for found in colliding for one in found}:
             self._output[at] = escaping.distinguish(self._output[at], owner)
         parts: list[str] = []
         end = 0
@@ -82,14 +93,27 @@ class _Rewriter:
                 begin, at = at + 1, self._find(at + 1, (",", "]"))
                 self._option("EnumValue" if block.kind == "Enum" else kind, begin, at)
         if words[-1] == "{":
-            kind = _BLOCKS.get(words[-3] if len(words) in (3, 4) else first, "Message")
-            scope = start if kind == "Message" else block.scope
-            self._blocks.append(_Block(kind, self._words[end - 1], scope))
+            self._open(words, end)
         elif words[-1] == "}" and block.kind != "File":
-            self._blocks.pop()
+            self._close(self._blocks.pop(), end)
         elif "=" in words[1:] and first not in ("option", "extensions") and block.kind != "File":
             self._member(block, start + words.index("=", 1) - 1)
         return end
+
+    def _open(self, head: list[str], at: int) -> None:
+        kind = _BLOCKS.get(head[-3] if len(head) in (3, 4) else head[0], "Message")
+        name, outer = self._words[at - 1], self._blocks[-1].scope
+        if head[0] != "extend":
+            self._types.add((outer, name))
+        self._blocks.append(_Block(kind, name, at if kind == "Message" else outer, at))
+
+    def _close(self, block: _Block, at: int) -> None:
+        numbers = self._numbers.pop(block, [])
+        if self._is_proto3 and numbers and all(one.strip("-0xX") for one in numbers):
+            name = escaping.distinguish(escaping.escape("0"), block.name)
+            self._output[block.start] += f" {name} = 0;"
+        if len(set(numbers)) < len(numbers) and "allow_alias" not in self._words[block.start : at]:
+            self._output[block.start] += " option allow_alias = true;"
 
     def _member(self, block: _Block, at: int) -> None:
         name, owner = self._words[at], block.name if block.kind == "Enum" else ""
@@ -97,6 +121,7 @@ class _Rewriter:
         if owner:  # protoc ignores case, underscores and the enum's name as a prefix
             value, prefix = (one.replace("_", "").lower() for one in (name, owner))
             keys = [name, ("enum", owner, value.removeprefix(prefix))]
+            self._numbers.setdefault(block, []).extend(self._words[at + 2 : at + 3])
         for key in keys:
             self._rivals.setdefault((block.scope, key), []).append((at, owner))
 
@@ -108,6 +133,8 @@ class _Rewriter:
             or words[0].split(".")[0] in standard
             or _BUILT_IN_OPTION.match("".join(words))
         ):
+            return
+        if words[0] == "default" and not self._is_proto3:
             return
         if carrier := opaque_options.carrier(kind, words):
             self._replace(start, end, carrier)

@@ -167,6 +167,7 @@ class Printer:
             [
                 f"{value.name} = {value.number}{_brackets(self._options(value.options, scope))};"
                 for value in enum.value
+                if not escaping.is_placeholder(value.name)
             ],
         )
 

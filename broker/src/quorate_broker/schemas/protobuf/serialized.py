@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from google.protobuf.descriptor_pb2 import FileDescriptorProto
+from google.protobuf.descriptor_pb2 import EnumDescriptorProto, FileDescriptorProto
 
 from quorate_broker.schemas.protobuf import built_in, descriptors, escaping, opaque_options
 from quorate_broker.schemas.protobuf.descriptors import FileSet
@@ -20,13 +20,16 @@ def build(files: FileSet, references: Collection[str]) -> bytes:
     used: set[str] = set()
     _restore(file, files, used)
     needed = {files.pool.FindFileContainingSymbol(name[1:]).name for name in used}
-    known = {*references, *needed}
+    known = {*map(escaping.escape_path, references), *needed}
     kept = [x for x in file.dependency if x in known or x.startswith(built_in.IN_CLIENTS)]
     descriptors.set_imports(file, kept)
+    file.dependency[:] = [escaping.restore(name) for name in kept]
     return file.SerializeToString()
 
 
 def _restore(element: Any, files: FileSet, used: set[str]) -> None:
+    if isinstance(element, EnumDescriptorProto) and escaping.is_placeholder(element.value[0].name):
+        del element.value[0]
     for field, value in element.ListFields():
         if field.name == "options":
             options = files.with_extensions(value)

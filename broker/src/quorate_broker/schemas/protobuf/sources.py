@@ -49,6 +49,7 @@ _ENTRY_MARK = descriptors.MAX_FIELD_NUMBER - 1
 
 def compile_text(text: str, references: Mapping[str, str]) -> list[FileDescriptorProto]:
     """Return the descriptors of all imports, followed by that of the text."""
+    references = {escaping.escape_path(name): one for name, one in references.items()}
     standard = {name: x for name, x in built_in.files().items() if "/protobuf/" in name}
     available = {**built_in.files(), **references, **standard}
     texts = {ROOT: _prepare(text)}
@@ -83,25 +84,31 @@ def _compile_leniently(
     try:
         return protoc.run(rewritten, ROOT)
     except InvalidSchemaError as error:
-        problem = escaping.restore(str(error))
+        problem = str(error)
     if missing and "not defined" in problem:
         names = " or ".join(f'"{name}"' for name in missing)
         problem += (
             f" If the type is in the import {names}, register that file, "
             "and add a reference with its name"
         )
-    raise InvalidSchemaError(problem)
+    raise InvalidSchemaError(escaping.restore(problem))
 
 
 def _imports(text: str) -> list[str]:
     return [literal.strip()[1:-1] for literal in _IMPORT.findall(text) if literal]
 
 
+def _escape_import(found: re.Match[str]) -> str:
+    path = (found[1] or "").strip()[1:-1]
+    return found[0].replace(path, escaping.escape_path(path)) if path else found[0]
+
+
 def _prepare(text: str) -> str:
     """Adapt the text to protoc, without changing its line numbers."""
     text = text.removeprefix(BYTE_ORDER_MARK)
     text = _COMMENT.sub(lambda one: one[1] or one[2] or " " + "\n" * one[0].count("\n"), text)
-    text = re.sub(_STRING, lambda one: tokens.with_valid_escapes(one[0]), text)
+    text = re.sub(_STRING, lambda one: one[0].replace("\0", r"\000"), text)
+    text = _IMPORT.sub(_escape_import, text)
     code = re.sub(_STRING, "", text)
     steps = (1 if bracket in "{<" else -1 for bracket in re.findall("[{}<>]", code))
     if max(itertools.accumulate(steps), default=0) > MAX_NESTING:

@@ -13,7 +13,6 @@ _MAX_PLAIN_EXPONENT = 17
 _ESCAPE = re.compile(
     rb"\\(?:([0-7]{1,3})|[xX]([0-9a-fA-F]{1,2})|(u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8})|(.))"
 )
-_KNOWN_ESCAPE = re.compile(r"""(\\[0-7xXuUabfnrtv?'"\\])|\\""")
 _CONTROL_ESCAPES = bytes.maketrans(b"abfnrtv", b"\a\b\f\n\r\t\v")
 
 
@@ -39,19 +38,16 @@ def without_plus_signs(text: str) -> str:
 
 
 def bytes_of(literal: str) -> bytes:
-    """Return the value of a string. As in Java clients, an unknown escape loses its backslash."""
+    """Return the value of a string. Raises ValueError for an unknown escape."""
 
     def unescape(found: re.Match[bytes]) -> bytes:
         octal, byte, code_point, other = found.groups()
         if code_point:
             return chr(int(code_point[1:], 16)).encode()
+        if other and other not in b"abfnrtv?'\"\\":
+            raise ValueError(literal)
         if other:
             return bytes(other).translate(_CONTROL_ESCAPES)
         return bytes([int(octal, 8) % 256 if octal else int(byte, 16)])
 
     return _ESCAPE.sub(unescape, literal[1:-1].encode())
-
-
-def with_valid_escapes(literal: str) -> str:
-    """Escape the zero bytes of a string, and remove the backslashes of unknown escapes."""
-    return _KNOWN_ESCAPE.sub(r"\1", literal).replace("\0", r"\000")
