@@ -29,7 +29,7 @@ def check(call: Call) -> None:
             problem = f"must be {' or '.join(_CHOICES[name])}, but is {value[:100]!r}"
         elif name in _UNSUPPORTED and value:
             problem = "is not supported by this registry: remove it"
-        elif call.method in ("PUT", "DELETE") and name not in (*_CHOICES, *_OTHERS):
+        elif call.method in ("PUT", "DELETE") and name and name not in (*_CHOICES, *_OTHERS):
             problem = "is unknown: check its spelling"
         else:
             continue
