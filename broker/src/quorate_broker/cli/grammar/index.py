@@ -42,6 +42,7 @@ FAMILIES = {
 ALIASES = {
     "topic": "topics",
     "group": "groups",
+    "schema": "schemas",
     "user": "users",
     "acl": "acls",
     "broker": "brokers",
