@@ -22,6 +22,8 @@ from confluent_kafka.schema_registry import avro, json_schema, protobuf
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf.wrappers_pb2 import StringValue
 
+from quorate_broker.processors import status
+from quorate_broker.processors.options import Options
 from quorate_testkit.broker import secured_site
 from quorate_testkit.broker.processes import eventually
 from quorate_testkit.broker.secured_site import BROKER, FLANKING, Site
@@ -228,3 +230,26 @@ def test_the_command_produces_json_with_a_schema(site, registry, tmp_path, form:
     assert (
         case.deserializer(registry)(value, SerializationContext(topic, "value")) == case.in_python
     )
+
+
+def test_a_processor_decodes_as_its_user_and_waits_for_a_missing_acl(site, mixed, tmp_path) -> None:
+    secret = {"bootstrap.servers": site.listener, "ca.crt": site.authority.certificate.read_text()}
+    secret |= {"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-512"}
+    secret |= {"username": "reader", "password": secured_site.PASSWORD}
+    for name, text in (secret | {"schema.registry.url": site.url(BROKER, "registry")}).items():
+        (tmp_path / name).write_text(text)
+    acls = ("READ TOPIC mixed", "READ GROUP *", "ALL TOPIC print-dead-letters")
+    site.grant("reader", *acls)
+    folders = {"credentials_dir": tmp_path, "status_dir": tmp_path}
+    options = Options(function="builtins:print", input=["mixed"], decode=True, **folders)
+    with subprocess.Popen(
+        [sys.executable, "-m", "quorate_broker", *options.arguments()]
+    ) as process:
+        try:
+            eventually(lambda: "RegistryFailed" in repr(status.read(tmp_path, 0)), "a refusal", 120)
+            site.grant("reader", *acls, "DESCRIBE TOPIC *")
+            eventually(lambda: status.read(tmp_path, 0).processed >= len(mixed), "all records", 120)
+            assert status.read(tmp_path, 0).dead_letters == 2
+        finally:
+            process.terminate()
+            site.grant("reader", acls[0])
