@@ -152,7 +152,7 @@ class GroupMember:
         return await gateway.ask(coordinator, request, wait_ms=wait_ms)
 
     def _is_current(self, error_code: int) -> bool:
-        """Return False if a response tells the member to join again. Raises other errors."""
+        """Return False if a response requires the member to join again. Raises other errors."""
         group = self._membership.group
         if error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL:
             names = " or ".join(self._membership.assignors)

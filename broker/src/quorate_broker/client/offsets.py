@@ -23,7 +23,7 @@ NOT_A_MEMBER = (
 
 
 class Committer(NamedTuple):
-    """Who commits. Without a member id, a commit works only while the group has no members."""
+    """The sender of a commit. Without a member id, it can commit only to an empty group."""
 
     group: str
     member_id: str = ""

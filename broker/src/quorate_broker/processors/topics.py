@@ -95,7 +95,7 @@ class Topics:
         return await gateway.retry(attempt)
 
     def note(self, partition: Partition) -> str:
-        """Return the metadata of a commit. With `--start-from latest`, it tells later instances
+        """Return the metadata of a commit. With `--start-from latest`, it shows later instances
         which partitions were added after the processor's first start."""
         if self._options.start_from != "latest":
             return ""
