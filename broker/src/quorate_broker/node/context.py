@@ -14,6 +14,7 @@ from collections.abc import Callable
 
 from quorate_broker import config
 from quorate_broker.api.client_metrics.collector import ClientMetrics
+from quorate_broker.api.cluster.partition_answers import PartitionAnswers
 from quorate_broker.api.cluster.recent_brokers import RecentBrokers
 from quorate_broker.api.context import Leadership
 from quorate_broker.api.fetch.fetch_sessions import FetchSessions
@@ -43,7 +44,7 @@ from quorate_broker.node.coordinators.share_states import ShareStates
 from quorate_broker.node.coordinators.transactions import TransactionCoordinators
 from quorate_broker.node.metadata import metadata_quorum
 from quorate_broker.node.replicas.leadership_transfer import Transfers
-from quorate_broker.node.replicas.replica_manager import group_name
+from quorate_broker.node.replicas.replica_manager import group_name, group_names
 from quorate_broker.node.security.authentication import Authentication
 from quorate_broker.node.settings.component_settings import groups
 from quorate_broker.node.workers import WorkQueue
@@ -111,6 +112,7 @@ class NodeContext:
         self.recent_deletions = RecentDeletions()
         self.commit_log = CommitLog()
         self.producer_connections = ProducerConnections()
+        self.partition_answers = PartitionAnswers()
         self.recent_brokers = RecentBrokers(parts.clock.monotonic_ms())
 
     @property
@@ -158,6 +160,9 @@ class NodeContext:
 
     def remote_partition(self, topic_id: uuid.UUID, index: int) -> RemotePartition:
         return self._parts.remote_partition(topic_id, index)
+
+    def leaders_of(self, topic: Topic) -> list[Leadership]:
+        return list(map(self._parts.leaders.get, group_names(topic.id, len(topic.partitions))))
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership:
         return self._parts.leaders.get(group_name(topic_id, index))

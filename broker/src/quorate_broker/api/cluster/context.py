@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from quorate_broker.api.cluster.partition_answers import PartitionAnswers
 from quorate_broker.api.cluster.recent_brokers import RecentBrokers
-from quorate_broker.api.context import ControllerContext, PartitionContext
+from quorate_broker.api.context import ControllerContext, Leadership, PartitionContext
 from quorate_broker.api.groups.context import InternalTopicsContext
 from quorate_broker.api.topics.recent_deletions import RecentDeletions
+from quorate_broker.cluster.image import Topic
 from quorate_broker.cluster.quorum_status import QuorumStatus
 
 
@@ -21,6 +23,13 @@ class BrokersContext(PartitionContext, Protocol):
 
     @property
     def recent_brokers(self) -> RecentBrokers: ...
+
+    @property
+    def partition_answers(self) -> PartitionAnswers: ...
+
+    def leaders_of(self, topic: Topic) -> list[Leadership]:
+        """Return what `leader` returns for each partition of the topic."""
+        ...
 
 
 class MetadataContext(BrokersContext, InternalTopicsContext, ControllerContext, Protocol):

@@ -20,16 +20,16 @@ from __future__ import annotations
 import uuid
 from collections.abc import Collection, Coroutine, Sequence
 
-from quorate_broker.api import metadata_commands
+from quorate_broker.api import elections, metadata_commands
 from quorate_broker.api.audited import Audited
-from quorate_broker.api.cluster import brokers, elections
+from quorate_broker.api.cluster import brokers
 from quorate_broker.api.cluster.context import BrokersContext, MetadataContext
-from quorate_broker.api.cluster.recent_brokers import is_librdkafka
+from quorate_broker.api.cluster.partition_answers import Brokers
 from quorate_broker.api.context import Call, CloseAfterResponse
 from quorate_broker.api.security.authorized_operations import authorized_operations
 from quorate_broker.api.topics import lookup, topic_names
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.image import PartitionInfo, Topic
+from quorate_broker.cluster.image import Topic
 from quorate_broker.cluster.records import KAFKA_API
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import placement
@@ -54,7 +54,7 @@ def handle(
     if creatable:
         return _create_first(context, call, request, creatable, refusals)
     response = _response(context, call, request, refusals)
-    if running := _elections_to_await(context, call, response):
+    if running := _elections_to_await(context, response):
         return _respond_after(running, context, call, request, refusals)
     return response
 
@@ -74,9 +74,9 @@ def failed(
 
 
 def _elections_to_await(
-    context: MetadataContext, call: Call, response: Response
+    context: MetadataContext, response: Response
 ) -> list[elections.PartitionId]:
-    if isinstance(response, CloseAfterResponse) or not is_librdkafka(call.software):
+    if isinstance(response, CloseAfterResponse):
         return []
     return elections.list_running(context, response)
 
@@ -93,7 +93,7 @@ async def _respond_after(
     for _ in range(_MAX_WAITS):
         has_time = await elections.wait(context, running, deadline_ms)
         response = _response(context, call, request, refusals)
-        if not has_time or not (running := _elections_to_await(context, call, response)):
+        if not has_time or not (running := _elections_to_await(context, response)):
             break
     return response
 
@@ -213,8 +213,7 @@ class TopicAnswers:
         self._context = context
         self._call = call
         self._request = request
-        self._reachable = reachable
-        self._live = context.live_brokers
+        self._brokers = Brokers(context.live_brokers, reachable)
 
     def answers(self, refusals: Refusals) -> list[Answer]:
         wanted = self._request.topics
@@ -258,42 +257,19 @@ class TopicAnswers:
         return self._topic(topic)
 
     def _topic(self, topic: Topic) -> Answer:
+        leaders = self._context.leaders_of(topic)
         answer = Answer(
             error_code=0,
             name=topic.name,
             topic_id=topic.id,
             is_internal=topic.internal,
-            partitions=[self._partition(topic, one) for one in topic.partitions],
+            partitions=self._context.partition_answers.describe(topic, leaders, self._brokers),
         )
         if self._request.include_topic_authorized_operations:
             answer.topic_authorized_operations = authorized_operations(
                 self._context, self._call, ResourceType.TOPIC, topic.name
             )
         return answer
-
-    def _partition(
-        self, topic: Topic, partition: PartitionInfo
-    ) -> metadata.MetadataResponsePartition:
-        leadership = self._context.leader(topic.id, partition.index)
-        leader = leadership.leader_id
-        code = 0
-        if leader not in self._live:
-            code, leader = ErrorCode.LEADER_NOT_AVAILABLE, -1
-        elif leader not in self._reachable:
-            code, leader = ErrorCode.LISTENER_NOT_FOUND, -1
-        replicas = partition.replicas
-        return metadata.MetadataResponsePartition(
-            error_code=code,
-            partition_index=partition.index,
-            leader_id=leader,
-            # Never report epoch -1, because clients take it to mean that the broker does not
-            # support leader epochs (KIP-320). Clients would discard their cached epoch, and might
-            # then accept a stale leader.
-            leader_epoch=max(0, leadership.epoch),
-            replica_nodes=replicas,
-            isr_nodes=leadership.isr,
-            offline_replicas=[i for i in replicas if i not in self._live],
-        )
 
 
 _NULL_NAME_SINCE_VERSION = 12

@@ -22,7 +22,7 @@ import asyncio
 import dataclasses
 from collections.abc import Sequence
 
-from quorate_broker.api import current_leaders
+from quorate_broker.api import current_leaders, elections
 from quorate_broker.api.context import Call, PartitionView, Pending, is_remote
 from quorate_broker.api.fetch import fetch_wait, remote_wait, replica_selection
 from quorate_broker.api.fetch.context import FetchContext
@@ -68,7 +68,7 @@ def handle(context: FetchContext, call: Call, request: fetch.FetchRequest) -> Fe
 def _answer(context: FetchContext, call: Call, request: fetch.FetchRequest) -> Fetched:
     """Read all partitions of the request, after waiting for records if necessary."""
     readable = [one for one in request.topics if _may_read(context, call, one)]
-    warming, remote = _warm(context, call, request, readable)
+    warming, remote, electing = _warm(context, call, request, readable)
     wait = (
         remote_wait.RemoteWait(context, call, request, remote)
         if remote
@@ -77,6 +77,10 @@ def _answer(context: FetchContext, call: Call, request: fetch.FetchRequest) -> F
     if not wait.is_over and len(readable) == len(request.topics):  # an error is sent immediately
         wait.begin()
         return Pending((wait.done, *warming), lambda: _read(context, call, request), wait.end)
+    if electing and request.max_wait_ms > 0:  # the error can soon name the new leader
+        end_ms = context.clock.monotonic_ms() + min(request.max_wait_ms, elections.MAX_DELAY_MS)
+        elected = elections.wait(context, electing, end_ms)
+        return Pending((elected, *warming), lambda: _read(context, call, request))
     if warming:
         return Pending(warming, lambda: _read(context, call, request))
     reading = _ResponseBuilder(context, call, request)
@@ -116,13 +120,15 @@ def _warm(
     call: Call,
     request: fetch.FetchRequest,
     readable: Sequence[fetch.FetchTopic],
-) -> tuple[tuple[asyncio.Future[None], ...], list[remote_wait.Position]]:
+) -> tuple[
+    tuple[asyncio.Future[None], ...], list[remote_wait.Position], list[elections.PartitionId]
+]:
     """If requested batches are not in memory, start loading them in a thread.
 
-    Returns one future for each partition that is being loaded, and the positions that have to be
-    read from the object store instead.
+    Returns one future for each partition that is being loaded, the positions that have to be read
+    from the object store instead, and the partitions that are electing a leader.
     """
-    warming, remote = [], []
+    warming, remote, electing = [], [], []
     room = fetch_wait.max_bytes(context, request)
     rack = replica_selection.rack_of(context, request)
     for wanted in readable:
@@ -132,6 +138,8 @@ def _warm(
                 continue
             view = context.partition(topic.id, one.partition)
             if view is None or not (view.is_leader or (rack and view.follows)):
+                if elections.is_running(context, (topic.id, one.partition)):
+                    electing.append((topic.id, one.partition))
                 continue
             if is_remote(view.state, one.fetch_offset):
                 if replica_selection.find_nearest(context, call, view, rack, one.fetch_offset) < 0:
@@ -142,7 +150,7 @@ def _warm(
                 if future is not None:
                     warming.append(future)
                     room -= size  # further data would not fit into the response
-    return tuple(warming), remote
+    return tuple(warming), remote, electing
 
 
 def _confirm_leadership(

@@ -18,6 +18,7 @@ from typing import Any, NoReturn, TypeVar, cast
 from quorate_broker import config
 from quorate_broker.api import dispatch
 from quorate_broker.api.client_metrics.collector import ClientMetrics
+from quorate_broker.api.cluster.partition_answers import PartitionAnswers
 from quorate_broker.api.cluster.recent_brokers import RecentBrokers
 from quorate_broker.api.context import (
     AbortedTransaction,
@@ -39,7 +40,7 @@ from quorate_broker.api.topics.recent_deletions import RecentDeletions
 from quorate_broker.api.transactions.producer_connections import ProducerConnections
 from quorate_broker.clock import new_uuid
 from quorate_broker.cluster import commands, records, state_machine
-from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.image import Image, Topic
 from quorate_broker.cluster.quorum_status import QuorumStatus, ReplicaStatus
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.share.commands import OpenShareState, ShareState, StateCommand
@@ -349,6 +350,7 @@ class StubNode:
         self.recent_deletions = RecentDeletions()
         self.commit_log = CommitLog()
         self.producer_connections = ProducerConnections()
+        self.partition_answers = PartitionAnswers()
         self.recent_brokers = RecentBrokers(self.clock.now_ms)
         self.transactions: Transactions = NoTransactions()
         self.authorizer: Authorizer = AllowAll()
@@ -400,6 +402,9 @@ class StubNode:
 
     def remote_partition(self, topic_id: uuid.UUID, index: int) -> NoReturn:
         raise AssertionError("all records of this node are local")
+
+    def leaders_of(self, topic: Topic) -> list[Leadership]:
+        return [self.leader(topic.id, one.index) for one in topic.partitions]
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership:
         return self.leaders.get((topic_id, index), Leadership())

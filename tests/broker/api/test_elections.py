@@ -1,10 +1,10 @@
-"""Metadata responses during elections, on virtual time."""
+"""Metadata and Fetch responses during elections, on virtual time."""
 
 import asyncio
 
-from quorate_broker.api.cluster import elections
+from quorate_broker.api import elections
 from quorate_broker.api.context import Leadership
-from quorate_broker.wire.messages import metadata
+from quorate_broker.wire.messages import fetch, metadata
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.stub_node import StubNode, ask
 from quorate_testkit.broker.harnesses.tiered_cluster import on_tiered_cluster
@@ -20,7 +20,7 @@ async def find_leader(context, software):
 
 
 @on_tiered_cluster(3)
-async def test_librdkafka_sees_a_leader_throughout_a_transfer(cluster):
+async def test_every_client_sees_a_leader_throughout_a_transfer(cluster):
     old = (await cluster.create()).state.leader_id
     new, context = old % 3 + 1, cluster.broker(old).context
     await virtual_time.advance(1)
@@ -32,8 +32,26 @@ async def test_librdkafka_sees_a_leader_throughout_a_transfer(cluster):
                 asking = find_leader(cluster.broker(node_id).context, software)
                 tasks.append(asyncio.create_task(asking))
         await asyncio.sleep(0 if len(asked[JAVA]) % 30 else 0.001)
-    assert -1 in await asyncio.gather(*asked[JAVA])
-    assert set(await asyncio.gather(*asked[LIBRDKAFKA])) == {old, new}
+    for tasks in asked.values():
+        assert set(await asyncio.gather(*tasks)) == {old, new}
+
+
+def test_a_fetch_waits_for_the_election_and_names_the_new_leader():
+    async def main():
+        node = StubNode(brokers=3)
+        node.topic("t", replicas=3)
+        node.clock, node.partition = virtual_time.LoopClock(), lambda *_: None
+        topic_id = node.image.topics["t"].id
+        node.leaders[topic_id, 0] = Leadership(-1, 7, (), node.clock.monotonic_ms())
+        one = fetch.FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1)
+        topics = [fetch.FetchTopic(topic_id=topic_id, partitions=[one])]
+        request = fetch.FetchRequest(max_wait_ms=500, min_bytes=1, topics=topics)
+        fetching = asyncio.create_task(ask(node, request, 16))
+        await virtual_time.advance(0.1)
+        node.leaders[topic_id, 0] = Leadership(2, 7, (2,))
+        assert (await fetching).responses[0].partitions[0].current_leader.leader_id == 2
+
+    virtual_time.run(main())
 
 
 def test_an_election_without_a_winner_delays_only_the_first_responses():

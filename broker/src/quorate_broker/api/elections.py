@@ -1,0 +1,60 @@
+"""Delays a Metadata or Fetch response until the running elections have ended.
+
+Kafka replaces a leader in one step, whereas a Raft group has no leader during an election, even
+in a planned transfer. If librdkafka first learns of a partition at that moment, it caches that the
+partition has no leader, and fails every query for its offsets until the cache expires. Other
+clients repeat their requests, which takes CPU time from the elections, and back off for up to a
+second. Next: `cluster.metadata`, `fetch.fetch`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+
+from quorate_broker.api.context import PartitionContext
+from quorate_broker.wire.messages.metadata import MetadataResponse
+
+MAX_DELAY_MS = 500
+"""The longest delay of a response. It counts from the start of the election, so a
+partition that stays offline delays no later responses."""
+_POLL_INTERVAL_S = 0.005
+
+PartitionId = tuple[uuid.UUID, int]
+
+
+def list_running(context: PartitionContext, response: MetadataResponse) -> list[PartitionId]:
+    """Return the partitions of a response that are about to get a leader."""
+    return [
+        (topic.topic_id, one.partition_index)
+        for topic in response.topics
+        for one in topic.partitions
+        if one.leader_id < 0 and is_running(context, (topic.topic_id, one.partition_index))
+    ]
+
+
+def wait(
+    context: PartitionContext, partitions: list[PartitionId], deadline_ms: int
+) -> asyncio.Future[bool]:
+    """Return a future that says whether the elections ended before the deadline."""
+    loop, left = asyncio.get_running_loop(), list(partitions)
+    ended: asyncio.Future[bool] = loop.create_future()
+
+    def poll() -> None:
+        while left and not is_running(context, left[-1]):
+            left.pop()
+        if ended.done():
+            return
+        if left and context.clock.monotonic_ms() < deadline_ms:
+            loop.call_later(_POLL_INTERVAL_S, poll)
+        else:
+            ended.set_result(not left)
+
+    poll()
+    return ended
+
+
+def is_running(context: PartitionContext, partition: PartitionId) -> bool:
+    """Whether the partition is about to get a leader."""
+    began_ms = context.leader(*partition).election_ms
+    return began_ms is not None and context.clock.monotonic_ms() - began_ms < MAX_DELAY_MS
