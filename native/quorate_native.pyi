@@ -155,6 +155,16 @@ class Borrower:
     def resume_writes(self, loan: int, allocated: int) -> None:
         """Reports the end of the write that Python was running when it lent the log."""
 
+    def remove_follower(self, loan: int, link: int) -> None:
+        """Stops replicating on this link. The size of a majority stays the same."""
+
+    def add_follower(self, loan: int, link: int, received: int, matched: int) -> int | None:
+        """Starts replicating to a follower to which Python has sent all reported entries.
+
+        Returns the last index that the follower has now been sent, or None if Python has to apply a
+        report first.
+        """
+
     def advise(
         self, loan: int, keeps_batches: bool, is_direct: bool, shares_heartbeats: bool
     ) -> None:
@@ -314,10 +324,11 @@ class DataPath(Borrower):
         """A file descriptor that is readable from new output until `take_received` is called."""
 
     def resize(self, disk_threads: int) -> None: ...
-    # These four methods implement `log.append_journal.journal.JournalWriter`.
+    # These five methods implement `log.append_journal.journal.JournalWriter`.
     def add_journal_file(self, file: object) -> None: ...
     def count_usable_journal_files(self) -> int: ...
     def release_segment(self, name: str) -> bool: ...
+    def write_together(self, writes: Sequence[object]) -> bool: ...
     def remove_journal_files(self) -> None: ...
     def limit_idle_clients(self, max_idle_ms: int, are_files_scarce: bool) -> None:
         """Return a client to Python after this time without a request.

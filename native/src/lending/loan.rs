@@ -19,7 +19,9 @@ use bytes::{Bytes, BytesMut};
 
 use super::producers::Producers;
 use super::recent::Recent;
-use super::spec::{EndReason, LoanId, LoanSpec, Recalled, Report, Role, SocketId, Waiter};
+use super::spec::{
+    EndReason, Follower, LoanId, LoanSpec, Recalled, Report, Role, SocketId, Waiter,
+};
 use super::subscription::{End, Query};
 use super::summary::Summary;
 use super::writes::{Space, Write};
@@ -73,6 +75,16 @@ struct Reported {
     size: u64,
     allocated: u64,
     has_lagging_follower: bool,
+}
+
+fn encode_append(spec: &LoanSpec, prev_index: i64, batches: Vec<Bytes>) -> Vec<Bytes> {
+    let head = AppendHead {
+        term: spec.term.into(),
+        prev_index,
+        prev_term: spec.term.into(),
+        commit: spec.commit_index,
+    };
+    rpc::encode_append(&spec.group, head, batches)
 }
 
 pub struct Loan {
@@ -264,6 +276,40 @@ impl Loan {
         (self.has_appended, self.has_news) = (true, true);
     }
 
+    // -- followers
+
+    /// Stops replicating on this link. The size of a majority stays the same.
+    pub fn remove_follower(&mut self, link: SocketId) {
+        if let Role::Leader(leader) = &mut self.spec.role {
+            leader.followers.retain(|each| each.link != link);
+        }
+        self.drop_acknowledged();
+    }
+
+    /// Starts replicating to a follower to which Python has sent all reported entries.
+    ///
+    /// Returns the last index that was sent to the other followers, and the frames that bring this
+    /// follower to that index. Returns None if Python has to apply a summary first.
+    pub fn add_follower(&mut self, follower: Follower) -> Option<(i64, Vec<Vec<Bytes>>)> {
+        let sent = self.entries.range(..self.count_to(self.sent_index));
+        let Role::Leader(leader) = &mut self.spec.role else {
+            return None;
+        };
+        if self.is_stopped || self.summary.is_some() {
+            return None;
+        }
+        leader.followers.push(follower);
+        self.sent_commit = -1;
+        let frames = sent.map(|entry| {
+            encode_append(
+                &self.spec,
+                entry.first_index() - 1,
+                vec![entry.data.clone()],
+            )
+        });
+        Some((self.sent_index, frames.collect()))
+    }
+
     // -- commits
 
     /// On a follower, records the commit index of the current leader.
@@ -289,12 +335,19 @@ impl Loan {
         follower.received = reply.received;
         follower.matched = follower.matched.max(reply.matched);
         follower.has_replied = true;
+        self.drop_acknowledged();
+        self.commit_by_majority();
+        true
+    }
+
+    fn drop_acknowledged(&mut self) {
+        let Role::Leader(leader) = &self.spec.role else {
+            return;
+        };
         let held = leader.followers.iter().map(|each| each.matched).min();
         while (self.inflight.front()).is_some_and(|it| Some(it.last_index) <= held) {
             self.inflight.pop_front();
         }
-        self.commit_by_majority();
-        true
     }
 
     /// An entry of this term is committed already, so counting is enough (Raft 5.4.2).
@@ -412,17 +465,10 @@ impl Loan {
             Role::Leader(leader) if !leader.followers.is_empty() => &leader.followers,
             _ => return self.sent_index = self.spec.last_index,
         };
-        let (term, commit) = (i64::from(self.spec.term), self.spec.commit_index);
         let mut send_append = |prev_index, batches| {
-            let head = AppendHead {
-                term,
-                prev_index,
-                prev_term: term,
-                commit,
-            };
-            let frame = rpc::encode_append(&self.spec.group, head, batches);
+            let frame = encode_append(&self.spec, prev_index, batches);
             (followers.iter()).for_each(|follower| send(follower.link, frame.clone()));
-            self.sent_commit = commit;
+            self.sent_commit = self.spec.commit_index;
         };
         if mem::take(&mut self.is_commit_due) && self.sent_index == self.spec.last_index {
             send_append(self.sent_index, Vec::new());
@@ -518,7 +564,7 @@ impl Loan {
     pub fn is_report_due(&self, now_ms: i64) -> bool {
         let has_grown = self.spec.segment.size - self.reported.size >= GROWTH_BYTES
             || self.space.allocated - self.reported.allocated >= GROWTH_BYTES;
-        (self.has_news && (has_grown || !self.shares_heartbeats))
+        (self.has_news && (has_grown || self.keeps_batches || !self.shares_heartbeats))
             || self.has_lagging_follower(now_ms) != self.reported.has_lagging_follower
     }
 

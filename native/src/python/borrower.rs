@@ -1,5 +1,6 @@
 //! The class `Borrower`: what a replica calls, in a broker and in the simulator alike.
 
+use std::cell::Cell;
 use std::sync::{Arc, MutexGuard};
 
 use bytes::{Bytes, BytesMut};
@@ -11,7 +12,7 @@ use super::Contiguous;
 use super::results::{EndedWrite, Recalled, Report, Waiter};
 use super::values::{read_append, read_leader_hint, read_reply, read_spec};
 use crate::lending::shard::Shard;
-use crate::lending::spec::{self, LoanId, LoanSpec, SocketId};
+use crate::lending::spec::{self, Follower, LoanId, LoanSpec, SocketId};
 use crate::lending::{self, Outputs};
 use crate::wire::batch::Header;
 use crate::wire::produce::BatchError;
@@ -79,6 +80,38 @@ impl Borrower {
             it.write_directly(is_direct);
         });
         Ok(())
+    }
+
+    fn remove_follower(&self, py: Python, loan: LoanId, link: SocketId) -> PyResult<()> {
+        (self.lock_owner(py, loan)?).change(loan, |it| it.remove_follower(link));
+        Ok(())
+    }
+
+    fn add_follower(
+        &self,
+        py: Python,
+        loan: LoanId,
+        link: SocketId,
+        received: i64,
+        matched: i64,
+    ) -> PyResult<Option<i64>> {
+        let follower = Follower {
+            link,
+            received,
+            matched,
+            has_replied: false,
+        };
+        let sent_index = Cell::new(None);
+        self.0.act(py, &|borrower, outputs| {
+            // The frames are queued under the lock, so that no later append overtakes them.
+            let mut shard = borrower.lock_owner(loan);
+            if let Some(Some((index, frames))) = shard.change(loan, |it| it.add_follower(follower))
+            {
+                frames.into_iter().for_each(|it| outputs.send(link, it));
+                sent_index.set(Some(index));
+            }
+        })?;
+        Ok(sent_index.get())
     }
 
     fn watch(&self, py: Python, loan: LoanId) -> PyResult<()> {

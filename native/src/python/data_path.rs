@@ -1,11 +1,12 @@
 //! The class `DataPath`: a borrower with threads, sockets and files.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::num::NonZeroUsize;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use pyo3::buffer::PyBuffer;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -18,6 +19,7 @@ use super::borrower::{Borrower, Driver};
 use super::results::{self, Frame, copy, join, wrap_all};
 use super::tls::TlsSession;
 use super::values::{read_grant, read_journal_file, read_subscription};
+use crate::io::appends::write_all;
 use crate::io::connection::{Kind, Session};
 use crate::io::consumer::Consumer;
 use crate::io::engine::Engine;
@@ -55,6 +57,15 @@ struct LentStream {
     handle: RawFd,
     tls: Option<Py<TlsSession>>,
     unread: PyBackedBytes,
+}
+
+/// A `quorate_broker.log.append_journal.journal.SmallWrite`.
+#[derive(FromPyObject)]
+struct SmallWrite {
+    handle: RawFd,
+    name: String,
+    position: u64,
+    data: PyBackedBytes,
 }
 
 /// A `quorate_broker.net.clients.connection_loan.ClientLimits`.
@@ -135,6 +146,33 @@ impl DataPath {
     fn release_segment(&self, py: Python, name: &str) -> PyResult<bool> {
         let journal = &self.0.shared.journal;
         let synced = py.detach(|| journal.append(&[Record::release(name.as_bytes())]));
+        Ok(synced.map_err(io::Error::from_raw_os_error)?.is_some())
+    }
+
+    fn write_together(&self, py: Python, writes: Vec<SmallWrite>) -> PyResult<bool> {
+        // SAFETY: a log keeps its segment open until its job has ended.
+        let files = writes.iter().map(|it| unsafe { borrow(it.handle) });
+        let files = files.collect::<PyResult<Vec<_>>>()?;
+        let contents: Vec<_> = writes
+            .iter()
+            .map(|it| [Bytes::copy_from_slice(&it.data)])
+            .collect();
+        let records = writes.iter().zip(&contents).map(|(write, batches)| Record {
+            segment: write.name.as_bytes(),
+            position: write.position,
+            batches,
+        });
+        let (journal, records) = (&self.0.shared.journal, records.collect::<Vec<_>>());
+        let synced = py.detach(|| {
+            let is_written = files.into_iter().zip(&records).all(|(file, it)| {
+                write_all(file, vec![IoSlice::new(&it.batches[0])], it.position).is_ok()
+            });
+            if is_written {
+                journal.append(&records)
+            } else {
+                Ok(None)
+            }
+        });
         Ok(synced.map_err(io::Error::from_raw_os_error)?.is_some())
     }
 

@@ -13,6 +13,7 @@ from quorate_broker.node.gossip import FULL_GOSSIP_ROUNDS, INTERVAL_MS, GossipSe
 from quorate_broker.node.replicas.leaders import Gossip, LeaderClaim, Leaders
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.messages import Peer
+from quorate_broker.raft.state import Role
 
 
 class Voice:
@@ -43,6 +44,7 @@ class State:
         self.leader_id = leader
         self.quiesced = True
         self.term = term
+        self.role = Role.LEADER if leads else Role.FOLLOWER
         self.serving = leads
         self.in_sync = frozenset({1, 2, 3}) if leads else frozenset()
         self.held_by_all = 7
@@ -73,8 +75,8 @@ class FakeReplicaManager(list[Part]):
         self.walks += 1
         return super().__iter__()
 
-    def quiesced(self) -> list[Part]:
-        return [part for part in list(self) if part.state.quiesced]
+    def by_group(self, group: str) -> Part | None:
+        return next((one for one in self if one.group == group), None)
 
 
 class Scene:
@@ -165,7 +167,7 @@ def test_a_quiesced_follower_is_woken_when_its_leader_no_longer_reports_the_grou
 def test_a_quiesced_leader_is_woken_when_a_follower_has_lost_its_replica() -> None:
     async def test(scene: Scene) -> None:
         led, followed, sound = (Part(group, 4, 1) for group in ("l", "f", "s"))
-        followed.is_leader = False
+        followed.state.role = Role.FOLLOWER
         scene.replica_manager.extend([led, followed, sound])
         scene.receive(2, lost=("l", "f", "of a topic that is gone"))
         assert [part.woken for part in (led, followed, sound)] == [1, 0, 0]

@@ -94,7 +94,7 @@ class Alone:
         """Let time pass until a condition holds."""
         while not seen():
             self.clock.now_ms += 20
-            self.replica_manager.tick(self.clock.now_ms)
+            self.replica_manager.scheduler.tick(self.clock.now_ms)
             await asyncio.sleep(0.001)
 
     async def asked(self, command: object) -> object:

@@ -10,6 +10,8 @@ from quorate_testkit.broker.harnesses.lent_replica import ME, LentReplica
 
 EXEMPT = {
     "the lender recalls if the extension cannot take it": "receive propose check_marker",
+    "the lender recalls if the loan needs that member": "peer_lost remove_lent_peer",
+    "it extends the loan": "add_lent_followers",
     "it serves the loan": "apply_report refresh watch_commit record_read take_loan_outputs",
     "it completes disk work on entries before the loan": "job_done read_ahead",
     "it covers only reported entries": "checkpoint",

@@ -17,7 +17,8 @@ from quorate_broker.clock import SystemClock
 from quorate_broker.cluster import commands, records
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.log import Log
-from quorate_broker.partition.replica import GroupMember, ProposeResult, Replica
+from quorate_broker.partition.effects import ProposeResult
+from quorate_broker.partition.replica import GroupMember, Replica
 from quorate_broker.partition.waiters import AppendResult as Place
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import HardState, Peer

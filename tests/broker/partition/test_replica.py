@@ -8,7 +8,8 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.log import Log
 from quorate_broker.partition import producers
-from quorate_broker.partition.replica import CorruptReplica, Effects, GroupMember, Replica
+from quorate_broker.partition.effects import Effects
+from quorate_broker.partition.replica import CorruptReplica, GroupMember, Replica
 from quorate_broker.raft import membership
 from quorate_broker.raft.core import Role
 from quorate_broker.raft.messages import (

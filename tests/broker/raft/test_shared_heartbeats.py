@@ -18,18 +18,20 @@ STEP_MS, UNREACHABLE_MS = 50, 600
 
 
 class Group:
-    """Node 1 leads. The nodes in `lending` have begun a loan; no borrower is needed for that."""
+    """Node 1 leads. The nodes in `lending` have begun a loan; no borrower is needed for that.
+    The nodes in `older` decline shared heartbeats."""
 
-    def __init__(self, lending=(1, 2, 3)):
+    def __init__(self, lending=(1, 2, 3), older=()):
         founding = membership.of(PEERS.values()).encode()
         self.now_ms, self.sent, self.cut_off, self.hung = 0, 0, set(), set()
         self.replicas, self.contacts, self.loans = {}, {}, {}
         self.seen_ms = {node: collections.defaultdict(int) for node in PEERS}
         for node, peer in PEERS.items():
             log = MemoryLog(founding=founding)
-            member = GroupMember("g", peer)
+            self.contacts[node] = contacts = BrokerContacts()
+            contacts.update(dict.fromkeys(PEERS, 0), PEERS, -1)
+            member = GroupMember("g", peer, contacts=None if node in older else contacts)
             self.replicas[node] = Replica(member, log, HardState(), SETTINGS, FixedDice(node))
-            self.contacts[node] = BrokerContacts(self.seen_ms[node].__getitem__)
         self.leader = self.replicas[1]
         self.leader.campaign(0)
         self.run(300)
@@ -41,7 +43,7 @@ class Group:
         self.loans[node] = self.replicas[node]._raft.offer_loan(
             lambda peer: peer.node_id not in self.hung
         )
-        self.loans[node].begin(self.contacts[node])
+        self.loans[node].begin()
 
     def run(self, duration_ms):
         """Returns the number of Raft messages that were sent."""
@@ -52,8 +54,8 @@ class Group:
                 seen_ms = self.seen_ms[node]
                 seen_ms |= {one: self.now_ms for one in PEERS if self.reaches(one, node)}
                 working = PEERS.keys() - self.hung
-                for changed in self.contacts[node].update(working, self.now_ms - UNREACHABLE_MS):
-                    replica.contact_changed(changed, self.now_ms)
+                if self.contacts[node].update(seen_ms, working, self.now_ms - UNREACHABLE_MS):
+                    replica.contact_changed(self.now_ms)
                 if replica.deadline_ms <= self.now_ms:
                     self.tick(node)
             while sum(map(self.drain, PEERS)):
@@ -83,7 +85,12 @@ class Group:
         return bool(effects.messages or effects.hard_state or effects.job)
 
     def deliver(self, sender, node, message):
-        if node in self.loans and self.loans[node].is_ended_by(sender, message):
+        loan = self.loans.get(node)
+        if (
+            loan
+            and not loan.is_unaffected_by(sender, message)
+            and loan.is_ended_by(sender, message)
+        ):
             self.loans.pop(node).end()
         self.replicas[node].receive(sender, message, self.now_ms)
 
@@ -96,15 +103,16 @@ class Group:
         return self.now_ms - began_ms
 
 
-def test_a_group_that_shares_sends_nothing_and_stays_in_sync():
-    group = Group()
+@pytest.mark.parametrize("lending", [(), (1,), (2,), (1, 2, 3)])
+def test_a_group_that_shares_sends_nothing_and_stays_in_sync(lending):
+    group = Group(lending)
     assert group.run(60_000) == 0
     group.leader.tick(group.now_ms)
     assert (group.leader.state.serving, group.leader.state.in_sync) == (True, {1, 2, 3})
 
 
-def test_a_follower_that_is_not_lent_keeps_getting_heartbeats():
-    group = Group(lending=(1, 2))
+def test_a_follower_that_declines_keeps_getting_heartbeats():
+    group = Group(lending=(1, 2), older=(3,))
     assert group.run(3_000) == 4 * 3_000 // SETTINGS.heartbeat_ms
     assert group.leader.state.term == 1
 
@@ -149,14 +157,14 @@ def test_a_lost_follower_leaves_the_in_sync_replicas_while_the_others_share():
 
 
 @pytest.mark.parametrize("node", [1, 2])
-def test_after_a_recall_the_heartbeats_resume_and_all_stay_in_sync(node):
+def test_after_a_recall_the_heartbeats_stay_shared_and_all_stay_in_sync(node):
     group = Group()
     group.run(60_000)
     group.loans.pop(node).end()
     for _ in range(20):
         group.run(STEP_MS)
         assert group.leader.state.in_sync == {1, 2, 3}
-    assert group.run(SETTINGS.heartbeat_ms) == 4
+    assert group.run(10_000) == 0
     assert group.leader.state.term == 1
 
 
@@ -164,7 +172,7 @@ def test_heartbeats_resume_for_as_long_as_a_follower_lags():
     group = Group()
     group.loans[1].record_lag(True)
     group.run(3_000)
-    assert group.run(SETTINGS.heartbeat_ms) == 4
+    assert group.run(SETTINGS.heartbeat_ms + SETTINGS.resend_ms) in (4, 8)
     group.loans[1].record_lag(False)
     group.run(600)
     assert group.run(3_000) == 0
@@ -187,6 +195,28 @@ def test_followers_of_a_replica_that_has_stopped_elect_another_when_they_are_wok
         assert group.replicas[follower].state.quiesced
         group.replicas[follower].wake(group.now_ms)
     assert group.measure(lambda: group.replicas[2].state.serving) <= SETTINGS.election_max_ms
+
+
+def test_a_group_with_a_follower_that_declines_becomes_quiescent():
+    group = Group(lending=(), older=(3,))
+    group.run(SETTINGS.quiesce_after_ms)
+    assert group.run(60_000) == 0
+    assert group.replicas[3].state.is_quiescent
+
+
+def test_a_refused_pre_vote_ends_no_loan():
+    group = Group(lending=(1, 2))
+    group.run(60_000)
+    group.replicas[3].campaign(group.now_ms)
+    group.run(300)
+    assert (list(group.loans), group.replicas[3].state.leader_id) == ([1, 2], 1)
+
+
+def test_followers_do_not_count_the_heartbeats_of_a_broker_whose_replica_has_stepped_down():
+    group = Group(lending=())
+    group.leader._raft._state.follow(1, None)
+    took_ms = group.measure(lambda: any(one.state.serving for one in group.replicas.values()))
+    assert took_ms <= SETTINGS.election_max_ms
 
 
 def overload(group, factor):

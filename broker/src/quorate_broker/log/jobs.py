@@ -144,12 +144,18 @@ class Job:
         self.end(None)
 
     @property
-    def plain_write(self) -> SegmentWrite | None:
+    def only_write(self) -> SegmentWrite | None:
         """The job's only write, if the job is a simple append to an open file. Otherwise None."""
         if len(self.writes) != 1 or self._has_more_than_writes:
             return None
         write = self.writes[0]
-        return None if write.seal or write.handle is None or write.end > write.allocated else write
+        return None if write.seal or write.handle is None else write
+
+    @property
+    def plain_write(self) -> SegmentWrite | None:
+        """The `only_write`, if it needs no preallocation. Otherwise None."""
+        write = self.only_write
+        return None if write is None or write.end > write.allocated else write
 
     @property
     def is_only_checkpoint(self) -> bool:

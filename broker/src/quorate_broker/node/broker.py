@@ -47,6 +47,7 @@ from quorate_broker.node.metadata.controller import Controller, MetadataGroup
 from quorate_broker.node.peer_addresses import PeerAddresses
 from quorate_broker.node.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.node.replicas.leadership_transfer import Transfers
+from quorate_broker.node.replicas.liveness import Liveness
 from quorate_broker.node.replicas.replica_manager import (
     group_names,
 )
@@ -64,8 +65,6 @@ if TYPE_CHECKING:
     from quorate_broker.tiering.reading.reader import RemoteReader
 
 log = logging.getLogger(__name__)
-
-TICK_MS = 100
 
 
 def _open_remote_reader(resources: BrokerResources) -> RemoteReader | None:
@@ -118,6 +117,7 @@ class Broker:
         self.data_path: DataPath | None = None
 
         manager, leaders = replicas.manager, replicas.leaders
+        leaders.starting.add(peers.me.node_id)
         self.timeline = replicas.timeline
         self.disk_space = disk_space = replicas.disk_space
         controller = Controller(
@@ -248,8 +248,12 @@ class Broker:
     async def _tick(self) -> None:
         """Run the broker's periodic work. Partitions have their own timers."""
         alive: list[int] = []
+        liveness = Liveness(self.parts)
         while True:
             now_ms = self._clock.monotonic_ms()
+            liveness.tick(now_ms)
+            if self._view.serving and self.replica_reconciler.has_tried_all:
+                self.parts.leaders.starting.discard(self._peers.me.node_id)
             before, alive = alive, self._alive_brokers()
             self.context.recent_brokers.record(alive, now_ms)
             self._replicas.events.tick(now_ms)
@@ -263,8 +267,8 @@ class Broker:
                 self._view.refresh_soon()
             self.flanking_nodes.tick(now_ms)
             self._gossip.tick(now_ms)
-            await asyncio.sleep(TICK_MS / 1000)
-            self._record_delay(now_ms + TICK_MS)
+            await asyncio.sleep(liveness.interval_ms / 1000)
+            self._record_delay(now_ms + liveness.interval_ms)
 
     def _record_delay(self, due_ms: int) -> None:
         now_ms = self._clock.monotonic_ms()
@@ -361,7 +365,7 @@ class Broker:
 
     def peer_lost(self, node_id: int) -> None:
         self._dns.forget(node_id)
-        self.parts.replica_manager.peer_lost(node_id)
+        self.parts.replica_manager.scheduler.peer_lost(node_id)
 
     async def hand_over(self, timeout_ms: int) -> None:
         """Transfer this broker's partition leaderships to other brokers before shutdown."""
@@ -373,7 +377,8 @@ class Broker:
     def leadership_changed(self, partition: Partition) -> None:
         self._gossip.leadership_changed(partition)
         self._log_maintenance.retention.limit_segment(partition)
-        self._membership_reconciler.trigger()
+        if partition.state.leader_id == self._peers.me.node_id:
+            self._membership_reconciler.trigger()
 
     def in_sync_changed(self, partition: Partition) -> None:
         self._gossip.in_sync_changed(partition)

@@ -4,7 +4,7 @@ Changes are sent at the end of the event loop iteration. The full state, which l
 this broker leads, is sent every few seconds and on a new connection. An empty message is sent twice
 a second as a heartbeat. The cost of this heartbeat does not depend on the number of groups.
 
-Some Raft groups send no heartbeats of their own, for example because they are idle (quiescent).
+Most Raft groups send no heartbeats of their own (`raft.shared_heartbeats`, `raft.quiescence`).
 These groups rely on the full state to detect a failed replica:
 
 - If the leader's broker no longer lists the group, the followers restart their election timers.
@@ -27,6 +27,7 @@ from quorate_broker.node.replicas.leaders import Gossip, LeaderClaim, Leaders
 from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica_state import NO_LEADER
+from quorate_broker.raft.state import Role
 
 INTERVAL_MS = 500
 FULL_GOSSIP_ROUNDS = 10
@@ -129,6 +130,7 @@ class GossipService:
         for brokers, is_one in (
             (self._leaders.short, gossip.short),
             (self._leaders.stopping, gossip.stopping),
+            (self._leaders.starting, gossip.starting),
             (self._leaders.hung, gossip.hung),
         ):
             (brokers.add if is_one else brokers.discard)(sender)
@@ -149,15 +151,19 @@ class GossipService:
 
     def _wake_unclaimed(self, sender: int, leads: Iterable[LeaderClaim]) -> None:
         claimed = {lead.group: lead.term for lead in leads}
-        for partition in self._replica_manager.quiesced():
+        for partition in self._replica_manager:
             state = partition.state
-            if state.leader_id == sender and claimed.get(partition.group, -1) < state.term:
+            is_led = state.leader_id == sender and state.quiesced
+            if is_led and claimed.get(partition.group, -1) < state.term:
                 partition.wake()
 
     def _wake_leaders(self, lost: tuple[str, ...]) -> None:
-        groups = frozenset(lost)
-        for partition in self._replica_manager.quiesced() if groups else ():
-            if partition.is_leader and partition.group in groups:
+        for partition in map(self._replica_manager.by_group, lost):
+            if (
+                partition is not None
+                and partition.state.role is Role.LEADER
+                and partition.state.quiesced
+            ):
                 partition.wake()
 
     def _send_changes(self) -> None:
@@ -188,5 +194,6 @@ class GossipService:
             self._sent_factor,
             self._leaders.store_errors.get(me) or msgspec.UNSET,
             self._leaders.store_ids.get(me) or msgspec.UNSET,
+            starting=me in self._leaders.starting,
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

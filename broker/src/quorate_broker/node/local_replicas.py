@@ -78,10 +78,11 @@ class LocalReplicas:
             CacheBudget(lambda: memory.log_cache_bytes(dynamic_config.current)),
             GroupNames(lambda: self._image.topics_by_id),
             self._is_replaced,
+            find_leader=lambda group: self.leaders.get(group).leader_id,
         )
         self.manager = ReplicaManager(replica_resources, self)
         self.timeline = Timeline(clock.wall_ms, METADATA_GROUP)
-        self.leaders = Leaders(self.timeline.elected)
+        self.leaders: Leaders = Leaders(self.timeline.elected)
         self.disk_space = DiskSpaceMonitor(
             dynamic_config,
             resources.disks,

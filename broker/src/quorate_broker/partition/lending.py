@@ -41,6 +41,7 @@ from quorate_broker.raft.messages import (
     Peer,
 )
 from quorate_broker.raft.settings import RaftSettings
+from quorate_broker.raft.state import FOREVER_MS
 from quorate_broker.wire import batch, transaction_marker
 from quorate_broker.wire.batch import BatchHeader
 
@@ -119,16 +120,6 @@ class Loan:
     has_input: bool = False
     """Whether Python has called the extension since the last `end_turn`."""
 
-    def is_outdated(self, settings: LogSettings, now_ms: int) -> bool:
-        """Whether the loan has to be recalled because the log's settings have changed, or because a
-        follower has fallen behind or caught up."""
-        is_old = now_ms - self.since_ms >= SHORT_LOAN_MS
-        return (
-            self.raft.has_lost_a_follower
-            or self.settings != settings
-            or (is_old and self.raft.has_gained_a_follower(self.offer.has_link))
-        )
-
 
 class Lender:
     """Lends and recalls the log of one replica."""
@@ -140,6 +131,8 @@ class Lender:
         """The id of a recalled loan whose last write is still running."""
         self._outputs: LoanOutputs | None = None
         self._appended_ms = self._paused_until_ms = NEVER_MS
+        self._has_appended = False
+        """Whether `end_turn` has to note the time of an append, which itself gets no time."""
         self._pause_ms = 0
         self._read_ms = self._missed_ms = NEVER_MS
         """When the log was last read, and when it was last read from disk."""
@@ -148,13 +141,26 @@ class Lender:
 
     def record_append(self) -> None:
         """Records that Python has appended an entry, which qualifies the log for a loan."""
-        self._appended_ms = self._raft.now_ms
+        self._has_appended = True
 
     @property
     def wants_loan(self) -> bool:
         if self.loan is not None:
             return False
-        return self._paused_until_ms <= self._raft.now_ms < self._appended_ms + RECENT_APPEND_MS
+        is_due = self._paused_until_ms <= self._raft.now_ms < self._appended_ms + RECENT_APPEND_MS
+        return is_due and self._raft.is_steady
+
+    @property
+    def deadline_ms(self) -> int:
+        """When a pause ends, if the log will then want a loan."""
+        end_ms = self._paused_until_ms
+        is_wanted = self._raft.now_ms < end_ms < self._appended_ms + RECENT_APPEND_MS
+        return end_ms if is_wanted and self.loan is None else FOREVER_MS
+
+    @property
+    def appended_ms(self) -> int:
+        """When Python last learned of an append."""
+        return self._appended_ms
 
     def pause(self, pause_ms: int) -> None:
         """Prevents a new loan for at least `pause_ms`."""
@@ -170,7 +176,7 @@ class Lender:
             return None
         raft = self._raft.offer_loan(offer.has_link)
         if raft is None:
-            self.pause(NO_LINK_PAUSE_MS)
+            self.pause(max(NO_LINK_PAUSE_MS, self._raft.now_ms - self._appended_ms))
             return None
         links = {peer: offer.find_link(peer) or 0 for peer in raft.peers}
         limits = loan_spec.make_limits(self._log.settings, settings, offer.block_bytes)
@@ -186,11 +192,41 @@ class Lender:
             self.pause(MOST_PAUSE_MS)
             return None
         self._log.is_lent = True
-        raft.begin(offer.contacts)
+        raft.begin()
         start = self._raft.now_ms, self._log.active_bytes
         self.loan = Loan(loan_id, offer, raft, links, self._log.settings, *start)
         self.end_turn()
         return self.loan
+
+    def remove_follower(self, peer: Peer) -> None:
+        """Continues the loan without a follower. Recalls the loan if it needs that member."""
+        loan = self.loan
+        if loan is None or peer not in loan.links:
+            return
+        if loan.raft.can_spare_a_follower:
+            loan.offer.borrower.remove_follower(loan.id, loan.links.pop(peer))
+            loan.raft.remove_follower(peer)
+        else:
+            self.recall()
+
+    def remove_lost_followers(self) -> None:
+        for peer in () if self.loan is None else self.loan.raft.list_lost():
+            self.remove_follower(peer)
+
+    def add_followers(self) -> None:
+        """Lets the extension replicate to the followers that have caught up.
+
+        Call this method only after sending the messages that `Replica.drain` returned.
+        """
+        if (loan := self.loan) is None:
+            return
+        for peer, end in loan.raft.list_caught_up():
+            if (link := loan.offer.find_link(peer)) is None:
+                continue
+            if (sent_index := loan.offer.borrower.add_follower(loan.id, link, *end)) is not None:
+                loan.links[peer] = link
+                loan.raft.add_follower(peer, sent_index)
+                self.end_turn()
 
     # -- inputs of the replica during a loan
 
@@ -234,13 +270,14 @@ class Lender:
         """Passes a Raft message to the extension. Returns the message that Python's Raft code still
         has to handle, or None if the extension has handled it completely."""
         loan = self.loan
-        if loan is None:
+        if loan is None or loan.raft.is_unaffected_by(sender, message):
             return message
         if not loan.raft.is_ended_by(sender, message):
             loan.has_input = True
             link, borrower = loan.links.get(sender), loan.offer.borrower
             if link is None:
-                return message
+                self.refresh()
+                return loan.raft.limit_to_log(message) if isinstance(message, Reply) else message
             if isinstance(message, Heartbeat):
                 borrower.learn_commit(loan.id, message.commit)
                 self.refresh()
@@ -276,6 +313,8 @@ class Lender:
         """Updates the loan's options, and lets the extension start its I/O. Call it after
         `Replica.drain`."""
         loan, now_ms = self.loan, self._raft.now_ms
+        if self._has_appended:
+            self._has_appended, self._appended_ms = False, now_ms
         if loan is None:
             return
         keeps_batches = now_ms - self._read_ms < READER_MS or loan.raft.serves_followers

@@ -14,7 +14,6 @@ from quorate_broker.log.lending import LogEnd
 from quorate_broker.log.settings import LogSettings
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.transaction_table import TransactionalProducer
-from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.lending import RaftLoan
 from quorate_broker.raft.messages import Peer
 from quorate_broker.raft.settings import RaftSettings
@@ -43,7 +42,6 @@ class Offer(NamedTuple):
     """The broker's resources and settings that a replica needs in order to lend its log."""
 
     borrower: Borrower
-    contacts: BrokerContacts
     find_link: Callable[[Peer], int | None]
     """Returns the id of the extension's connection to another replica's broker, or None."""
     topic_id: bytes
@@ -153,12 +151,3 @@ def choose_lease_ms(raft: RaftSettings) -> int:
     leader elections would only add to the load.
     """
     return LEASE_ELECTIONS * raft.election_min_ms
-
-
-def choose_contact_timeout_ms(raft: RaftSettings) -> int:
-    """Returns how long another broker may be silent before it counts as unreachable.
-
-    This time is shorter than the election timeout, so a follower notices an unreachable leader
-    before an election is due.
-    """
-    return raft.election_min_ms - raft.heartbeat_ms

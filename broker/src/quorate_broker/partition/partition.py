@@ -33,9 +33,10 @@ from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.jobs import Job
 from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log.segments.prefetch import Prefetch
+from quorate_broker.partition.effects import Effects
 from quorate_broker.partition.ports import Ports
 from quorate_broker.partition.ports import Traffic as Traffic
-from quorate_broker.partition.replica import CorruptReplica, Effects, Replica
+from quorate_broker.partition.replica import CorruptReplica, Replica
 from quorate_broker.partition.replica_state import ReplicaState
 from quorate_broker.partition.verifications import Verification, Verifications
 from quorate_broker.partition.waiters import AppendResult as AppendResult
@@ -345,6 +346,18 @@ class Partition:
             self.fail(error)
         self.kick()
 
+    def feed_quietly(self, method: Callable[[*Ts], object], *arguments: *Ts) -> None:
+        """Like `feed`, for an input that causes no I/O before the next deadline, unless it recalls
+        the loan. This is cheap enough to be called for all partitions at once."""
+        loan = self.state.loan
+        try:
+            method(*arguments)
+        except Exception as error:  # noqa: BLE001 - take only this replica offline
+            self.fail(error)
+        if self.state.loan is not loan:
+            self.kick()
+        self._ports.deadline_moved(self)
+
     def recall_loan(self) -> None:
         """Recalls the loan, so that the replica's log and tables contain all appended entries."""
         if self.state.loan is not None:
@@ -403,8 +416,7 @@ class Partition:
         return begun
 
     def peer_lost(self, node_id: int) -> None:
-        self.replica.peer_lost(node_id, self._ports.clock.monotonic_ms())
-        self.kick()
+        self.feed_quietly(self.replica.peer_lost, node_id, self._ports.clock.monotonic_ms())
 
     def transfer_leadership(self, target: int | None) -> None:
         self.kick()  # called first, because a refused transfer also recalls the loan
@@ -539,6 +551,8 @@ class Partition:
     def _update_loan(self) -> None:
         if self.replica.state.wants_loan:
             self._ports.wants_loan(self)
+        else:
+            self.replica.add_lent_followers()
         if self._synced.waiting:
             # The extension may have synced the batches of these waiters. This check must run after
             # `_fail_waiters`, which removes the waiters of an earlier term.
@@ -590,11 +604,7 @@ class Partition:
     def _put_hard_state(self, state: HardState) -> None:
         def done() -> None:
             self._io_finished()
-            try:
-                self.replica.hard_state_synced(state)
-            except Exception as error:  # noqa: BLE001 - take only this replica offline
-                self.fail(error)
-            self.kick()
+            self.feed(self.replica.hard_state_synced, state, self._ports.clock.monotonic_ms())
 
         self._io_started()
         self._ports.put_hard_state(self.group, state, done)
@@ -603,7 +613,7 @@ class Partition:
         def done(error: OSError | None) -> None:
             self._io_finished()
             if error is None:
-                self._job_done(job)
+                self.feed(self._job_done, job)
             else:
                 self.fail(error)
 
@@ -611,13 +621,9 @@ class Partition:
         self._ports.run_job(job, done)
 
     def _job_done(self, job: Job) -> None:
-        try:
-            self._let_followers_read()
-            self.replica.job_done(job)
-            self._synced.reached(self.replica.log.synced_index)
-        except Exception as error:  # noqa: BLE001 - take only this replica offline
-            self.fail(error)
-        self.kick()
+        self._let_followers_read()
+        self.replica.job_done(job)
+        self._synced.reached(self.replica.log.synced_index)
 
     def _read_ahead(self, cold: Prefetch) -> None:
         replica = self.replica

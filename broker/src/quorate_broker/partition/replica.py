@@ -21,9 +21,8 @@ log back (`loan_gate`). Next: `derived_state`, `raft.core`.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Collection
+from typing import TYPE_CHECKING
 
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.errors import CorruptLogError
@@ -33,6 +32,7 @@ from quorate_broker.log.segments.prefetch import Prefetch
 from quorate_broker.partition import log_start
 from quorate_broker.partition.checkpoint_schedule import CheckpointSchedule
 from quorate_broker.partition.derived_state import DerivedState
+from quorate_broker.partition.effects import Effects, LeaderChange, ProposeResult
 from quorate_broker.partition.first_batches import FirstBatches
 from quorate_broker.partition.lending import Lender, Loan, LoanOutputs
 from quorate_broker.partition.loan_gate import (
@@ -64,62 +64,6 @@ _SETTLING_MS = 5_000
 this long. During that time, a gap in the sequence numbers causes a retriable error."""
 
 
-@dataclass(frozen=True, slots=True)
-class ProposeResult:
-    """The position of a proposed batch. The batch is committed when the commit index reaches
-    `last_index`.
-
-    A duplicate batch may already be committed. The caller must check the commit index before it
-    waits for `Effects.committed`.
-    """
-
-    base_offset: int
-    last_offset: int
-    last_index: int
-    duplicate: bool = False
-    """Whether the producer sent the batch before. If so, the offsets and the index are those of the
-    original batch."""
-
-
-@dataclass(frozen=True, slots=True)
-class LeaderChange:
-    """The replica's view of the leadership.
-
-    `serving` means that this replica leads and has committed an entry of its term.
-    """
-
-    term: int
-    leader: Peer | None
-    serving: bool
-
-
-class Effects(NamedTuple):
-    """The I/O that the replica's driver has to perform now. The order does not matter."""
-
-    messages: Sequence[tuple[Peer, Message]] = ()
-    hard_state: HardState | None = None
-    """The term and vote to write to the journal. After the sync, call `hard_state_synced` with this
-    value."""
-    job: Job | None = None
-    """A job to run on a disk thread. Afterwards, call `job_done(job)` or `fail(error)` on the event
-    loop."""
-    reads: Sequence[Prefetch] = ()
-    """Reads of old entries for lagging followers, to be run on disk threads. After each read, call
-    `read_ahead` on the event loop, even if the read failed."""
-    committed: int | None = None
-    """The commit index, if it has advanced."""
-    leader: LeaderChange | None = None
-    """The new leadership, if the term, the leader or `serving` has changed."""
-    began_anew: bool = False
-    """Whether a snapshot was installed, so that the log has a new start. State that was built from
-    the records must be rebuilt from the records at `log.start_offset` and later. A state machine
-    starts from `log.state`.
-    """
-    received: int | None = None
-    """The last index that a majority of the replicas has in memory. It is set only if the topic
-    uses write caching and the index has advanced. The index always refers to the current term."""
-
-
 def _would_change_role(replica: Replica, loan: Loan, now_ms: int) -> bool:
     return loan.raft.is_ended_by_tick(now_ms)
 
@@ -130,8 +74,9 @@ def _moves_start(replica: Replica, loan: Loan, offset: int, now_ms: int) -> bool
     return state.serving and start < offset <= state.high_watermark
 
 
-def _uses_node(replica: Replica, loan: Loan, node_id: int, now_ms: int) -> bool:
-    return any(peer.node_id == node_id for peer in loan.links)
+def _starts_election(replica: Replica, loan: Loan, now_ms: int) -> bool:
+    replica._raft.set_time(now_ms)
+    return replica._raft.is_election_due
 
 
 def _changes_members(
@@ -149,7 +94,7 @@ def _pauses(replica: Replica, loan: Loan, is_paused: bool) -> bool:
 
 
 def _is_outdated(replica: Replica, loan: Loan, now_ms: int) -> bool:
-    return loan.is_outdated(replica.log.settings, replica._raft.now_ms)
+    return loan.settings != replica.log.settings
 
 
 @recalls_by_default
@@ -225,6 +170,9 @@ class Replica:
     def tick(self, now_ms: int) -> None:
         """Runs the elections, heartbeats and checkpoints that are due. Call it no later than
         `deadline_ms`. Additional calls are harmless."""
+        self._raft.set_time(now_ms)
+        if self._raft.role is Role.LEADER:
+            self._lender.refresh()  # a follower that has caught up meanwhile needs no heartbeat
         self._raft.tick(now_ms)
         if self.checkpoints.is_due_by_time(now_ms):
             self.checkpoint(now_ms)
@@ -267,6 +215,19 @@ class Replica:
     def lend(self, offer: Offer) -> Loan | None:
         """Lends the log to the native extension. Call it if `state.wants_loan` is true."""
         return self._lender.lend(offer, self._settings)
+
+    @keeps_loan
+    def add_lent_followers(self) -> None:
+        """Passes the followers that have caught up to the extension. Call it after sending the
+        messages that `drain` returned."""
+        self._lender.add_followers()
+
+    @keeps_loan
+    def remove_lent_peer(self, peer: Peer) -> None:
+        """Stops the extension from using its connection to another replica."""
+        self._lender.remove_follower(peer)
+        if self._raft.role is Role.LEADER:
+            self._raft.peer_lost(peer, self._raft.now_ms)  # the appends in flight may be lost
 
     @keeps_loan
     def apply_report(self, report: Report, now_ms: int) -> None:
@@ -343,8 +304,9 @@ class Replica:
         self._check_serving()
         return self._append_changes(log_start.replace_remote(self.log, remote), now_ms)
 
-    def hard_state_synced(self, hard_state: HardState) -> None:
+    def hard_state_synced(self, hard_state: HardState, now_ms: int = NEVER_MS) -> None:
         """Reports that the term and the vote in `hard_state` are synced to disk."""
+        self._raft.set_time(max(now_ms, self._raft.now_ms))
         self._raft.hard_state_synced(hard_state)
 
     @keeps_loan
@@ -382,18 +344,19 @@ class Replica:
         if (target is not None and peer is None) or not self._raft.transfer(peer, now_ms):
             raise KafkaError(ErrorCode.REPLICA_NOT_AVAILABLE, "no follower can take over now")
 
-    @recalls_if(_uses_node)
+    @keeps_loan
     def peer_lost(self, node_id: int, now_ms: int) -> None:
         """Reports a broken connection to a node, which suggests that the node may be dead."""
-        for peer in sorted(self._raft.members.all):
+        for peer in self._raft.peers:
             if peer.node_id == node_id:
+                self._lender.remove_follower(peer)
                 self._raft.peer_lost(peer, now_ms)
 
     @keeps_loan
-    def contact_changed(self, node_id: int, now_ms: int) -> None:
+    def contact_changed(self, now_ms: int) -> None:
         """Reports that a broker has become unreachable or reachable; see
         `raft.shared_heartbeats`."""
-        self._raft.contact_changed(node_id, now_ms)
+        self._raft.contact_changed(now_ms)
 
     @recalls_if(_changes_members)
     def want_members(
@@ -427,6 +390,15 @@ class Replica:
         """Starts an election now. The preferred leader of a new partition calls this method."""
         self._raft.campaign(now_ms)
 
+    def expedite_election(self, now_ms: int) -> None:
+        """Ends the election timeout now, unless the replica knows a leader."""
+        self._raft.expedite_election(now_ms)
+
+    @recalls_if(_starts_election)
+    def take_turn(self, now_ms: int) -> None:
+        """Starts the election that `state.awaits_turn` has announced, if it is still due."""
+        self._raft.take_turn(now_ms)
+
     def recover_quorum(
         self,
         voting: Collection[Peer],
@@ -443,6 +415,7 @@ class Replica:
     @recalls_if(_is_outdated)
     def drain(self, now_ms: int) -> Effects:
         """Returns the effects that have accumulated since the last drain."""
+        self._lender.remove_lost_followers()
         try:
             ready = self._raft.ready(now_ms)
         except (OSError, CorruptLogError) as error:  # from a disk read for a lagging follower
@@ -495,6 +468,8 @@ class Replica:
         if self._believed[2] and before != self._believed:
             self.record_refusal()  # this replica may have rejected batches as a follower
             self._first_batches.clear()
+            if self._raft.peers:
+                self._lender.record_append()  # lend the log before the clients arrive
         self._withhold_commit = before[2] and before != self._believed
         return None if before == self._believed else LeaderChange(*self._believed)
 
@@ -563,7 +538,9 @@ class Replica:
         """When `tick` must be called next, at the latest."""
         if self._withhold_commit:
             return NEVER_MS
-        due_ms = min(self._raft.deadline_ms, self._flush_delay.deadline_ms)
+        due_ms = min(
+            self._raft.deadline_ms, self._flush_delay.deadline_ms, self._lender.deadline_ms
+        )
         if min(self._raft.commit_index, self.log.synced_index) <= self.checkpoints.index:
             return due_ms
         return min(due_ms, self.checkpoints.due_ms)

@@ -49,6 +49,34 @@ class ReplicaState:
         return self._raft.elects_itself
 
     @property
+    def awaits_turn(self) -> bool:
+        """Whether an election is due; see `Replica.take_turn`."""
+        return self._raft.awaits_turn
+
+    @property
+    def is_electing(self) -> bool:
+        """Whether the replica campaigns with a chance to win, or still catches up with a leader."""
+        return self._raft.is_electing
+
+    @property
+    def is_transferring(self) -> bool:
+        return self._raft.is_transferring
+
+    @property
+    def catching_up(self) -> frozenset[int]:
+        """On the leader, the reachable brokers whose replicas are not known to keep up."""
+        return frozenset(peer.node_id for peer in self._raft.catching_up)
+
+    def relies_on(self, node_id: int) -> bool:
+        """Whether a broken connection to this broker would change the replica's state."""
+        return self._raft.relies_on(node_id)
+
+    @property
+    def appended_ms(self) -> int:
+        """The monotonic time at which Python last learned of an append."""
+        return self._lender.appended_ms
+
+    @property
     def is_current(self) -> bool:
         """Whether the replica has caught up with all entries that were committed before the replica
         was opened."""
@@ -156,8 +184,13 @@ class ReplicaState:
 
     @property
     def quiesced(self) -> bool:
-        """Whether the Raft group is idle and has stopped its heartbeats; see `Replica.wake`."""
+        """Whether the Raft group has stopped its own heartbeats; see `Replica.wake`."""
         return self._raft.quiesced
+
+    @property
+    def is_quiescent(self) -> bool:
+        """Whether this follower expects no heartbeats at all, not even those of a broker."""
+        return self._raft.is_quiescent
 
     @property
     def held_by_all(self) -> int:

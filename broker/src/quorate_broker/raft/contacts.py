@@ -1,57 +1,43 @@
-"""Tracks which brokers are reachable, for Raft groups that use shared heartbeats.
+"""Tracks which brokers are reachable, for all Raft groups of a broker. This module does no I/O.
 
-A log is *lent* while the native extension handles its appends. The Raft group of a lent log can
-stop sending its own heartbeats, and count any network frame from the other broker as a heartbeat
-instead. This module holds the state for that, and does no I/O. Read next: `shared_heartbeats`,
-which has the rules.
+Read next: `shared_heartbeats`, which counts every network frame from a broker as a heartbeat.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
 
-from quorate_broker.raft.messages import Peer
+from quorate_broker.raft.progress import NEVER_MS
 
 
 class BrokerContacts:
-    """Tracks a broker's contact with the other brokers.
+    """A broker's contact with the other brokers, by node id."""
 
-    `find_last_ms` returns when a frame last arrived from a node id.
-    """
-
-    def __init__(self, find_last_ms: Callable[[int], int]) -> None:
-        self.find_last_ms = find_last_ms
+    def __init__(self) -> None:
         self.reachable: frozenset[int] = frozenset()
-        """The brokers that were reachable at the last `update`."""
+        self.last_ms: defaultdict[int, int] = defaultdict(lambda: NEVER_MS)
+        """When the last frame of each broker arrived, as of the last `update`."""
 
-    def update(self, node_ids: Iterable[int], since_ms: int) -> frozenset[int]:
-        """Marks each broker as unreachable if no frame has arrived from it after `since_ms`.
+    def update(
+        self, frames_ms: Mapping[int, int], usable: Iterable[int], since_ms: int
+    ) -> frozenset[int]:
+        """Records each broker's last frame. A broker is reachable if it is `usable`, and has sent a
+        frame after `since_ms`.
 
-        Returns the brokers whose reachability has changed. The caller must report these brokers to
-        all groups with a lent log, using `Raft.contact_changed`.
+        Returns the brokers whose reachability has changed. The caller must report the change to
+        the groups, using `Raft.contact_changed`.
         """
+        for node_id, frame_ms in frames_ms.items():
+            self.last_ms[node_id] = max(self.last_ms[node_id], frame_ms)
         before = self.reachable
-        self.reachable = frozenset(one for one in node_ids if self.find_last_ms(one) > since_ms)
+        self.reachable = frozenset(one for one in usable if self.last_ms[one] > since_ms)
         return before ^ self.reachable
 
+    def record_disconnect(self, node_id: int) -> None:
+        self.reachable -= {node_id}
 
-@dataclass(slots=True)
-class Sharing:
-    """The state of shared heartbeats in one member. It exists while the member's log is lent."""
-
-    contacts: BrokerContacts
-    peers: tuple[Peer, ...]
-    """On a leader, the followers to which the native extension replicates. On a follower, the
-    leader."""
-    lent_index: int
-    """The last index when the log was lent. The native extension monitors only later entries."""
-    is_active: bool = False
-    """Whether the group's own heartbeats have stopped."""
-    agreed: set[Peer] = field(default_factory=set)
-    """On a leader, the followers that agreed to shared heartbeats in their last reply."""
-    has_lagging_follower: bool = False
-    """On a leader, whether the native extension's last report showed a lagging follower."""
-
-    def is_reachable(self, peer: Peer) -> bool:
-        return peer.node_id in self.contacts.reachable
+    def subtract_pause(self, pause_ms: int, now_ms: int) -> None:
+        """Records that this broker has not run for `pause_ms`, and could not receive any frame."""
+        for node_id in self.reachable:
+            self.last_ms[node_id] = min(self.last_ms[node_id] + pause_ms, now_ms)

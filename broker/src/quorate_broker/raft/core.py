@@ -112,18 +112,20 @@ class Raft:
             # restarting the heartbeats of an idle group.
             election.on_pre_vote(state, sender, message)
             return
-        self._wake_for(message)
+        self._wake_for(sender, message)
         _HANDLERS[type(message)](state, sender, message)  # type: ignore[operator]
         if isinstance(message, PreVote | Vote):
             # Wake an idle follower only after the request is handled. While it is still idle, it
             # assumes that its leader is alive, and therefore rejects the vote.
             election.wake(state)
 
-    def _wake_for(self, message: Message) -> None:
+    def _wake_for(self, sender: Peer, message: Message) -> None:
         state = self._state
         if state.leading is None or isinstance(message, HeartbeatReply):
             return
         quiescence.wake(state, state.leading)
+        if isinstance(message, PreVote):
+            shared_heartbeats.renegotiate(state, state.leading, sender)
 
     def tick(self, now_ms: int) -> None:
         state = self._state
@@ -134,7 +136,6 @@ class Raft:
             leading.tick(state, state.leading)
             self._advance_membership()
         else:
-            shared_heartbeats.extend_election_timeout(state)
             election.tick(state)
 
     def append(self, buf: Buffer, header: BatchHeader) -> None:
@@ -170,7 +171,7 @@ class Raft:
         assert hard_state.covers(state.durable), "the durable term and vote must not regress"
         state.durable = hard_state
         if not state.failed:
-            election.count_own_vote(state)
+            election.hard_state_synced(state)
 
     def campaign(self, now_ms: int) -> None:
         """Start an election now; does nothing on a leader."""
@@ -178,6 +179,16 @@ class Raft:
         self._advance_clock(now_ms)
         if not state.failed and state.role is not Role.LEADER:
             election.start_pre_vote(state)
+
+    def expedite_election(self, now_ms: int) -> None:
+        """End the election timeout now, unless this member knows a leader."""
+        self._advance_clock(now_ms)
+        election.end_timeout(self._state)
+
+    def take_turn(self, now_ms: int) -> None:
+        """Start the election that `awaits_turn` has announced, if it is still due."""
+        self._advance_clock(now_ms)
+        election.take_turn(self._state)
 
     def wake(self, now_ms: int) -> None:
         """Resume the group's heartbeats, because another member may have failed."""
@@ -229,6 +240,7 @@ class Raft:
         self._advance_clock(now_ms)
         if state.leading is None:
             return False
+        shared_heartbeats.update(state, state.leading)
         chosen = leading.choose_transferee(state, state.leading, target)
         if chosen is None:
             return False
@@ -261,16 +273,41 @@ class Raft:
         if state.leading is not None:
             if peer in state.leading.followers:
                 quiescence.wake(state, state.leading)
+                shared_heartbeats.resume(state, state.leading)  # the others may be needed now
                 leading.on_disconnected(state, state.leading, peer)
         elif peer == state.leader:
             election.expedite_election(state)
         elif peer in state.peers:
             election.wake(state)
 
-    def contact_changed(self, node_id: int, now_ms: int) -> None:
+    def relies_on(self, node_id: int) -> bool:
+        """Whether `peer_lost` would change anything for a member on this broker."""
+        state = self._state
+        if state.contacts is None or state.quiesced:
+            return True
+        if state.leading is None:
+            is_led = state.leader is not None and state.leader.node_id == node_id
+            return is_led and state.leader_contact_ms != NEVER_MS
+        return any(
+            (follower.probe_sent_ms, follower.heartbeat_ms) != (NEVER_MS, FOREVER_MS)
+            for peer, follower in state.leading.followers.items()
+            if peer.node_id == node_id
+        )
+
+    def contact_changed(self, now_ms: int) -> None:
         """Report that a broker has become unreachable or reachable: see `shared_heartbeats`."""
+        state = self._state
         self._advance_clock(now_ms)
-        shared_heartbeats.contact_changed(self._state, node_id)
+        if state.leading is not None:
+            shared_heartbeats.update(state, state.leading)
+            shared_heartbeats.resume(state, state.leading)
+        elif state.role is Role.PRE_CANDIDATE:
+            election.end_timeout(state)
+
+    @property
+    def is_steady(self) -> bool:
+        """Whether `offer_loan` lacks nothing, except perhaps connections."""
+        return lending.is_steady(self._state)
 
     def offer_loan(self, has_link: lending.HasLink) -> lending.RaftLoan | None:
         """Returns the Raft state that the native extension needs to take over appends to the log.
@@ -310,6 +347,7 @@ class Raft:
         self._advance_membership()
         if state.leading is not None:
             leading.replicate(state, state.leading)
+            shared_heartbeats.update(state, state.leading)
             if state.caches_writes:
                 leading.advance_received(state, state.leading)
         hard = None
@@ -443,10 +481,41 @@ class Raft:
         if state.leading.quiesced:
             return frozenset((state.me, *state.other_voters))
         followers = state.leading.followers
-        fresh = (peer for peer in state.other_voters if followers[peer].caught_up_ms >= oldest_ms)
-        sharing = shared_heartbeats.find_active(state)
-        keeping_up = () if sharing is None else sharing.peers
-        return frozenset((state.me, *fresh, *keeping_up)) - self._replaced(state.leading.wanted)
+        fresh = [
+            peer
+            for peer in state.other_voters
+            if followers[peer].caught_up_ms >= oldest_ms
+            or shared_heartbeats.is_keeping_up(state, peer, followers[peer])
+        ]
+        return frozenset((state.me, *fresh)) - self._replaced(state.leading.wanted)
+
+    @property
+    def catching_up(self) -> list[Peer]:
+        """On a leader, the followers on reachable brokers that are not known to keep up."""
+        state = self._state
+        return [] if state.leading is None else leading.list_catching_up(state, state.leading)
+
+    @property
+    def is_transferring(self) -> bool:
+        leader = self._state.leading
+        return leader is not None and leader.transferee is not None
+
+    @property
+    def awaits_turn(self) -> bool:
+        """Whether an election is due, which starts when the driver calls `take_turn`."""
+        return self._state.awaits_turn and not self._state.failed
+
+    @property
+    def is_election_due(self) -> bool:
+        return election.is_due(self._state)
+
+    @property
+    def is_electing(self) -> bool:
+        """Whether this member campaigns with a chance to win, or still catches up with a leader."""
+        state = self._state
+        if state.leader is not None:
+            return not self.is_current
+        return state.role is not Role.FOLLOWER and election.reaches_majority(state)
 
     def _replaced(self, wanted: Membership | None) -> frozenset[Peer]:
         if wanted is None or wanted == self._state.members:
@@ -459,6 +528,11 @@ class Raft:
     def members(self) -> Membership:
         """The membership in effect: the newest in the log, committed or not."""
         return self._state.members
+
+    @property
+    def peers(self) -> tuple[Peer, ...]:
+        """All members except this one."""
+        return self._state.peers
 
     @property
     def partner(self) -> Peer | None:
@@ -500,8 +574,7 @@ class Raft:
         follower = None if state.leading is None else state.leading.followers.get(peer)
         if state.leading is None or follower is None:
             return NEVER_MS, NEVER_MS
-        sharing = shared_heartbeats.find_active(state)
-        if state.leading.quiesced or (sharing is not None and peer in sharing.peers):
+        if state.leading.quiesced or shared_heartbeats.is_keeping_up(state, peer, follower):
             return state.now_ms, state.now_ms
         return follower.last_reply_ms, follower.caught_up_ms
 
@@ -529,9 +602,15 @@ class Raft:
         """Whether the group's heartbeats are suspended. See `quiescence` and
         `shared_heartbeats`."""
         state = self._state
-        if shared_heartbeats.find_active(state):
-            return True
-        return state.quiesced if state.leading is None else quiescence.is_idle(state.leading)
+        if state.leading is None:
+            return state.quiesced or state.shares_heartbeats
+        is_shared = not shared_heartbeats.is_declined(state, state.leading)
+        return is_shared or quiescence.is_idle(state.leading)
+
+    @property
+    def is_quiescent(self) -> bool:
+        """Whether this follower has stopped its election timer. See `quiescence`."""
+        return self._state.quiesced
 
     @property
     def deadline_ms(self) -> int:
@@ -539,13 +618,9 @@ class Raft:
         state = self._state
         if state.failed:
             return FOREVER_MS
-        if sharing := shared_heartbeats.find_active(state):
-            return shared_heartbeats.deadline_ms(state, sharing)
         if state.leading is not None:
-            return leading.deadline_ms(state.leading)
-        if state.quiesced:
-            return FOREVER_MS
-        return NEVER_MS if state.deadline_ms is None else state.election_ms
+            return leading.deadline_ms(state, state.leading)
+        return FOREVER_MS if state.awaits_turn else election.deadline_ms(state)
 
     def _advance_clock(self, now_ms: int) -> None:
         state = self._state

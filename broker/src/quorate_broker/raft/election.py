@@ -25,6 +25,8 @@
   membership with other voters.
 - Every message from the leader restarts the election timer, even a rejected append. Otherwise a
   follower that lags far behind would start elections that it cannot win (Redpanda #30815).
+- A member's election timeout starts when its vote is on disk, and grows with the duration of that
+  sync, because the other members' disks may be as slow. It doubles after each failed election.
 
 Sources: Ongaro's dissertation, 3.4, 4.2.3, 9.6; etcd-io/raft for PreVote together with CheckQuorum.
 As in etcd, a member that gets a message from a leader of a lower term answers with its own term.
@@ -47,25 +49,54 @@ from quorate_broker.raft.messages import (
     VoteReply,
 )
 from quorate_broker.raft.progress import NEVER_MS
-from quorate_broker.raft.state import Role, State
+from quorate_broker.raft.state import FOREVER_MS, Role, State
+
+MAX_DOUBLINGS = 3
+
+
+def deadline_ms(state: State) -> int:
+    """Returns when the election timeout of a follower or a candidate ends."""
+    if state.quiesced or not state.durable.covers(state.hard):
+        return FOREVER_MS
+    if state.shares_heartbeats and state.leader is not None and state.is_reachable(state.leader):
+        return FOREVER_MS
+    if state.role is Role.PRE_CANDIDATE and not reaches_majority(state):
+        return FOREVER_MS
+    return NEVER_MS if state.deadline_ms is None else state.election_ms
+
+
+def is_due(state: State) -> bool:
+    return not state.failed and state.leading is None and state.now_ms >= deadline_ms(state)
+
+
+def reaches_majority(state: State) -> bool:
+    votes = {peer: state.is_reachable(peer) for peer in state.other_voters} | {state.me: True}
+    return quorum.joint_vote_result(state.voter_sets, votes) is quorum.Outcome.WON
 
 
 def tick(state: State) -> None:
     """Start an election if the election timeout has passed. Do not call this on a leader."""
-    if state.quiesced:
-        return
-    if state.deadline_ms is None:
-        if not (state.is_alone and state.may_campaign):
-            state.restart_timer()
-            return
-        state.deadline_ms = state.now_ms
-    if state.now_ms < state.election_ms:
+    if state.deadline_ms is None and not (state.is_alone and state.may_campaign):
+        state.restart_timer(is_scaled=False)  # there is no leader to protect yet
+    elif state.queues_elections:
+        state.awaits_turn = is_due(state)
+    else:
+        take_turn(state)
+
+
+def take_turn(state: State) -> None:
+    """Start an election if one is due."""
+    state.awaits_turn = False
+    if not is_due(state):
         return
     if state.health.is_disk_hung:
+        state.stop_sharing()
         state.restart_timer()
     elif state.may_campaign:
+        state.failed_elections += state.role is Role.CANDIDATE
         start_pre_vote(state)
     else:
+        state.stop_sharing()
         state.leader = None
         state.restart_timer()
 
@@ -73,9 +104,18 @@ def tick(state: State) -> None:
 def expedite_election(state: State) -> None:
     """Shorten the election timeout, because the connection to the leader is lost."""
     state.quiesced = False
+    state.stop_sharing()
     state.leader_contact_ms = NEVER_MS
     soon = state.now_ms + state.random.randint(0, state.settings.heartbeat_ms)
-    state.deadline_ms, state.timeout_ms = min(soon, state.election_ms), 0
+    if not state.awaits_turn:
+        state.set_timer(min(soon, state.election_ms))
+
+
+def end_timeout(state: State) -> None:
+    """Make an election due now, unless this member knows a leader."""
+    if state.leader is None:
+        state.set_timer(state.now_ms)
+        state.awaits_turn = state.queues_elections and is_due(state)
 
 
 def wake(state: State) -> None:
@@ -94,7 +134,7 @@ def start_pre_vote(state: State) -> None:
     state.become(Role.PRE_CANDIDATE)
     state.leader = None
     state.votes = {}
-    state.restart_timer()
+    state.restart_timer(is_scaled=False)  # repeating a pre-vote disturbs nobody
     question = PreVote(state.term + 1, state.log.last_index, state.log.last_term)
     for peer in state.other_voters:
         state.send(peer, question)
@@ -107,20 +147,40 @@ def start_election(state: State, transfer: bool = False) -> None:
     state.enter(HardState(state.term + 1, state.me))
     state.become(Role.CANDIDATE)
     state.leader = None
-    state.votes = {}
+    state.votes, state.voted_ms = {}, state.now_ms
     state.restart_timer()
     request = Vote(state.term, state.log.last_index, state.log.last_term, transfer)
     for peer in state.other_voters:
         state.send(peer, request)
 
 
-def count_own_vote(state: State) -> None:
-    if state.role is Role.CANDIDATE and state.durable.covers(state.hard):
+def hard_state_synced(state: State) -> None:
+    """Start the election timeout of a vote that is now on disk, and count a candidate's vote."""
+    if not state.durable.covers(state.hard):
+        return
+    voted_ms, state.voted_ms = state.voted_ms, NEVER_MS
+    if state.leader is None and state.deadline_ms is not None and voted_ms != NEVER_MS:
+        skipped = (1 << min(state.failed_elections, MAX_DOUBLINGS)) - 1
+        sync_ms, most_ms = state.now_ms - voted_ms, state.settings.election_max_ms << MAX_DOUBLINGS
+        state.deadline_ms += sync_ms + min(2 * sync_ms + skipped * state.timeout_ms, most_ms)
+    if state.role is Role.CANDIDATE:
         assert state.hard.vote == state.me
         _conclude(state, trust.record_own_vote(state))
 
 
+def keeps_leader(state: State, sender: Peer, message: PreVote) -> bool:
+    """Whether the pre-vote is refused because the group has a leader."""
+    return _has_leader(state) and not _has_stepped_down(state, sender, message)
+
+
+def _has_stepped_down(state: State, sender: Peer, message: PreVote) -> bool:
+    """Whether the pre-vote comes from the leader whose broker's heartbeats this member counts."""
+    return state.shares_heartbeats and sender == state.leader and message.term > state.term
+
+
 def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
+    if _has_stepped_down(state, sender, message):
+        expedite_election(state)
     granted = (
         message.term > state.term
         and not _has_leader(state)
@@ -130,6 +190,16 @@ def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
     state.send(sender, PreVoteReply(state.term, message.term, granted and not doubt, doubt))
     if granted and state.role is Role.PRE_CANDIDATE and _precedes(state, sender, message):
         state.follow(state.term, None)
+    elif state.queues_elections and not _has_leader(state) and not state.timeout_ms:
+        _give_way(state, message, granted)
+
+
+def _give_way(state: State, message: PreVote, is_granted: bool) -> None:
+    """Let a candidate that can win go first, and go next if this member has the better log."""
+    if is_granted and state.role is Role.FOLLOWER:
+        state.restart_timer(is_scaled=False)
+    elif not _is_up_to_date(state, message.last_term, message.last_index):
+        end_timeout(state)
 
 
 def _precedes(state: State, candidate: Peer, message: PreVote) -> bool:
@@ -176,7 +246,7 @@ def on_vote(state: State, sender: Peer, message: Vote) -> None:
         and _is_electable(state, sender, message)
     )
     if granted:
-        state.hard = HardState(state.term, sender)
+        state.hard, state.voted_ms = HardState(state.term, sender), state.now_ms
         state.restart_timer()
     doubt = trust.find_doubt(state, message, granted)
     state.send(sender, VoteReply(state.term, granted and not doubt, doubt))
@@ -208,7 +278,8 @@ def _conclude(state: State, outcome: quorum.Outcome) -> None:
 def _has_leader(state: State) -> bool:
     if state.role is Role.LEADER or state.quiesced:
         return True
-    lease_ends_ms = state.leader_contact_ms + state.scale(state.settings.election_min_ms)
+    contact_ms = state.leader_contact_ms + state.shared_ms
+    lease_ends_ms = contact_ms + state.scale(state.settings.election_min_ms)
     return state.leader is not None and state.now_ms < lease_ends_ms
 
 

@@ -20,7 +20,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate_broker.raft import shared_heartbeats
 from quorate_broker.raft.messages import (
     Append,
     AppendReply,
@@ -67,7 +66,7 @@ def on_heartbeat(state: State, sender: Peer, message: Heartbeat) -> None:
     state.quiesced = message.quiesce and _can_quiesce(state)
     match = min(state.log.synced_index, state.matched)
     place = (state.term, state.matched, match, message.at_ms)
-    shared = shared_heartbeats.answer_proposal(state, message.shared)
+    shared = state.shares_heartbeats = message.shared and state.contacts is not None
     state.send(sender, HeartbeatReply(*place, state.quiesced, state.nonce, state.paused, shared))
 
 
@@ -87,7 +86,7 @@ def accept_leader(state: State, sender: Peer, term: int) -> None:
     if term > state.term or state.leader != sender or state.role is not Role.FOLLOWER:
         state.follow(term, sender)
     state.quiesced = False
-    state.leader_contact_ms = state.now_ms
+    state.leader_contact_ms, state.failed_elections = state.now_ms, 0
     state.restart_timer()
 
 

@@ -21,6 +21,9 @@ HOLD_MS = 2_000
 ANNOUNCE_MS = 500
 """After the timeout factor rises, heartbeats keep their interval for this long, so that the other
 brokers can extend their timeouts first."""
+PAUSE_MS = 250
+"""A broker whose periodic timer is this late has been paused."""
+MAX_GRACE_MS = 1_000
 
 
 class BrokerHealth:
@@ -36,8 +39,21 @@ class BrokerHealth:
         brokers do not keep each other's factors high."""
         self.is_disk_hung = False
         """While this is true, the broker starts no election, because it cannot store its vote."""
+        self.grace_until_ms = NEVER_MS
+        """No timeout ends before this time, because the broker has just been paused. The messages
+        that it misses may be waiting in its sockets."""
+        self.tick_due_ms: int | None = None
+        """When the broker's periodic timer should fire next."""
         self._last_delay_ms = 0
         self._needed_ms = self._raised_ms = NEVER_MS
+
+    def take_pause_ms(self, now_ms: int) -> int:
+        """Returns for how long the broker has just been paused, or 0. A pause is returned once."""
+        pause_ms = 0 if self.tick_due_ms is None else now_ms - self.tick_due_ms
+        if pause_ms < PAUSE_MS:
+            return 0
+        self.tick_due_ms, self.grace_until_ms = now_ms, now_ms + min(pause_ms, MAX_GRACE_MS)
+        return pause_ms
 
     def record_delay(self, delay_ms: int, now_ms: int) -> None:
         """Records how late a periodic timer has fired. A single late timer is not overload."""

@@ -20,6 +20,8 @@ class LeaderState:
         self.received_index = -1
         """With write caching, the highest index that a majority has received, synced or not."""
         self.heartbeat_ms = now_ms
+        self.driven_ms = now_ms
+        """When the driver last collected the outputs, and could see the in-sync replicas."""
         self.last_activity_ms = now_ms
         """The time of the last activity. A group that stays idle stops its heartbeats
         (quiesces)."""
@@ -30,6 +32,11 @@ class LeaderState:
         self.waking = False
         """Whether the leader has resumed its heartbeats but has not restarted its timeouts yet. The
         timeouts restart at the next call that provides the current time."""
+        self.lent_followers: dict[Peer, int] = {}
+        """The followers to which the native extension replicates, each with the last index at the
+        time when that began. The extension monitors only later entries."""
+        self.has_lagging_follower = False
+        """Whether the native extension's last report showed a lagging follower."""
         self.wanted: Membership | None = None
         self.packed: PackedSnapshot | None = None
         self.leaving: dict[Peer, int] = {}

@@ -22,7 +22,7 @@ One call of `replicate` sends all entries that were appended since the previous 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 import msgspec
 
@@ -41,7 +41,7 @@ from quorate_broker.raft.messages import (
     TimeoutNow,
 )
 from quorate_broker.raft.ports import RaftLog, Slice
-from quorate_broker.raft.progress import Mode, Progress
+from quorate_broker.raft.progress import Mode, Progress, Sharing
 from quorate_broker.raft.state import FOREVER_MS, Role, State
 from quorate_broker.raft.throttle import ReplicationThrottle
 from quorate_broker.wire.batch import InternalKind
@@ -51,7 +51,7 @@ def become_leader(state: State) -> None:
     """Make this member the leader after it has won an election, and append the first entry of the
     new term."""
     state.become(Role.LEADER)
-    state.leader = state.me
+    state.leader, state.failed_elections = state.me, 0
     leading = LeaderState(state.peers, state.log.last_index, state.now_ms)
     state.leading = leading
     content = msgspec.msgpack.encode((state.me.node_id, state.me.incarnation))
@@ -88,8 +88,9 @@ def _remove_departed(state: State, leading: LeaderState) -> None:
 
 def tick(state: State, leading: LeaderState) -> None:
     now_ms = state.now_ms
-    if quiescence.is_idle(leading) or shared_heartbeats.find_active(state):
+    if quiescence.is_idle(leading):
         return
+    shared_heartbeats.update(state, leading)
     if has_lost_quorum(state, leading, now_ms):
         state.follow(state.term, None)
         return
@@ -98,38 +99,61 @@ def tick(state: State, leading: LeaderState) -> None:
         if is_removed(state, leading):
             state.follow(state.term, None)
             return
-    if now_ms < leading.heartbeat_ms:
+    is_due = now_ms >= leading.heartbeat_ms
+    if _has_own_heartbeats(state, leading):
+        peers = list(leading.followers) if is_due else []
+    else:
+        find_ms = shared_heartbeats.find_heartbeat_ms
+        peers = [peer for peer in leading.followers if find_ms(state, leading, peer) <= now_ms]
+    send_heartbeats(state, leading, peers)
+    if not is_due:
         return
-    every_ms = state.settings.heartbeat_ms * state.health.heartbeat_factor
-    leading.heartbeat_ms = (now_ms // every_ms + 1) * every_ms
-    send_heartbeats(state, leading)
+    leading.heartbeat_ms = state.next_heartbeat_ms
     _remove_departed(state, leading)
-    _continue_transfer(state, leading)
+    if leading.transferee in peers:
+        _continue_transfer(state, leading)
     quiescence.update(state, leading)
-    shared_heartbeats.update(state, leading)
 
 
-def send_heartbeats(state: State, leading: LeaderState) -> None:
-    """Send a heartbeat to every follower now."""
+def _has_own_heartbeats(state: State, leading: LeaderState) -> bool:
+    """Whether every follower gets a heartbeat at every interval."""
+    is_declined = shared_heartbeats.is_declined(state, leading)
+    return is_declined or not shared_heartbeats.can_share(state, leading)
+
+
+def send_heartbeats(state: State, leading: LeaderState, peers: Collection[Peer]) -> None:
+    """Send a heartbeat to these followers now."""
+    if not peers:
+        return
     leading.heartbeat_round_ms = max(state.now_ms, leading.heartbeat_round_ms)
     can_quiesce = quiescence.can_quiesce(state, leading)
-    can_share = shared_heartbeats.can_share(state, leading)
-    for peer, follower in leading.followers.items():
-        _send_heartbeat(state, peer, follower, can_quiesce, can_share)
+    for peer in peers:
+        _send_heartbeat(state, peer, leading.followers[peer], can_quiesce)
 
 
 def start_read_index(state: State, leading: LeaderState) -> int:
     """Send heartbeats whose replies can be distinguished from replies to earlier ones."""
-    shared_heartbeats.stop(state)
     leading.heartbeat_round_ms += 1
-    send_heartbeats(state, leading)
+    send_heartbeats(state, leading, leading.followers)
     return leading.heartbeat_round_ms
 
 
 def has_lost_quorum(state: State, leading: LeaderState, now_ms: int) -> bool:
     """Whether no majority has replied for an election timeout."""
-    since_ms = _quorum_value(state, leading, lambda follower: follower.last_reply_ms, now_ms)
-    return now_ms - since_ms >= state.scale(state.settings.election_max_ms)
+    return now_ms >= _find_step_down_ms(state, leading)
+
+
+def _find_step_down_ms(state: State, leading: LeaderState) -> int:
+    def find_reply_ms(peer: Peer) -> int:
+        if peer == state.me:
+            return FOREVER_MS
+        follower = leading.followers[peer]
+        is_alive = follower.sharing is Sharing.AGREED and state.is_reachable(peer)
+        return FOREVER_MS if is_alive else follower.last_reply_ms
+
+    since_ms = quorum.joint_majority_value(state.voter_sets, find_reply_ms)
+    end_ms = min(since_ms + state.scale(state.settings.election_max_ms), FOREVER_MS)
+    return max(end_ms, state.health.grace_until_ms)
 
 
 def _quorum_value(
@@ -163,12 +187,34 @@ def quorum_contact_ms(state: State, leading: LeaderState) -> int:
     )
 
 
-def deadline_ms(leading: LeaderState) -> int:
+def deadline_ms(state: State, leading: LeaderState) -> int:
+    """Returns when a heartbeat is due, a follower leaves the in-sync replicas, or the leader has to
+    step down."""
     if quiescence.is_idle(leading):
         return FOREVER_MS
-    if leading.transferee is None:
-        return leading.heartbeat_ms
-    return min(leading.heartbeat_ms, leading.transfer_ends_ms)
+    due_ms = FOREVER_MS if leading.transferee is None else leading.transfer_ends_ms
+    if _has_own_heartbeats(state, leading):
+        return min(due_ms, leading.heartbeat_ms)
+    missing = 0
+    for peer, follower in leading.followers.items():
+        if shared_heartbeats.is_keeping_up(state, peer, follower):
+            continue
+        missing += follower.sharing is not Sharing.AGREED or not state.is_reachable(peer)
+        due_ms = min(due_ms, shared_heartbeats.find_heartbeat_ms(state, leading, peer))
+        if (lags_ms := follower.caught_up_ms + state.settings.lag_ms + 1) > leading.driven_ms:
+            due_ms = min(due_ms, lags_ms)
+    return min(due_ms, _find_step_down_ms(state, leading)) if missing else due_ms
+
+
+def list_catching_up(state: State, leading: LeaderState) -> list[Peer]:
+    """Returns the followers on reachable brokers that are not known to keep up."""
+    oldest_ms = state.now_ms - state.scale(state.settings.promote_lag_ms)
+    return [
+        peer
+        for peer, one in leading.followers.items()
+        if not (one.is_settled or leading.quiesced) and state.is_reachable(peer)
+        if one.mode is not Mode.REPLICATE or one.caught_up_ms < oldest_ms
+    ]
 
 
 # ---------------------------------------------------------------------------------------- sending
@@ -176,6 +222,7 @@ def deadline_ms(leading: LeaderState) -> int:
 
 def replicate(state: State, leading: LeaderState) -> None:
     """Send every follower its missing entries, as far as its in-flight window allows."""
+    leading.driven_ms = state.now_ms
     slices: dict[int, Slice] = {}  # followers at the same index share a slice
     for peer, follower in leading.followers.items():
         throttle = choose_throttle(state, leading, follower)
@@ -187,7 +234,7 @@ def replicate(state: State, leading: LeaderState) -> None:
                 break
             if throttle is not None:
                 throttle.consume(size)
-    if state.settings.eager_commit and not shared_heartbeats.find_active(state):
+    if state.settings.eager_commit:
         for peer, follower in leading.followers.items():
             if follower.sent_commit < min(follower.match, state.commit_index):
                 _send_heartbeat(state, peer, follower, quiesce=False)
@@ -259,19 +306,17 @@ def _send_append(
     state.send(peer, Append(state.term, prev_index, prev_term, commit, entries, skip))
 
 
-def _send_heartbeat(
-    state: State, peer: Peer, follower: Progress, quiesce: bool, shared: bool = False
-) -> None:
+def _send_heartbeat(state: State, peer: Peer, follower: Progress, quiesce: bool) -> None:
     assert state.leading is not None
     at_ms = state.leading.heartbeat_round_ms
     follower.sent_commit = commit = min(follower.match, state.commit_index)
     if not quiesce:
         follower.quiesced = False
-    if follower.nonce and follower.confirm_after_ms is None:
-        recovering = (follower.nonce, state.log.last_index)
-        state.send(peer, Heartbeat(state.term, commit, at_ms, quiesce, *recovering))
-    else:
-        state.send(peer, Heartbeat(state.term, commit, at_ms, quiesce, shared=shared))
+    may_recover = follower.nonce and follower.confirm_after_ms is None
+    recovering = (follower.nonce, state.log.last_index) if may_recover else (0, -1)
+    shared = shared_heartbeats.can_share(state, state.leading)
+    state.send(peer, Heartbeat(state.term, commit, at_ms, quiesce, *recovering, shared))
+    shared_heartbeats.record_heartbeat(state, follower)
 
 
 # ---------------------------------------------------------------------------------------- replies
@@ -332,11 +377,11 @@ def on_heartbeat_reply(state: State, sender: Peer, message: HeartbeatReply) -> N
         follower.acked_heartbeat_ms, min(message.at_ms, state.leading.heartbeat_round_ms)
     )
     follower.quiesced = message.quiesce
-    shared_heartbeats.record_reply(state, sender, message.shared)
+    shared_heartbeats.record_reply(state, follower, message)
     _record_reply(state, follower, message)
     follower.full = message.full
     settings = state.settings
-    resends_early = follower.mode is Mode.PROBE and not follower.full
+    resends_early = follower.mode is Mode.PROBE and not (follower.full or message.shared)
     follower.allow_resend(
         state.scale(settings.heartbeat_ms if resends_early else settings.resend_ms), state.now_ms
     )
@@ -358,8 +403,9 @@ def on_disconnected(state: State, leading: LeaderState, peer: Peer) -> None:
     follower = leading.followers[peer]
     if follower.mode is Mode.SNAPSHOT:
         follower.probe_sent_ms = None
-        return
-    follower.start_probing(max(follower.received, follower.match) + 1)
+    else:
+        follower.start_probing(max(follower.received, follower.match) + 1)
+    shared_heartbeats.record_disconnect(state, leading, peer)
 
 
 def _follower(

@@ -16,8 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import structs
 
-from quorate_broker.raft import leading, quiescence, quorum, shared_heartbeats
-from quorate_broker.raft.contacts import BrokerContacts, Sharing
+from quorate_broker.raft import election, leading, quiescence, quorum, shared_heartbeats
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.messages import (
     Append,
@@ -26,9 +25,12 @@ from quorate_broker.raft.messages import (
     HeartbeatReply,
     Message,
     Peer,
+    PreVote,
+    PreVoteReply,
     SnapshotReply,
+    VoteReply,
 )
-from quorate_broker.raft.progress import Mode
+from quorate_broker.raft.progress import Mode, Sharing
 from quorate_broker.raft.state import State
 
 if TYPE_CHECKING:
@@ -58,31 +60,89 @@ class RaftLoan:
         self.commit_index = state.commit_index
         self.is_leader = state.leading is not None
         self.majority = quorum.majority(len(state.other_voters) + 1)
-        followers = [] if state.leading is None else [state.leading.followers[p] for p in peers]
-        self.progress = [FollowerEnd(follower.received, follower.match) for follower in followers]
+        leader = state.leading
+        self.progress = [] if leader is None else [_find_end(leader, peer) for peer in peers]
 
     def scale(self, timeout_ms: int) -> int:
         """Returns `timeout_ms`, extended if brokers are overloaded. See `health`."""
         return self._state.scale(timeout_ms)
 
-    def begin(self, contacts: BrokerContacts) -> None:
+    def begin(self) -> None:
         """Records that the extension has taken over the log."""
-        self._state.sharing = Sharing(contacts, self.peers, self._state.log.last_index)
+        state = self._state
+        if state.leading is not None:
+            state.leading.lent_followers = dict.fromkeys(self.peers, state.log.last_index)
+            shared_heartbeats.update(state, state.leading)
 
     def end(self) -> None:
         """Ends the loan. Call it after the recall, once the extension's progress is recorded."""
-        shared_heartbeats.stop(self._state)
-        self._state.sharing = None
+        if (leader := self._state.leading) is not None:
+            leader.lent_followers, leader.has_lagging_follower = {}, False
+            shared_heartbeats.update(self._state, leader)
 
     @property
     def shares_heartbeats(self) -> bool:
         """Whether the group needs neither its own heartbeats nor regular reports from the
         extension."""
-        state = self._state
-        is_alone = state.leading is not None and not state.leading.followers
-        return is_alone or shared_heartbeats.find_active(state) is not None
+        if (leader := self._state.leading) is None:
+            return self._state.shares_heartbeats
+        return all(leader.followers[peer].sharing is Sharing.AGREED for peer in self.peers)
+
+    # -- followers that leave and join
+
+    def list_lost(self) -> list[Peer]:
+        """Returns the extension's followers that have left the REPLICATE mode. Python has to find
+        out again where their logs match (see `progress`)."""
+        if (leader := self._state.leading) is None:
+            return []
+        return [peer for peer in self.peers if leader.followers[peer].mode is not Mode.REPLICATE]
+
+    def list_caught_up(self) -> list[tuple[Peer, FollowerEnd]]:
+        """Returns the other voters to which Python has sent all entries that it knows."""
+        leader = self._state.leading
+        if leader is None or len(self.peers) == len(self._state.other_voters):
+            return []
+        current = (peer for peer in _list_current(self._state, leader) if peer not in self.peers)
+        return [(peer, _find_end(leader, peer)) for peer in current]
+
+    @property
+    def can_spare_a_follower(self) -> bool:
+        """Whether the extension could commit entries with one follower less."""
+        return self.is_leader and len(self.peers) >= self.majority
+
+    def remove_follower(self, peer: Peer) -> None:
+        leader = self._state.leading
+        assert leader is not None, "only a leader has followers"
+        del leader.lent_followers[peer]
+        self.peers = tuple(leader.lent_followers)
+
+    def add_follower(self, peer: Peer, sent_index: int) -> None:
+        """Records that the extension monitors this follower's entries after `sent_index`."""
+        leader = self._state.leading
+        assert leader is not None, "only a leader has followers"
+        leader.lent_followers[peer] = sent_index
+        self.peers = tuple(leader.lent_followers)
+        shared_heartbeats.update(self._state, leader)
+
+    @property
+    def serves_followers(self) -> bool:
+        """Whether the Python code replicates to any follower that the extension does not serve."""
+        leader = self._state.leading
+        if leader is None or len(leader.followers) == len(self.peers):
+            return False
+        return any(
+            follower.mode is Mode.REPLICATE and self._state.is_reachable(peer)
+            for peer, follower in leader.followers.items()
+            if peer not in leader.lent_followers
+        )
 
     # -- events that end the loan
+
+    def is_unaffected_by(self, sender: Peer, message: Message) -> bool:
+        """Whether this message of an election changes nothing, wherever the log ends."""
+        if isinstance(message, PreVote):
+            return election.keeps_leader(self._state, sender, message)
+        return isinstance(message, PreVoteReply | VoteReply) and message.term <= self.term
 
     def is_ended_by(self, sender: Peer, message: Message) -> bool:
         """Whether the loan must be recalled before this message is handled.
@@ -106,35 +166,9 @@ class RaftLoan:
         """Whether a tick would make a follower start an election, or a leader step down."""
         state = self._state
         if state.leading is None:
-            shared_heartbeats.extend_election_timeout(state)
-            return now_ms >= state.election_ms
-        return not self.shares_heartbeats and leading.has_lost_quorum(state, state.leading, now_ms)
-
-    @property
-    def has_lost_a_follower(self) -> bool:
-        """Whether a follower that the extension serves has left the REPLICATE mode. The leader must
-        then find out again where their logs match (see `progress`)."""
-        leader = self._state.leading
-        return leader is not None and any(
-            leader.followers[peer].mode is not Mode.REPLICATE for peer in self.peers
-        )
-
-    def has_gained_a_follower(self, has_link: HasLink) -> bool:
-        """Whether a lagging follower has caught up, and can be part of the next loan."""
-        leader = self._state.leading
-        if leader is None or len(self.peers) == len(self._state.other_voters):
-            return False
-        current = _list_current(self._state, leader)
-        return any(peer not in self.peers and has_link(peer) for peer in current)
-
-    @property
-    def serves_followers(self) -> bool:
-        """Whether the Python code replicates to any follower that the extension does not serve."""
-        leader = self._state.leading
-        others = () if leader is None else leader.followers.keys() - self.peers
-        return leader is not None and any(
-            leader.followers[peer].mode is Mode.REPLICATE for peer in others
-        )
+            return not state.queues_elections and now_ms >= election.deadline_ms(state)
+        shared_heartbeats.update(state, state.leading)
+        return leading.has_lost_quorum(state, state.leading, now_ms)
 
     # -- the extension's progress
 
@@ -186,12 +220,10 @@ class RaftLoan:
             follower.last_reply_ms = replied_ms
 
     def record_lag(self, has_lagging_follower: bool) -> None:
-        """Stops shared heartbeats if a follower lags, because the leader needs that follower's
-        heartbeat replies to learn which entries it lacks."""
-        if (sharing := self._state.sharing) is not None:
-            sharing.has_lagging_follower = has_lagging_follower
-            if has_lagging_follower:
-                shared_heartbeats.stop(self._state)
+        """Records whether a follower lags. The leader then needs heartbeat replies, to learn which
+        entries the follower lacks."""
+        if (leader := self._state.leading) is not None:
+            leader.has_lagging_follower = has_lagging_follower
 
     def record_activity(self) -> None:
         """Records that entries were appended since the last report.
@@ -208,24 +240,21 @@ class RaftLoan:
             state.restart_timer()
 
 
-def offer(state: State, has_link: HasLink) -> RaftLoan | None:
-    """Returns a loan if this member leads or follows in a steady state, and otherwise None."""
-    is_steady = (
-        not (state.failed or state.paused or state.caches_writes or state.log.recovering)
-        and state.durable.covers(state.hard)
-        and state.log.last_term == state.term
-    )
-    if not is_steady:
-        return None
-    if state.leading is not None:
-        return _offer_as_leader(state, state.leading, has_link)
-    is_matched = state.matched == state.log.last_index and not state.quiesced
-    if state.leader is not None and is_matched and has_link(state.leader):
-        return RaftLoan(state, (state.leader,))
-    return None
+def _find_end(leader: LeaderState, peer: Peer) -> FollowerEnd:
+    return FollowerEnd(leader.followers[peer].received, leader.followers[peer].match)
 
 
-def _offer_as_leader(state: State, leader: LeaderState, has_link: HasLink) -> RaftLoan | None:
+def is_steady(state: State) -> bool:
+    """Whether this member leads or follows in a way that the extension can continue."""
+    if (
+        state.leader is None
+        or state.log.last_term != state.term
+        or (state.failed or state.paused or state.caches_writes or state.log.recovering)
+        or not state.durable.covers(state.hard)
+    ):
+        return False
+    if (leader := state.leading) is None:
+        return state.matched == state.log.last_index and not state.quiesced
     is_changing = (
         len(state.voter_sets) != 1
         or not state.is_voter
@@ -233,9 +262,16 @@ def _offer_as_leader(state: State, leader: LeaderState, has_link: HasLink) -> Ra
         or leader.wanted not in (None, state.members)
         or leader.transferee is not None
     )
-    if is_changing or leader.quiesced or not _has_committed_in_its_term(state, leader):
+    return not (is_changing or leader.quiesced) and _has_committed_in_its_term(state, leader)
+
+
+def offer(state: State, has_link: HasLink) -> RaftLoan | None:
+    """Returns a loan if this member is steady and has the connections that the loan needs."""
+    if state.leader is None or not is_steady(state):
         return None
-    loan = RaftLoan(state, [peer for peer in _list_current(state, leader) if has_link(peer)])
+    if state.leading is None:
+        return RaftLoan(state, (state.leader,)) if has_link(state.leader) else None
+    loan = RaftLoan(state, [peer for peer in _list_current(state, state.leading) if has_link(peer)])
     return loan if len(loan.peers) + 1 >= loan.majority else None
 
 

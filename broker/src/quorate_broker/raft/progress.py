@@ -35,6 +35,14 @@ class Mode(Enum):
     SNAPSHOT = "snapshot"
 
 
+class Sharing(Enum):
+    """A follower's last answer to the proposal of `shared_heartbeats`."""
+
+    UNKNOWN = "unknown"
+    AGREED = "agreed"
+    DECLINED = "declined"
+
+
 @dataclass(frozen=True, slots=True)
 class PackedSnapshot:
     """A snapshot, ready to be sent."""
@@ -54,8 +62,10 @@ class Progress:
         "confirm_after_ms",
         "full",
         "has_snapshot",
+        "heartbeat_ms",
         "inflight",
         "inflight_bytes",
+        "is_settled",
         "last_advance_ms",
         "last_reply_ms",
         "mark",
@@ -69,6 +79,8 @@ class Progress:
         "quiesced",
         "received",
         "sent_commit",
+        "sharing",
+        "unanswered",
     )
 
     def __init__(self, last_index: int, now_ms: int, is_new: bool = False) -> None:
@@ -98,6 +110,13 @@ class Progress:
         """The number of bytes of `packed` that the follower has."""
         self.quiesced = False
         """Whether the follower has agreed to stop heartbeats while the group is idle."""
+        self.sharing = Sharing.UNKNOWN
+        self.is_settled = False
+        """Whether the follower needs no heartbeats; see `shared_heartbeats`."""
+        self.heartbeat_ms = now_ms
+        """When a follower that is not settled gets its next heartbeat."""
+        self.unanswered = 0
+        """The number of heartbeats since the last heartbeat reply."""
         self.caught_up_ms = NEVER_MS if is_new else now_ms
         """The last time at which the follower was fully caught up with the leader."""
         self.mark = (last_index, now_ms)

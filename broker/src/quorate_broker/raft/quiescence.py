@@ -1,5 +1,8 @@
 """Quiescence: an idle group sends no heartbeats (as in CockroachDB).
 
+Most groups use `shared_heartbeats` instead. Quiescence serves the metadata group, and groups with a
+broker of an older version.
+
 A group can quiesce when it has been idle for a while and every member has committed the whole log.
 The leader proposes this in its heartbeats. A follower that agrees stops its election timer and
 confirms in its reply. Once all followers agree, the leader stops its heartbeats.
@@ -14,6 +17,7 @@ full timeout to answer.
 
 from __future__ import annotations
 
+from quorate_broker.raft import shared_heartbeats
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.state import State
 
@@ -22,7 +26,8 @@ def can_quiesce(state: State, leading: LeaderState) -> bool:
     last_index = state.log.last_index
     if (
         state.now_ms - leading.last_activity_ms < state.settings.quiesce_after_ms
-        or state.sharing is not None
+        or leading.lent_followers
+        or not shared_heartbeats.is_declined(state, leading)
         or leading.transferee is not None
         or leading.leaving
         or not state.commit_index == state.log.synced_index == last_index

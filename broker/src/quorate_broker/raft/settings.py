@@ -51,6 +51,12 @@ class RaftSettings:
     """Whether entries may be deleted only after the state machine's snapshot covers them. The
     metadata log uses this setting."""
 
+    @property
+    def contact_timeout_ms(self) -> int:
+        """How long another broker may send nothing before it counts as unreachable. A follower
+        notices an unreachable leader before an election is due."""
+        return self.election_min_ms - self.heartbeat_ms
+
     def __post_init__(self) -> None:
         assert 0 < self.heartbeat_ms * 2 <= self.election_min_ms < self.election_max_ms
         assert self.promote_lag_ms >= 2 * self.heartbeat_ms, "no learner could ever be promoted"

@@ -1,146 +1,166 @@
 """Replaces a Raft group's own heartbeats with the heartbeats between its brokers.
 
-Heartbeats can be shared only while the log is *lent*, which means that the native extension handles
-its appends. Python takes the log back with a *recall*.
+A leader proposes shared heartbeats in its first heartbeat, and each follower agrees in its reply.
+From then on, the follower counts every network frame from the leader's broker as a heartbeat, and
+the leader counts every frame from the follower's broker as a reply. Election timeouts and
+CheckQuorum therefore keep their timing. The leader sends further heartbeats only where they are
+needed:
 
-    heartbeats of the group -- all followers agree --> shared heartbeats
-              ^                                               |
-              +-- a recall, an unreachable broker, a lagging follower, ReadIndex, `Raft.wake`
+    the follower ...                          gets a heartbeat
+    is settled, or its broker is unreachable  never
+    lacks the commit index, or recovers       at the usual interval
+    has entries in flight                     when the entries may have been lost
+    does not answer                           at intervals that double
+    has lost its connection                   when its broker has returned (`resume`)
+    declines (an older version)               at the usual interval, until the group is quiescent
 
-Unlike an idle (quiesced) group, a group with shared heartbeats keeps appending. The extension
-replicates the entries, sends the commit index, and reports lagging followers. The leader proposes
-shared heartbeats in a normal heartbeat, and a follower agrees if its own log is lent. A broker of
-an older version ignores the proposal.
-
-While heartbeats are shared, a follower counts every network frame from the leader's broker as a
-heartbeat. The leader counts every frame from a follower's broker as a reply. Election timeouts and
-CheckQuorum therefore keep their timing. A follower on an unreachable broker does not prevent the
-other followers from using shared heartbeats. Shared heartbeats cannot affect safety: a commit still
-needs the acknowledgements of a majority, and ReadIndex still needs the group's own heartbeats.
+A follower is *settled* if it has the whole log and the commit index, or if the native extension
+replicates to it without lag. Shared heartbeats cannot affect safety: a commit still needs the
+acknowledgements of a majority, and ReadIndex still needs the group's own heartbeats.
 
 A single replica can also fail while its broker stays alive. The broker's periodic status message
-(`node.gossip`) reports the failure, and the other members return to the group's own heartbeats.
+(`node.gossip`) reports the failure, and the other members `stop` relying on that broker.
 Read next: `contacts`, `lending`.
 """
 
 from __future__ import annotations
 
-from quorate_broker.raft.contacts import Sharing
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.messages import HeartbeatReply, Peer
-from quorate_broker.raft.progress import NEVER_MS
+from quorate_broker.raft.progress import NEVER_MS, Mode, Progress, Sharing
 from quorate_broker.raft.state import FOREVER_MS, State
 
-
-def find_active(state: State) -> Sharing | None:
-    """Returns the sharing state if this member currently relies on shared heartbeats, or None."""
-    sharing = state.sharing
-    return sharing if sharing is not None and sharing.is_active else None
+MAX_DOUBLINGS, MAX_WAIT_MS = 3, 4_000
 
 
 def stop(state: State) -> None:
-    """Return to the group's own heartbeats. A follower asks its leader to resume them."""
-    sharing = find_active(state)
-    if sharing is None:
-        return
-    if state.leading is None:
-        extend_election_timeout(state)
+    """Returns to the group's own heartbeats, until the members have agreed again."""
+    if state.leading is not None:
+        for peer in state.leading.followers:
+            renegotiate(state, state.leading, peer)
+    elif state.shares_heartbeats and state.leader is not None:
+        state.stop_sharing()
         match = min(state.log.synced_index, state.matched)
-        state.send(sharing.peers[0], HeartbeatReply(state.term, state.matched, match, NEVER_MS))
-    else:
-        _restore_replies(sharing, state.leading)
-        state.leading.heartbeat_ms = state.now_ms
-    sharing.is_active = False
-    sharing.agreed.clear()
-
-
-def contact_changed(state: State, node_id: int) -> None:
-    """Stop sharing on a leader when a follower's broker becomes reachable or unreachable."""
-    if state.leading is not None and any(peer.node_id == node_id for peer in state.peers):
-        stop(state)
-
-
-def deadline_ms(state: State, sharing: Sharing) -> int:
-    """Returns the next deadline while heartbeats are shared.
-
-    A follower needs its election timer only while the leader's broker is unreachable. A leader
-    needs a timer only to remove unreachable followers from the in-sync replicas.
-    """
-    if state.leading is None:
-        is_led = sharing.is_reachable(sharing.peers[0])
-        return FOREVER_MS if is_led else state.election_ms
-    others = (one for peer, one in state.leading.followers.items() if peer not in sharing.peers)
-    ends = (one.caught_up_ms + state.settings.lag_ms + 1 for one in others)
-    return min((end_ms for end_ms in ends if end_ms > state.now_ms), default=FOREVER_MS)
+        place = (state.term, state.matched, match, NEVER_MS)
+        state.send(state.leader, HeartbeatReply(*place, nonce=state.nonce, full=state.paused))
 
 
 # ----------------------------------------------------------------------------------------- leader
 
 
 def can_share(state: State, leading: LeaderState) -> bool:
-    """Whether the native extension replicates to all reachable followers, and none of them lags."""
-    sharing = state.sharing
-    if sharing is None or sharing.has_lagging_follower or leading.leaving:
+    """Whether the leader proposes shared heartbeats. A membership change needs the group's own."""
+    if state.contacts is None or leading.leaving or not state.is_voter:
         return False
-    return all(
-        sharing.is_reachable(peer) and follower.match >= sharing.lent_index
-        if peer in sharing.peers
-        else not sharing.is_reachable(peer)
-        for peer, follower in leading.followers.items()
-    )
+    return leading.wanted is None or leading.wanted == state.members
 
 
 def update(state: State, leading: LeaderState) -> None:
-    """Starts sharing if all followers agree. Call it after the leader has sent its heartbeats."""
-    sharing = state.sharing
-    if sharing is not None:
-        sharing.is_active = sharing.agreed.issuperset(sharing.peers) and can_share(state, leading)
-
-
-def record_reply(state: State, sender: Peer, is_shared: bool) -> None:
-    """Records whether a follower's heartbeat reply agrees to shared heartbeats."""
-    sharing = state.sharing
-    if sharing is None or not (sender in sharing.peers or sharing.is_reachable(sender)):
-        return  # a broker whose disk hangs counts as unreachable, although it still replies
-    if is_shared:
-        sharing.agreed.add(sender)
-    else:
-        stop(state)
-        sharing.agreed.discard(sender)
-
-
-def _restore_replies(sharing: Sharing, leading: LeaderState) -> None:
-    """Records that each follower was in contact and in sync until its broker's last frame."""
-    for peer in sharing.peers:
-        contact_ms = sharing.contacts.find_last_ms(peer.node_id)
-        leading.followers[peer].record_contact(contact_ms)
-        leading.last_activity_ms = max(leading.last_activity_ms, contact_ms)
-
-
-# --------------------------------------------------------------------------------------- follower
-
-
-def answer_proposal(state: State, is_proposed: bool) -> bool:
-    """Handles the proposal in a heartbeat of the leader.
-
-    Returns whether this follower expects no further heartbeats for the group.
-    """
-    sharing = state.sharing
-    if sharing is None:
-        return False
-    sharing.is_active = is_proposed and sharing.is_reachable(sharing.peers[0])
-    return sharing.is_active
-
-
-def extend_election_timeout(state: State) -> None:
-    """Restarts the election timer, backdated to the last frame from the leader's broker.
-
-    Call it before reading the timer.
-    """
-    sharing = find_active(state)
-    if sharing is None or state.leading is not None or state.deadline_ms is None:
+    """Counts the frames of the followers' brokers as replies, and finds the settled followers."""
+    if state.contacts is None:
         return
-    gained_ms = sharing.contacts.find_last_ms(sharing.peers[0].node_id) - state.leader_contact_ms
-    if gained_ms > 0:
-        state.leader_contact_ms += gained_ms
-        state.deadline_ms += gained_ms
+    is_steady = can_share(state, leading)
+    for peer, follower in leading.followers.items():
+        if follower.sharing is not Sharing.AGREED:
+            if not state.is_reachable(peer):
+                follower.heartbeat_ms = FOREVER_MS
+            continue
+        frame_ms = state.contacts.last_ms[peer.node_id]
+        was_settled = follower.is_settled
+        follower.is_settled = (
+            is_steady and state.is_reachable(peer) and _is_settled(state, leading, peer, follower)
+        )
+        if was_settled:
+            follower.record_contact(frame_ms)
+            follower.heartbeat_ms = state.next_heartbeat_ms
+        elif frame_ms > follower.last_reply_ms:
+            follower.last_reply_ms = frame_ms
+
+
+def _is_settled(state: State, leading: LeaderState, peer: Peer, follower: Progress) -> bool:
+    if (
+        follower.mode is not Mode.REPLICATE
+        or follower.unanswered
+        or follower.nonce
+        or follower.full
+    ):
+        return False
+    if (lent_index := leading.lent_followers.get(peer)) is not None:
+        return follower.match >= lent_index and not leading.has_lagging_follower
+    return follower.match == follower.sent_commit == state.log.last_index
+
+
+def is_keeping_up(state: State, peer: Peer, follower: Progress) -> bool:
+    """Whether the follower is in sync now, although it sends no replies."""
+    return follower.is_settled and state.is_reachable(peer)
+
+
+def is_declined(state: State, leading: LeaderState) -> bool:
+    """Whether the group keeps its own heartbeats, so that only `quiescence` can stop them."""
+    followers = leading.followers.values()
+    return state.contacts is None or any(one.sharing is Sharing.DECLINED for one in followers)
+
+
+def find_heartbeat_ms(state: State, leading: LeaderState, peer: Peer) -> int:
+    """Returns when a follower needs its next heartbeat, unless the group `is_declined`."""
+    follower = leading.followers[peer]
+    if follower.is_settled or not state.is_reachable(peer):
+        return FOREVER_MS
+    if not follower.unanswered and _is_urgent(state, leading, peer, follower):
+        return follower.heartbeat_ms
+    doublings = min(max(follower.unanswered - 1, 0), MAX_DOUBLINGS)
+    wait_ms = state.scale(state.settings.resend_ms) << doublings
+    return min(follower.heartbeat_ms + min(wait_ms, MAX_WAIT_MS), FOREVER_MS)
+
+
+def _is_urgent(state: State, leading: LeaderState, peer: Peer, follower: Progress) -> bool:
+    if follower.sharing is not Sharing.AGREED or follower.nonce:
+        return True
+    if peer in leading.lent_followers or leading.transferee is not None:
+        return False
+    has_news = follower.sent_commit < min(follower.match, state.commit_index)
+    is_throttled = not follower.inflight and follower.match < state.log.last_index
+    return follower.mode is Mode.REPLICATE and (has_news or is_throttled)
+
+
+def record_heartbeat(state: State, follower: Progress) -> None:
+    """Records that a heartbeat was sent."""
+    follower.heartbeat_ms = state.next_heartbeat_ms
+    follower.unanswered += 1
+
+
+def record_reply(state: State, follower: Progress, reply: HeartbeatReply) -> None:
+    """Records whether a follower's heartbeat reply agrees to shared heartbeats."""
+    follower.heartbeat_ms = state.next_heartbeat_ms
+    follower.unanswered = 0
+    if reply.shared:
+        follower.sharing = Sharing.AGREED
+    elif state.leading is not None:
+        update(state, state.leading)
+        follower.sharing, follower.is_settled = Sharing.DECLINED, False
+
+
+def renegotiate(state: State, leading: LeaderState, peer: Peer) -> None:
+    """Sends the next heartbeat now, because the follower may no longer rely on shared ones."""
+    update(state, leading)
+    follower = leading.followers[peer]
+    if follower.sharing is Sharing.AGREED:
+        follower.sharing = Sharing.UNKNOWN
+    follower.is_settled, follower.unanswered, follower.heartbeat_ms = False, 0, state.now_ms
+
+
+def record_disconnect(state: State, leading: LeaderState, peer: Peer) -> None:
+    """Sends nothing to a follower that has lost its connection, until its broker returns."""
+    if state.contacts is not None:
+        renegotiate(state, leading, peer)
+        follower = leading.followers[peer]
+        follower.sharing = Sharing.UNKNOWN
+        follower.heartbeat_ms = state.next_heartbeat_ms if state.is_reachable(peer) else FOREVER_MS
+        follower.probe_sent_ms = NEVER_MS  # the reply to a heartbeat allows the next probe
+
+
+def resume(state: State, leading: LeaderState) -> None:
+    """Sends the next heartbeat now to each follower whose broker has returned."""
+    for peer, follower in leading.followers.items():
+        if state.is_reachable(peer) and follower.sharing is not Sharing.AGREED:
+            follower.heartbeat_ms, follower.unanswered = state.now_ms, 0

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from quorate_broker.raft import membership
-from quorate_broker.raft.contacts import Sharing
+from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.membership import Membership, VoterSets
@@ -58,6 +58,10 @@ class GroupMember:
     health: BrokerHealth = field(default_factory=BrokerHealth, compare=False)
     is_replaced: Callable[[Peer], bool] = field(default=lambda _: False, compare=False)
     """Returns whether a member's disk is known to be gone."""
+    contacts: BrokerContacts | None = field(default=None, compare=False)
+    """The basis of `shared_heartbeats`. Without it, the group sends its own heartbeats."""
+    queues_elections: bool = False
+    """Whether an election that is due waits for `Raft.take_turn`."""
 
 
 @dataclass(slots=True)
@@ -79,9 +83,18 @@ class State:
     """The length of the current election timeout, which `scale` multiplies while a broker is
     overloaded. It is 0 if the timeout must not be extended.
     """
-    sharing: Sharing | None = None
-    """The state of `shared_heartbeats`. It is set while the native extension handles the
-    appends."""
+    paused = False
+    """Whether this follower rejects records because its disk is full."""
+    accepts_uncommitted = False
+    """Whether to accept uncommitted entries while paused, because the leader's disk is full."""
+    quiesced = False
+    """Whether this follower expects no heartbeats because the group is idle (`quiescence`)."""
+    shares_heartbeats = False
+    """Whether this follower counts each frame from its leader's broker as a heartbeat."""
+    awaits_turn = False
+    failed_elections = 0
+    """The number of this member's elections that have timed out since it last had a leader."""
+    voted_ms = NEVER_MS
 
     def __init__(
         self,
@@ -96,6 +109,8 @@ class State:
         self.me = member.me
         self.throttle = member.throttle
         self.health = member.health
+        self.contacts = member.contacts
+        self.queues_elections = member.queues_elections
         self.is_replaced = member.is_replaced
         self.log = log
         self.settings = settings
@@ -139,8 +154,6 @@ class State:
         """When the leader's last message arrived. Votes are then refused for `election_min_ms`."""
         self.votes: dict[Peer, Doubt | None] = {}
         """The answers to this member's election or pre-vote. None is a refusal."""
-        self.quiesced = False
-        """Whether this follower expects no heartbeats because the group is idle (`quiescence`)."""
 
         self.matched = -1
         """The last index at which this follower's log is known to match the current leader's
@@ -151,10 +164,6 @@ class State:
         count, because their commit index is capped at the follower's own progress."""
         self.ack_due = False
         self.incoming: Incoming | None = None
-        self.paused = False
-        """Whether this follower rejects records because its disk is full."""
-        self.accepts_uncommitted = False
-        """Whether to accept uncommitted entries while paused, because the leader's disk is full."""
         self.leading: LeaderState | None = None
         self._outbox: deque[tuple[HardState, Peer, Message]] = deque()
 
@@ -231,6 +240,7 @@ class State:
     def become(self, role: Role) -> None:
         assert role in _MOVES[self.role], f"invalid transition from {self.role} to {role}"
         self.role = role
+        self.stop_sharing()
 
     def follow(self, term: int, leader: Peer | None) -> None:
         """Become a follower of `leader` (None if unknown) in the current or a later `term`."""
@@ -260,10 +270,15 @@ class State:
         self.ack_due = False
         self.recovery_index = None
 
-    def restart_timer(self) -> None:
+    def restart_timer(self, is_scaled: bool = True) -> None:
         low, high = self.settings.election_min_ms, self.settings.election_max_ms
-        self.timeout_ms = self.random.randint(low, high)
-        self.deadline_ms = self.now_ms + self.timeout_ms
+        timeout_ms = self.random.randint(low, high)
+        self.set_timer(self.now_ms + timeout_ms)
+        self.timeout_ms = timeout_ms if is_scaled else 0
+
+    def set_timer(self, deadline_ms: int) -> None:
+        """Sets an election timeout that neither an overload nor a pause extends."""
+        self.deadline_ms, self.timeout_ms, self.awaits_turn = deadline_ms, 0, False
 
     def scale(self, timeout_ms: int) -> int:
         """Returns a timeout that is extended for the current overload. See `health`."""
@@ -274,7 +289,33 @@ class State:
         """When to start an election, or `FOREVER_MS` before the first tick."""
         if self.deadline_ms is None:
             return FOREVER_MS
-        return self.deadline_ms - self.timeout_ms + self.scale(self.timeout_ms)
+        if not self.timeout_ms:
+            return self.deadline_ms
+        start_ms = self.deadline_ms - self.timeout_ms + self.shared_ms
+        return max(start_ms + self.scale(self.timeout_ms), self.health.grace_until_ms)
+
+    @property
+    def shared_ms(self) -> int:
+        """The time from the leader's last message to its broker's last shared heartbeat."""
+        if not self.shares_heartbeats or self.contacts is None or self.leader is None:
+            return 0
+        return max(self.contacts.last_ms[self.leader.node_id] - self.leader_contact_ms, 0)
+
+    def stop_sharing(self) -> None:
+        """Counts no further frames of the leader's broker as heartbeats."""
+        if (shared_ms := self.shared_ms) and self.deadline_ms is not None:
+            self.leader_contact_ms += shared_ms
+            self.deadline_ms += shared_ms
+        self.shares_heartbeats = False
+
+    def is_reachable(self, peer: Peer) -> bool:
+        return self.contacts is None or peer.node_id in self.contacts.reachable
+
+    @property
+    def next_heartbeat_ms(self) -> int:
+        """The next of the moments at which all groups of a broker send their heartbeats."""
+        every_ms = self.settings.heartbeat_ms * self.health.heartbeat_factor
+        return (self.now_ms // every_ms + 1) * every_ms
 
     def restore_commit(self, index: int) -> None:
         """Restore the commit index of the last checkpoint after a restart."""

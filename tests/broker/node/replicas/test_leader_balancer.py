@@ -15,6 +15,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.node.replicas.leaders import LeaderClaim, Leaders
 from quorate_broker.raft.messages import Peer
+from quorate_testkit.broker.fakes.scheduler import ImmediateScheduler
 
 ME, HOME = Member(1, "a"), Member(2, "b")
 SECOND = 1_000
@@ -23,6 +24,7 @@ SECOND = 1_000
 @dataclasses.dataclass
 class State:
     term = 1
+    catching_up = frozenset()
     in_sync: frozenset[int] = frozenset({1, 2})
 
 
@@ -47,6 +49,7 @@ class Node:
 
     def __init__(self, partitions: int = 1, home: Member = HOME) -> None:
         self.me = Peer(ME.node_id, ME.incarnation)
+        self.scheduler = ImmediateScheduler()
         self.up = {1, 2}
         self.leaders = Leaders()
         self.image = Image()
@@ -153,15 +156,28 @@ def test_a_leader_moved_by_hand_may_be_moved_again_after_another_election() -> N
 def test_a_failed_transfer_is_retried_only_later() -> None:
     node = Node()
     node.only.refuses = True
-    assert node.look(0, 5, 6, 19) == [0, 0, 0, 0]
+    assert node.look(0, 5, 6, 19) == [0, 1, 0, 0]
     assert len(node.only.asked) == 1
     node.only.refuses = False
     assert node.look(20, 21) == [0, 1]
 
 
-def test_only_a_few_at_a_time() -> None:
+@pytest.mark.parametrize("queue", ["balancing", "catch_ups"])
+def test_transfers_wait_for_earlier_transfers_and_for_followers_that_catch_up(queue) -> None:
     node = Node(partitions=20)
-    assert node.look(0, 5, 6, 7, 8) == [0, 8, 8, 4, 0]
+    assert node.look(0) == [0]
+    setattr(node.scheduler, queue, ["another partition"])
+    assert node.look(5) == [0]
+    setattr(node.scheduler, queue, [])
+    assert node.look(6, 7) == [20, 0]
+
+
+def catches_up(node: Node) -> None:
+    node.only.state.catching_up = frozenset({2})
+
+
+def is_starting(node: Node) -> None:
+    node.leaders.starting.add(2)
 
 
 def lags(node: Node) -> None:
@@ -201,6 +217,8 @@ def is_led_elsewhere(node: Node) -> None:
     "obstacle",
     [
         lags,
+        catches_up,
+        is_starting,
         is_short_of_room,
         is_not_found_by_clients,
         is_draining,

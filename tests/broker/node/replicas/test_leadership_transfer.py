@@ -12,6 +12,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.replicas import leadership_transfer
 from quorate_broker.node.replicas.leaders import Leaders
 from quorate_broker.raft.messages import Peer
+from quorate_testkit.broker.fakes.scheduler import ImmediateScheduler
 
 ME, OTHER = 1, 2
 
@@ -41,6 +42,7 @@ class Partition:
 
     group = "group"
     term = 7
+    catching_up = frozenset()
     in_sync: frozenset[int] = frozenset({ME, OTHER})
 
     def __init__(self, clock: Clock, steps_down_ms: int, other_leads_ms: int) -> None:
@@ -92,6 +94,8 @@ def of(
 
 
 class FakeReplicaManager(list[Partition]):
+    scheduler = ImmediateScheduler()
+
     def by_group(self, group: str) -> Partition:
         return self[0]
 
@@ -221,8 +225,8 @@ class Replicated(Partition):
     ("resolvable", "options", "targets"),
     [
         pytest.param({3}, {}, [3], id="one name resolves"),
-        pytest.param({2, 3, 4}, {}, [None], id="all names resolve"),
-        pytest.param(set(), {}, [None], id="no name resolves"),
+        pytest.param({2, 3, 4}, {}, [3], id="all names resolve"),
+        pytest.param(set(), {}, [3], id="no name resolves"),
         pytest.param({3}, {"unresponsive": 3}, [3, None], id="the target is unresponsive"),
         pytest.param({3}, {"moves_ms": 3_000}, [3, None], id="the first transfer has no effect"),
     ],
@@ -238,6 +242,16 @@ def test_a_stopping_broker_spreads_its_leaderships_over_the_reachable_followers(
     clock = Clock()
     first, second = Replicated(clock), Replicated(clock)
     second.group = "second"
-    transfers = leadership_transfer.Transfers([first, second], Peers(), clock, Leaders())
+    transfers = leadership_transfer.Transfers(
+        FakeReplicaManager([first, second]), Peers(), clock, Leaders()
+    )
     asyncio.run(transfers.transfer_all(10_000, lambda node_id: node_id != 3))
-    assert (first.targets, second.targets) == ([2], [4])
+    assert (first.targets, second.targets) == ([4], [2])
+
+
+def test_a_stopping_broker_avoids_followers_that_are_catching_up():
+    clock = Clock()
+    partition = Replicated(clock)
+    partition.catching_up = {2, 3}
+    give_up(partition, clock)
+    assert partition.targets == [4]

@@ -162,7 +162,7 @@ def test_only_quiesced_groups_led_by_a_broker_that_timed_out_are_woken() -> None
 
     class Part:
         def __init__(self, leader_id: int, quiesced: bool) -> None:
-            self.leader_id, self.quiesced, self.woken = leader_id, quiesced, False
+            self.leader_id, self.is_quiescent, self.woken = leader_id, quiesced, False
             self.state = self
 
         def wake(self) -> None:

@@ -54,6 +54,15 @@ class JournalFile(NamedTuple):
     is_direct: bool
 
 
+class SmallWrite(NamedTuple):
+    """Bytes for an open segment, which `AppendJournal.add_segment` has named."""
+
+    handle: int
+    name: str
+    position: int
+    data: bytes
+
+
 class JournalWriter(Protocol):
     """Writes the blocks. All methods except `count_usable_journal_files` may wait for the disk."""
 
@@ -63,6 +72,13 @@ class JournalWriter(Protocol):
 
     def count_usable_journal_files(self) -> int:
         """The number of files that are not full."""
+        ...
+
+    def write_together(self, writes: Sequence[SmallWrite]) -> bool:
+        """Write to the segments, and then write and sync one block with all these bytes.
+
+        Returns False if a segment cannot be written, or if all files are full. Raises OSError.
+        """
         ...
 
     def release_segment(self, name: str) -> bool:
@@ -202,6 +218,12 @@ class AppendJournal(DiskLayer):
         with self._segments_lock:
             self._segments.setdefault(posixpath.dirname(path), set()).add(path)
         return path.removeprefix(self._groups)
+
+    def write_together(self, writes: Sequence[SmallWrite]) -> bool:
+        """Makes the writes durable with one sync. Returns False if each write has to be repeated
+        and synced in its segment. Blocking; raises OSError."""
+        with self._fatal_errors():
+            return (writer := self._writer) is not None and writer.write_together(writes)
 
     def _list_segments(self, path: str) -> list[str]:
         """Returns the journaled segment at `path`, or the journaled segments in that folder."""

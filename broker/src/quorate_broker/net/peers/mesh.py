@@ -22,7 +22,7 @@ import asyncio
 import contextlib
 import logging
 import random
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 
 import msgspec
 
@@ -46,7 +46,6 @@ from quorate_broker.net.peers.rpc import Buffer, Kind, RaftHead
 from quorate_broker.net.peers.rpc_requests import RequestHead, RpcClient, RpcServer
 from quorate_broker.raft import encoding
 from quorate_broker.raft.messages import Message, Peer
-from quorate_broker.raft.progress import NEVER_MS
 from quorate_broker.tcp import descriptors, listening
 
 log = logging.getLogger("quorate_broker.net.mesh")
@@ -236,26 +235,16 @@ class Mesh:
                 return protocol.lend(sockets)
         return None
 
+    # -- state of the peers
+
     def send_heartbeats(self) -> None:
-        """Send a heartbeat, which is a frame without Raft messages, to every broker. See
-        `raft.shared_heartbeats`."""
         for remote in self._registry.remotes.values():
             control = remote.control
             if control is not None and control.protocol is not None and control.version >= 2:
                 control.protocol.send(_HEARTBEAT)
 
-    def find_last_traffic_ms(self, node_id: int) -> int:
-        """Return the time of the last frame from `node_id`. Frames that the native data path
-        handles do not count."""
-        remote = self._registry.get(node_id)
-        return NEVER_MS if remote is None else remote.last_traffic_ms
-
-    # -- state of the peers
-
-    @property
-    def node_ids(self) -> Collection[int]:
-        """The node ids of the other brokers."""
-        return self._registry.remotes.keys()
+    def find_last_frames_ms(self) -> dict[int, int]:
+        return self._registry.find_last_frames_ms()
 
     def alive(self, node_id: int) -> bool:
         return node_id == self.me.node_id or self._registry.alive(node_id)

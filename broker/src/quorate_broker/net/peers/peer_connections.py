@@ -146,6 +146,20 @@ class PeerRegistry:
             return False
         return self._clock.monotonic_ms() - remote.last_seen_ms < ALIVE_TIMEOUT_MS
 
+    def find_last_frames_ms(self) -> dict[int, int]:
+        """Return when the last frame arrived from each broker that is connected in both directions.
+        This includes frames that the native data path received while the event loop was busy."""
+        found = {}
+        for connection in self.accepted.values():
+            remote = connection.peer and self.remotes.get(connection.peer.node_id)
+            if remote and remote.control and connection.purpose == CONTROL:
+                found[remote.node_id] = remote.last_traffic_ms
+        for protocol, connection in self.connections():
+            lent_ms = protocol.find_lent_frame_ms()
+            if lent_ms is not None and (peer := connection.peer) and peer.node_id in found:
+                found[peer.node_id] = max(found[peer.node_id], lent_ms)
+        return found
+
     def incarnation(self, node_id: int) -> str | None:
         """Return the data directory id (incarnation) of a connected broker, otherwise None."""
         remote = self.remotes.get(node_id)

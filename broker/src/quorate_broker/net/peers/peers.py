@@ -105,6 +105,14 @@ class Peers(Protocol):
         """
         ...
 
+    def send_heartbeats(self) -> None:
+        """Send a shared heartbeat to every broker. See `raft.shared_heartbeats`."""
+        ...
+
+    def find_last_frames_ms(self) -> Mapping[int, int]:
+        """Return when the last frame of each connected broker arrived."""
+        ...
+
     def alive(self, node_id: int) -> bool:
         """Whether a broker is connected and has recent traffic. Always true for this broker."""
         ...

@@ -244,6 +244,10 @@ class RpcProtocol(asyncio.BufferedProtocol):
             self._link.on_frame, self._reader = self._receive_frame, FrameReader()
         return self._link.id
 
+    def find_lent_frame_ms(self) -> int | None:
+        """Return when the native data path last received a frame, or None if it has no loan."""
+        return None if self._link is None else self._link.path.find_received_ms(self._link.id)
+
     def _receive_frame(self, frame: bytes) -> None:
         try:
             if self._transport is not None and not self._transport.is_closing():

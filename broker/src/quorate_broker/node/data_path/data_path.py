@@ -5,7 +5,7 @@ new entries. A *recall* ends the loan. This module acts on three occasions:
 
 - Every 100 ms, it runs a *round*. The round renews the extension's lease; the extension stops
   serving if that lease expires. The round also gives the extension new shares of the clients'
-  quotas, sends each broker one heartbeat, and applies the reports that are due.
+  quotas, and applies the reports that are due.
 
 - When the extension signals an event, this module handles urgent reports, returned sockets and
   finished writes.
@@ -32,6 +32,7 @@ from quorate_broker.cluster import records
 from quorate_broker.log.disk import FULL
 from quorate_broker.log.disk_layers.ballast import BallastDisk
 from quorate_broker.log.disk_layers.sync_timer import SyncTimer
+from quorate_broker.log.jobs import Job
 from quorate_broker.net.clients.limits import choose_max_idle_ms
 from quorate_broker.net.lent_sockets import LentSockets
 from quorate_broker.net.peers.mesh import Mesh
@@ -39,12 +40,13 @@ from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.context import NodeContext
 from quorate_broker.node.data_path.client_lending import ClientLending
 from quorate_broker.node.data_path.group_commit import GroupCommit
+from quorate_broker.node.data_path.small_writes import SmallWrites
+from quorate_broker.node.disks import Done
 from quorate_broker.node.environment import NativeEnvironment
 from quorate_broker.node.maintenance.disk_space import SCARCE_RESERVES, DiskSpaceMonitor
 from quorate_broker.node.settings.component_settings import topic_raft
 from quorate_broker.partition import lending, loan_spec
 from quorate_broker.partition.partition import Partition
-from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.messages import Peer
 from quorate_broker.raft.state import FOREVER_MS
 
@@ -74,12 +76,6 @@ def count_threads(wanted: int) -> int:
     return wanted or min(native.extension.count_cores(), MAX_AUTOMATIC_THREADS)
 
 
-def _replicates_to(partition: Partition, node_id: int) -> bool:
-    loan = partition.state.loan
-    peers = loan.links if loan is not None and loan.raft.is_leader else ()
-    return any(peer.node_id == node_id for peer in peers)
-
-
 class Storage(NamedTuple):
     """The parts of the broker that have to learn of the extension's writes."""
 
@@ -103,6 +99,7 @@ class DataPath:
         self._parts, self._mesh = parts, parts.peers
         self._disk_space, self._ballast, self._timer, self._group_commit = storage
         self._journal = storage.group_commit.journal
+        self._small_writes = SmallWrites(self._journal, parts.disks, self._ballast)
         settings = parts.settings
         threads = count_threads(settings.native_threads)
         self._environment = environment
@@ -116,13 +113,13 @@ class DataPath:
             lambda: bool(self._partitions),
             self._schedule_round,
         )
-        self._links: dict[int, int] = {}
-        """The broker id at the other end of each lent connection between brokers."""
+        self._links: dict[int, Peer] = {}
+        """The broker at the other end of each lent connection between brokers."""
         self._health = parts.replica_manager.health
-        self._contacts = BrokerContacts(self._find_last_frame_ms)
+        self._hung: set[int] = set()
         self._lease_ms = loan_spec.choose_lease_ms(topic_raft(settings))
-        self._contact_timeout_ms = loan_spec.choose_contact_timeout_ms(topic_raft(settings))
-        self._round_s = min(MAX_ROUND_MS, self._contact_timeout_ms / ROUNDS_PER_TIMEOUT) / 1000
+        timeout_ms = topic_raft(settings).contact_timeout_ms
+        self._round_s = min(MAX_ROUND_MS, timeout_ms / ROUNDS_PER_TIMEOUT) / 1000
         self._partitions: dict[int, Partition] = {}
         """The partition of each loan. An entry stays until the loan is recalled and the extension's
         last write has ended."""
@@ -166,7 +163,8 @@ class DataPath:
         """Lend the partition's log to the extension, if that is possible now."""
         replica, manager = partition.replica, self._parts.replica_manager
         spec = manager.spec_of(partition)
-        if spec is None or manager.is_internal(partition):
+        is_stopping = self._mesh.me.node_id in self._parts.leaders.stopping
+        if spec is None or manager.is_internal(partition) or is_stopping:
             replica.end_loan(pause_ms=FOREVER_MS)
             return
         if not self._has_ample_space:
@@ -176,7 +174,6 @@ class DataPath:
         self._start_group_commit()
         offer = loan_spec.Offer(
             self._path,
-            self._contacts,
             functools.partial(self._lend_link, partition.is_leader),
             spec.topic_id.bytes,
             spec.index,
@@ -194,15 +191,8 @@ class DataPath:
             return None
         lend = self._mesh.lend_link_to if is_leader else self._mesh.lend_link_from
         if (link := lend(peer, self._sockets)) is not None:
-            self._links[link] = peer.node_id
+            self._links[link] = peer
         return link
-
-    def _find_last_frame_ms(self, node_id: int) -> int:
-        """Return when the last frame from a broker arrived. This includes frames that the extension
-        received while the event loop was busy."""
-        links = (link for link, other in self._links.items() if other == node_id)
-        times = map(self._path.find_received_ms, links)
-        return max([self._mesh.find_last_traffic_ms(node_id), *times])
 
     def _drop_recalled(self, partition: Partition) -> None:
         loan_id, state = self._loan_ids.get(partition), partition.state
@@ -249,12 +239,12 @@ class DataPath:
         return not space.is_short and space.free_bytes >= scarce_bytes + SPACE_MARGIN_BYTES
 
     def _socket_closed(self, link: int) -> None:
-        if self._links.pop(link, None) is None:
+        if (peer := self._links.pop(link, None)) is None:
             return
-        for partition in self._partitions.values():
+        for partition in tuple(self._partitions.values()):
             loan = partition.state.loan
-            if loan is not None and link in loan.links.values():
-                partition.recall_loan()
+            if loan is not None and loan.links.get(peer) == link:
+                partition.feed_quietly(partition.replica.remove_lent_peer, peer)
 
     # -- reports
 
@@ -292,8 +282,7 @@ class DataPath:
             self._schedule_round()
         self._path.renew(self._lease_ms * self._health.timeout_factor)
         self._check_disk()
-        if self._partitions:
-            self._share_heartbeats()
+        self._remove_hung_followers()
         self._count_fetched()
         self._apply(self._path.run_round(QUIET_REPORTS))
         max_idle_ms = choose_max_idle_ms(parts.settings.connections_max_idle_ms)
@@ -305,16 +294,14 @@ class DataPath:
         self._group_commit.reuse_full_files()
         self._path.end_turn()
 
-    def _share_heartbeats(self) -> None:
-        self._mesh.send_heartbeats()
-        now_ms = self._parts.clock.monotonic_ms()
-        since_ms = now_ms - self._contact_timeout_ms * self._health.timeout_factor
-        hung = self._parts.leaders.hung
-        for node_id in self._contacts.update({*self._mesh.node_ids} - hung, since_ms):
-            for partition in self._partitions.values():
-                partition.feed(partition.replica.contact_changed, node_id, now_ms)
-                if node_id in hung and _replicates_to(partition, node_id):
-                    partition.recall_loan()  # the next loan does not wait for this follower
+    def _remove_hung_followers(self) -> None:
+        """Keep the loans from waiting for a broker whose disk has begun to hang."""
+        hung, self._hung = self._parts.leaders.hung - self._hung, set(self._parts.leaders.hung)
+        for partition in tuple(self._partitions.values()) if hung else ():
+            loan = partition.state.loan
+            for peer in loan.raft.peers if loan is not None and loan.raft.is_leader else ():
+                if peer.node_id in hung:
+                    partition.feed_quietly(partition.replica.remove_lent_peer, peer)
 
     def _check_disk(self) -> None:
         now_ms = self._parts.clock.monotonic_ms()
@@ -355,6 +342,13 @@ class DataPath:
             partition.fail(failure)
 
     # -- writes
+
+    def try_start(self, job: Job, done: Done) -> bool:
+        """Start a job of a log that is not lent, if the job may share a sync with others."""
+        if not self._has_ample_space:
+            return False
+        self._group_commit.reuse_full_files()
+        return self._small_writes.try_start(job, done)
 
     def _end_write(self, ended: EndedWrite) -> None:
         """Handle the end of a write that was still running at the recall. As in `BallastDisk`, a

@@ -7,7 +7,7 @@ time.
 
 Timers are rounded up to multiples of `RESOLUTION_MS`. Partitions that are due at about the same
 time then run in one event loop iteration, and their messages to a broker share one network frame.
-Read next: `replica_manager`, which owns the partitions.
+Read next: `scheduler`.
 """
 
 from __future__ import annotations
@@ -21,6 +21,8 @@ from quorate_broker.clock import Clock
 from quorate_broker.partition.partition import Partition
 
 RESOLUTION_MS = 10
+MAX_DUE = 48
+"""The number of partitions that run at one time. Sockets are served before the next ones run."""
 NO_DEADLINE_MS = 2**61
 """A time at or after this value means that there is no deadline."""
 
@@ -52,13 +54,18 @@ class Deadlines:
         heapq.heappush(self._heap, (due_ms, next(self._tie), partition))
         self._arm()
 
+    def update_all(self) -> None:
+        """Reschedules all partitions that have a deadline, because their timeouts have shrunk."""
+        for partition in tuple(self._entered):
+            self.update(partition)
+
     def remove(self, partition: Partition) -> None:
         self._entered.pop(partition, None)
 
     def pop_due(self, now_ms: int) -> list[Partition]:
-        """Remove and return the partitions that are due. Call `update` to schedule them again."""
-        found = []
-        while self._heap and self._heap[0][0] <= now_ms:
+        """Remove and return partitions that are due. Call `update` to schedule them again."""
+        found: list[Partition] = []
+        while self._heap and self._heap[0][0] <= now_ms and len(found) < MAX_DUE:
             entry_ms, _, partition = heapq.heappop(self._heap)
             if self._entered.get(partition) != entry_ms:
                 continue  # the partition was closed, or rescheduled to an earlier time

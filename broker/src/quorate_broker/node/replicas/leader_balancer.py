@@ -5,12 +5,12 @@ long as the preferred replicas lead. After a restart or a failover, another repl
 leader. That leader transfers the leadership back once the preferred replica is in sync. In
 addition, the leader checks that the preferred replica's broker:
 
-- has been alive for five seconds,
+- has been alive for five seconds, has opened its replicas, and is not stopping,
 - has a working disk with enough space,
 - is neither being decommissioned nor in maintenance mode, and
 - has a DNS name that resolves (`dns_readiness`).
 
-A broker starts only a few transfers at a time, so that a returning broker is not overloaded. It
+Each transfer waits for its turn (`turns`), so that a returning broker is not overloaded. A broker
 transfers only partitions that it has led for at least five seconds. If a user chose the current
 leader (`leadership_transfer`), the balancer waits five minutes instead, the default of Kafka's
 leader.imbalance.check.interval.seconds. Read next:
@@ -20,17 +20,17 @@ leader.imbalance.check.interval.seconds. Read next:
 from __future__ import annotations
 
 import asyncio
+import functools
 from collections.abc import Iterator
 
 from quorate_broker.cluster.image import Image, PartitionInfo
+from quorate_broker.cluster.records import Member
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.dns_readiness import DnsReadiness
 from quorate_broker.node.replicas.leadership_transfer import try_transfer
 from quorate_broker.partition.partition import Partition
 
 CHECK_INTERVAL_S = 1.0
-MAX_TRANSFERS = 8
-"""The maximum number of leadership transfers that one check starts."""
 ALIVE_MS = 5_000
 MIN_LEADERSHIP_MS = 5_000
 MANUAL_HOLD_MS = 300_000
@@ -61,11 +61,12 @@ class LeaderBalancer:
                 self.rebalance(self._parts.clock.monotonic_ms())
 
     def rebalance(self, now_ms: int) -> int:
-        """Start transfers to preferred leaders, and return how many were started."""
+        """Queue transfers to preferred leaders, and return how many were queued."""
         image = self._parts.controller.image
         self._track_alive(image, now_ms)
-        if len(self._alive_since) < 2:
-            return 0  # there is no other broker
+        scheduler = self._parts.replica_manager.scheduler
+        if len(self._alive_since) < 2 or scheduler.balancing or scheduler.catch_ups:
+            return 0
         versions = image.version, self._parts.leaders.version
         if versions == self._balanced_at and not self._asked_ms:
             return 0
@@ -79,14 +80,19 @@ class LeaderBalancer:
             if info.wanted[0].node_id == me:
                 continue
             self._balanced_at = None
-            if begun < MAX_TRANSFERS and self._should_transfer(
-                partition, info, now_ms - led[group][1], now_ms
-            ):
+            if self._should_transfer(partition, info, now_ms - led[group][1], now_ms):
                 self._asked_ms[group] = now_ms
-                begun += try_transfer(partition, info.wanted[0].node_id)
+                begun += 1
+                scheduler.enqueue(
+                    scheduler.balancing, partition, functools.partial(self._start, info.wanted[0])
+                )
         self._led_since = led
         self._asked_ms = {g: at for g, at in self._asked_ms.items() if now_ms < at + RETRY_MS}
         return begun
+
+    def _start(self, preferred: Member, partition: Partition) -> None:
+        if self._can_lead(preferred, partition):  # this may have changed while the partition waited
+            try_transfer(partition, preferred.node_id)
 
     def _track_alive(self, image: Image, now_ms: int) -> None:
         alive = [i for i in image.brokers if self._parts.peers.alive(i)]
@@ -103,20 +109,29 @@ class LeaderBalancer:
         self, partition: Partition, info: PartitionInfo, led_ms: int, now_ms: int
     ) -> bool:
         """Whether the preferred replica, which is on another broker, can take over."""
-        parts = self._parts
-        image = parts.controller.image
         preferred = info.wanted[0]
-        node_id = preferred.node_id
         return (
-            led_ms >= (MANUAL_HOLD_MS if self._was_moved_by_user(partition) else MIN_LEADERSHIP_MS)
+            now_ms - self._alive_since.get(preferred.node_id, now_ms) >= ALIVE_MS
+            and led_ms
+            >= (MANUAL_HOLD_MS if self._was_moved_by_user(partition) else MIN_LEADERSHIP_MS)
             and info.target is None
             and partition.group not in self._asked_ms
-            and node_id in partition.state.in_sync
+            and self._can_lead(preferred, partition)
+        )
+
+    def _can_lead(self, preferred: Member, partition: Partition) -> bool:
+        image, leaders, node_id = (
+            self._parts.controller.image,
+            self._parts.leaders,
+            preferred.node_id,
+        )
+        return (
+            node_id in partition.state.in_sync - partition.state.catching_up
             and preferred in image.members
             and node_id not in image.draining
             and node_id not in image.maintenance
-            and node_id not in parts.leaders.short | parts.leaders.hung
-            and now_ms - self._alive_since.get(node_id, now_ms) >= ALIVE_MS
+            and node_id not in leaders.short | leaders.hung | leaders.stopping | leaders.starting
+            and self._parts.peers.alive(node_id)
             and self._dns.is_resolvable(node_id)
         )
 

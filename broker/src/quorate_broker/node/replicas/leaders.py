@@ -49,6 +49,7 @@ class Gossip(msgspec.Struct, frozen=True):
     - `lost`: the groups whose replica on the broker is offline or still empty. This list is filled
       only if `full` is true.
     - `stopping`: whether the broker is shutting down.
+    - `starting`: whether the broker is still opening its replicas, or serves no clients yet.
     - `hung`: whether the broker's disk has stopped completing writes.
     - `timeout_factor`: the multiplier for Raft's timeouts that the broker requests.
     - `store_error`: why the broker's tiered storage fails. It is sent only during a failure.
@@ -68,6 +69,7 @@ class Gossip(msgspec.Struct, frozen=True):
     timeout_factor: int = 1
     store_error: str | msgspec.UnsetType = msgspec.UNSET
     store_id: str | msgspec.UnsetType = msgspec.UNSET
+    starting: bool = False
 
 
 _NO_LEADER = Leadership()
@@ -98,6 +100,8 @@ class Leaders:
         """Brokers with low disk space: no leadership is transferred to them."""
         self.stopping: set[int] = set()
         """Brokers that are stopping. Other stopping brokers transfer no leadership to them."""
+        self.starting: set[int] = set()
+        """Brokers that are not ready for leaderships yet."""
         self.hung: set[int] = set()
         """Brokers whose disk hangs. They give up their leaderships, and receive no new ones."""
         self.held: dict[str, int] = {}

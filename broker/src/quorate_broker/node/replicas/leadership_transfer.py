@@ -23,6 +23,7 @@ from quorate_broker.net.peers.peers import PeerLost, Peers
 from quorate_broker.node.replicas.leaders import Leaders
 from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.partition.partition import Partition
+from quorate_broker.raft.progress import NEVER_MS
 
 METHOD = "transfer-leadership"
 MANUAL_TRANSFER = "moved-by-hand"
@@ -31,6 +32,8 @@ FORWARDING_MARGIN_MS = 1_000
 """Extra time that a forwarding broker waits, so that it receives the leader's error message instead
 of timing out first."""
 POLL_INTERVAL_S = 0.02
+MAX_HAND_OVER_MS = 25_000
+"""A stopping broker gives up after this time, even if it still makes progress."""
 RETRY_DELAY_MS = 2_000
 """How long to wait before retrying a transfer. By then the previous attempt has ended."""
 
@@ -134,36 +137,45 @@ class Transfers:
         Each group tries one target at a time, because two candidates would split the vote. This
         broker waits until the new leader is elected, because its own vote may be needed. It prefers
         brokers whose names resolve, because in a rolling restart one follower has a new address.
+        It gives up `timeout_ms` after the last partition has begun its first transfer.
         """
-        deadline = self._clock.monotonic_ms() + timeout_ms
+        scheduler = self._replica_manager.scheduler
         asked_ms: dict[str, int] = {}
-        while (now_ms := self._clock.monotonic_ms()) < deadline:
-            waiting = [p for p in self._replica_manager if self._needs_transfer(p, asked_ms)]
-            if not waiting:
-                return
-            for index, partition in enumerate(waiting):
-                again_ms = asked_ms.get(partition.group, now_ms - RETRY_DELAY_MS) + RETRY_DELAY_MS
-                if not partition.is_leader or now_ms < again_ms:
-                    continue
-                is_retry = partition.group in asked_ms
-                asked_ms[partition.group] = now_ms
-                target = None if is_retry else self._choose_target(partition, is_resolvable, index)
-                if target is None or not try_transfer(partition, target):
-                    try_transfer(partition, None)
+
+        def start(partition: Partition) -> None:
+            is_retry = partition.group in asked_ms
+            asked_ms[partition.group] = self._clock.monotonic_ms()
+            target = self._choose_target(partition, is_resolvable, len(asked_ms))
+            if is_retry or target is None or not try_transfer(partition, target):
+                try_transfer(partition, None)
+
+        began_ms = progress_ms = now_ms = self._clock.monotonic_ms()
+        while now_ms < min(progress_ms + timeout_ms, began_ms + MAX_HAND_OVER_MS):
+            if not scheduler.transfers:
+                left = [p for p in self._replica_manager if self._needs_transfer(p, asked_ms)]
+                if not left:
+                    return
+                for partition in left:
+                    again_ms = asked_ms.get(partition.group, NEVER_MS) + RETRY_DELAY_MS
+                    if partition.is_leader and now_ms >= again_ms:
+                        scheduler.enqueue(scheduler.transfers, partition, start)
+            begun = len(asked_ms)
             await asyncio.sleep(POLL_INTERVAL_S)
+            now_ms = self._clock.monotonic_ms()
+            progress_ms = now_ms if len(asked_ms) > begun else progress_ms
 
     def _choose_target(
         self, partition: Partition, is_resolvable: Callable[[int], bool], index: int
     ) -> int | None:
-        """Return a follower that clients can reach. `index` spreads the partitions over them.
+        """Return a follower that keeps up, and if possible one that clients can reach. `index`
+        spreads the partitions over these followers.
 
-        If clients can reach all followers or none, return None, so that Raft chooses the follower
-        with the longest log.
+        If there is none, return None, so that Raft chooses the follower with the longest log.
         """
-        reachable = list(filter(is_resolvable, self._list_live_followers(partition)))
-        if len(reachable) in (0, len(partition.state.in_sync - {self._peers.me.node_id})):
-            return None
-        return reachable[index % len(reachable)]
+        behind = partition.state.catching_up
+        current = [one for one in self._list_live_followers(partition) if one not in behind]
+        targets = list(filter(is_resolvable, current)) or current
+        return targets[index % len(targets)] if targets else None
 
     def _needs_transfer(self, partition: Partition, asked_ms: dict[str, int]) -> bool:
         if partition.is_leader:

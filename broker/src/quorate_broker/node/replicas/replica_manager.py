@@ -33,16 +33,16 @@ from quorate_broker.log.recovery.recovery import Group
 from quorate_broker.log.segments.prefetch import Prefetch
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.events.event_log import EventLog, Kind
-from quorate_broker.node.replicas.deadlines import Deadlines
 from quorate_broker.node.replicas.group_names import METADATA_GROUP as METADATA_GROUP
 from quorate_broker.node.replicas.group_names import METADATA_TOPIC as METADATA_TOPIC
 from quorate_broker.node.replicas.group_names import GroupNames
+from quorate_broker.node.replicas.scheduler import Scheduler
 from quorate_broker.partition.partition import Partition, Traffic
 from quorate_broker.partition.replica import Replica
+from quorate_broker.partition.replica_state import NO_LEADER
 from quorate_broker.partition.write_caching import WriteCaching
 from quorate_broker.raft import membership
 from quorate_broker.raft.core import GroupMember
-from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.messages import HardState, Message, Peer
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.raft.state import FOREVER_MS
@@ -58,20 +58,21 @@ EARLY_MS = 2_000
 
 def group_name(topic_id: uuid.UUID, index: int) -> str:
     """Return the name of a partition's Raft group, which is also the name of its directory."""
-    return f"{_format_uuid(topic_id)}-{index}"
-
-
-def group_names(topic_id: uuid.UUID, count: int) -> Iterator[str]:
-    """Return the group names of the first `count` partitions of a topic."""
-    spelled = _format_uuid(topic_id)
-    return (f"{spelled}-{index}" for index in range(count))
+    return f"{_format_uuid(topic_id.int)}-{index}"
 
 
 @functools.lru_cache(maxsize=1_000)
-def _format_uuid(topic_id: uuid.UUID) -> str:
+def group_names(topic_id: uuid.UUID, count: int) -> tuple[str, ...]:
+    """Return the group names of the first `count` partitions of a topic."""
+    spelled = _format_uuid(topic_id.int)
+    return tuple(f"{spelled}-{index}" for index in range(count))
+
+
+@functools.lru_cache(maxsize=1_000)
+def _format_uuid(number: int) -> str:
     """Formats a UUID. The result is cached, because formatting is slow and each partition of a
     topic needs the result often."""
-    return str(topic_id)
+    return str(uuid.UUID(int=number))
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +89,8 @@ class ReplicaResources:
     cache_budget: CacheBudget | None = None
     names: GroupNames = field(default_factory=GroupNames)
     is_replaced: Callable[[Peer], bool] = lambda _: False
+    find_leader: Callable[[str], int] = lambda _: NO_LEADER
+    """Returns the broker that has last claimed to lead a group."""
 
 
 class ReplicaListener(Protocol):
@@ -114,6 +117,8 @@ class Lending(Protocol):
 
     def partition_driven(self, partition: Partition) -> None: ...
 
+    def try_start(self, job: Job, done: Callable[[OSError | None], None]) -> bool: ...
+
     def refresh(self) -> None: ...
 
     def count_lent(self) -> tuple[int, int]: ...
@@ -136,6 +141,8 @@ class ReplicaSpec:
     raft: RaftSettings
     is_internal: bool = False
     """Whether the partition belongs to an internal topic."""
+    is_preferred: bool = False
+    """Whether this broker is the partition's preferred leader."""
     has_other_voters: bool = False
 
 
@@ -146,7 +153,8 @@ class ReplicaManager:
         self._parts = parts
         self._listener = listener
         self._partitions: dict[str, Partition] = {}
-        self._by_place: dict[tuple[uuid.UUID, int], Partition] = {}
+        self._by_place: dict[tuple[int, int], Partition] = {}
+        """The partitions by `topic_id.int` and index. Hashing the UUID itself is slow."""
         self._wanted: dict[str, ReplicaSpec] = {}
         self._write_caching: Mapping[uuid.UUID, WriteCaching] = {}
         self._folders = asyncio.Lock()
@@ -155,10 +163,10 @@ class ReplicaManager:
         """The groups whose logs could not be opened in the last attempt."""
         self._early: dict[str, list[tuple[Peer, Message]]] = {}
         self._early_until_ms = 0
-        self._deadlines = Deadlines(parts.clock, self.tick)
+        self.scheduler = Scheduler(parts.clock, parts.find_leader)
         self.lending: Lending | None = None
         self.traffic = Traffic()
-        self.health = BrokerHealth()
+        self.health = self.scheduler.health
         self.names = parts.names
         self.event_log = EventLog(parts.clock, self.names)
 
@@ -170,14 +178,16 @@ class ReplicaManager:
 
     def get(self, topic_id: uuid.UUID, index: int) -> Partition | None:
         """Return a partition, after updating its state with the native extension's appends."""
-        partition = self._by_place.get((topic_id, index))
+        partition = self._by_place.get((topic_id.int, index))
         if partition is not None and partition.state.loan is not None:
             partition.refresh()
+        elif partition is not None:
+            self.scheduler.elections.promote(partition)
         return partition
 
     def peek(self, topic_id: uuid.UUID, index: int) -> Partition | None:
         """Like `get`, but faster because it skips the update. Use it to scan all partitions."""
-        return self._by_place.get((topic_id, index))
+        return self._by_place.get((topic_id.int, index))
 
     def by_group(self, group: str) -> Partition | None:
         return self._partitions.get(group)
@@ -200,16 +210,13 @@ class ReplicaManager:
         wanted = self._wanted.get(partition.group)
         return wanted is not None and (wanted.is_internal or wanted.topic_id == METADATA_TOPIC)
 
-    def quiesced(self) -> list[Partition]:
-        """Return the partitions that are idle and have stopped their heartbeats (quiescent)."""
-        return [each for each in self._partitions.values() if each.state.quiesced]
-
     def set_write_caching(self, topics: Mapping[uuid.UUID, WriteCaching]) -> None:
         """Enable write caching for these topics, and disable it for all others."""
         if topics == self._write_caching:
             return
         self._write_caching = topics
-        for (topic_id, _), partition in self._by_place.items():
+        for group, partition in self._partitions.items():
+            topic_id = self._wanted[group].topic_id
             if partition.replica.write_caching != (wanted := topics.get(topic_id)):
                 partition.replica.set_write_caching(wanted)
                 partition.kick()
@@ -227,7 +234,7 @@ class ReplicaManager:
         """Open several replicas in one disk thread, so that they share their syncs.
 
         A replica starts an election immediately if it is the only voter, or if it is the preferred
-        leader of a new partition.
+        leader of a new partition. Any other preferred leader asks for its turn immediately.
         """
         steps = map(self._recovery_steps, wanted)
         disk = self._parts.disk
@@ -245,7 +252,8 @@ class ReplicaManager:
         self._wanted[group] = wanted
         replica.set_write_caching(self._write_caching.get(wanted.topic_id))
         partition = self._partitions[group] = Partition(replica, self, self.names)
-        self._by_place[wanted.topic_id, wanted.index] = partition
+        self._by_place[wanted.topic_id.int, wanted.index] = partition
+        self.scheduler.add(partition, self.is_internal(partition))
         self._drop_old_messages()
         for sender, message in self._early.pop(group, ()):
             partition.receive(sender, message)
@@ -253,6 +261,8 @@ class ReplicaManager:
         first = _peer(wanted.founders[0]) if wanted.founders else None
         if replica.state.elects_itself or (is_new and first == self._parts.me):
             partition.campaign()
+        elif wanted.is_preferred:
+            replica.expedite_election(self.clock.monotonic_ms())
         partition.kick()  # this schedules its first deadline
         partition.report_failure()
         return partition
@@ -288,6 +298,9 @@ class ReplicaManager:
         parts = self._parts
         opened.cache_budget = parts.cache_budget
         member = GroupMember(group, parts.me, parts.throttle, self.health, parts.is_replaced)
+        if group != METADATA_GROUP:
+            contacts = self.scheduler.contacts
+            member = dataclasses.replace(member, contacts=contacts, queues_elections=True)
         replica = Replica(member, opened, parts.disks.hard_state(group), wanted.raft, parts.random)
         if group != METADATA_GROUP:
             replica.checkpoints.count_logs = self._partitions.__len__
@@ -308,10 +321,10 @@ class ReplicaManager:
     async def _shut(self, topic_id: uuid.UUID, index: int) -> None:
         group = group_name(topic_id, index)
         partition = self._partitions.pop(group, None)
-        self._by_place.pop((topic_id, index), None)
+        self._by_place.pop((topic_id.int, index), None)
         self._wanted.pop(group, None)
         if partition is not None:
-            self._deadlines.remove(partition)
+            self.scheduler.remove(partition)
             partition.close()
             self._report_driven(partition)
             await partition.settled()
@@ -352,7 +365,7 @@ class ReplicaManager:
         self._by_place.clear()
         for partition in partitions:
             partition.close()
-        self._deadlines.close()
+        self.scheduler.close()
         if self._parts.disks.journal_lost:
             # The logs may contain terms that never reached the failed vote journal. Skip the clean
             # shutdown, so that the next start runs log recovery.
@@ -387,12 +400,6 @@ class ReplicaManager:
 
     # -- driving
 
-    def tick(self, now_ms: int) -> None:
-        """Tick the partitions whose deadline has passed. `Deadlines` calls this automatically."""
-        for partition in self._deadlines.pop_due(now_ms):
-            partition.tick(now_ms)
-            self._deadlines.update(partition)
-
     def receive(self, sender: Peer, group: str, message: Message) -> None:
         partition = self._partitions.get(group)
         if partition is not None:
@@ -410,14 +417,10 @@ class ReplicaManager:
         if self._early and self._parts.clock.monotonic_ms() >= self._early_until_ms:
             self._early.clear()
 
-    def peer_lost(self, node_id: int) -> None:
-        for partition in self._partitions.values():
-            partition.peer_lost(node_id)
-
     def peer_timed_out(self, node_id: int) -> None:
         """Restart the election timers of idle groups whose leader, `node_id`, has timed out."""
-        for partition in self.quiesced():
-            if partition.state.leader_id == node_id:
+        for partition in self._partitions.values():
+            if partition.state.leader_id == node_id and partition.state.is_quiescent:
                 partition.wake()
 
     # -- ports of the partitions
@@ -429,7 +432,8 @@ class ReplicaManager:
         self._parts.disks.put_hard_state(group, state, done)
 
     def run_job(self, job: Job | Prefetch, done: Callable[[OSError | None], None]) -> None:
-        self._parts.disks.run(job, done)
+        if not (self.lending and isinstance(job, Job) and self.lending.try_start(job, done)):
+            self._parts.disks.run(job, done)
 
     def leadership_changed(self, partition: Partition) -> None:
         self._listener.leadership_changed(partition)
@@ -446,8 +450,7 @@ class ReplicaManager:
             self.lending.lend(partition)
 
     def deadline_moved(self, partition: Partition) -> None:
-        if self._partitions.get(partition.group) is partition:
-            self._deadlines.update(partition)
+        self.scheduler.update(partition)
         self._report_driven(partition)
 
     def _report_driven(self, partition: Partition) -> None:

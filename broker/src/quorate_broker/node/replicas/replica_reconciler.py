@@ -89,6 +89,11 @@ class ReplicaReconciler:
         self._all_tried = asyncio.Event()
         """Set once every initially assigned replica is open, or has failed to open."""
 
+    @property
+    def has_tried_all(self) -> bool:
+        """Whether every initially assigned replica is open, or has failed to open."""
+        return self._all_tried.is_set()
+
     def trigger(self) -> None:
         """Request a pass, because the metadata has changed."""
         self._triggered.set()
@@ -159,7 +164,7 @@ class ReplicaReconciler:
         image = self._parts.controller.expected_image
         missing = [
             (topic, info)
-            for topic in tuple(image.topics.values())
+            for topic in sorted(image.topics.values(), key=lambda topic: not topic.internal)
             for info in topic.partitions
             if self._me in info.holders
             and (topic.id, info.index) not in self._open
@@ -235,6 +240,7 @@ class ReplicaReconciler:
             topic_log(settings, topic.effective_config(settings)),
             topic_raft(settings),
             topic.internal,
+            is_preferred=info.wanted[0] == self._me,
             has_other_voters=info.voters != (self._me,),
         )
 

@@ -151,6 +151,13 @@ class End:
             raise PeerLost(f"broker {node_id} went away")
         return answer
 
+    def send_heartbeats(self) -> None:
+        pass  # a connected node always counts as reachable
+
+    def find_last_frames_ms(self) -> dict[int, int]:
+        now_ms = virtual_time.LoopClock().monotonic_ms()
+        return {node_id: now_ms for node_id in self._network.ends if self._end(node_id)}
+
     def alive(self, node_id: int) -> bool:
         return node_id == self.me.node_id or self._end(node_id) is not None
 

@@ -12,7 +12,6 @@ from quorate_broker.log.log import Log, LogSettings
 from quorate_broker.partition.loan_spec import Offer
 from quorate_broker.partition.replica import GroupMember, Replica
 from quorate_broker.raft import membership
-from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.messages import HardState, Peer
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.wire import batch
@@ -41,8 +40,7 @@ class LentReplica:
     def lend(self) -> None:
         """Lends the log unless it is lent already. Call `sync` first."""
         if self.replica.state.loan is None:
-            peers = (BrokerContacts(lambda _: 0), lambda _: None)
-            offer = Offer(self.simulation, *peers, TOPIC_ID.bytes, 0, True, False)
+            offer = Offer(self.simulation, lambda _: None, TOPIC_ID.bytes, 0, True, False)
             assert self.replica.lend(offer) is not None
 
     def sync(self) -> None:

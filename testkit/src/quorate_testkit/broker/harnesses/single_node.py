@@ -80,6 +80,12 @@ class NoPeers:
     def send(self, to: Peer, group: str, message: Message) -> None:
         raise AssertionError("a single node has no peers")
 
+    def send_heartbeats(self) -> None:
+        pass
+
+    def find_last_frames_ms(self) -> dict[int, int]:
+        return {}
+
     def broadcast(self, body: bytes) -> None:
         pass
 

@@ -38,7 +38,8 @@ from typing import cast
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.log import Log
 from quorate_broker.log.suspicion import COPIED
-from quorate_broker.partition.replica import Effects, GroupMember, Replica
+from quorate_broker.partition.effects import Effects
+from quorate_broker.partition.replica import GroupMember, Replica
 from quorate_broker.raft import membership
 from quorate_broker.raft.membership import Membership
 from quorate_broker.raft.messages import (

@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.partition.replica import ProposeResult
+from quorate_broker.partition.effects import ProposeResult
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import Record
 from quorate_testkit.broker.simulation.clock import EPOCH_MS, Event

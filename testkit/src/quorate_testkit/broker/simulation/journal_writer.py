@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import random
 from collections import Counter
+from collections.abc import Sequence
 
 from quorate_broker import native
 from quorate_broker.log.append_journal import blocks, replay
-from quorate_broker.log.append_journal.journal import JournalFile, JournalSettings
+from quorate_broker.log.append_journal.journal import JournalFile, JournalSettings, SmallWrite
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 
 ROOT = "/data"
@@ -39,6 +40,17 @@ class SimulatedWriter:
 
     def count_usable_journal_files(self) -> int:
         return self._layout.count_usable_files()
+
+    def write_together(self, writes: Sequence[SmallWrite]) -> bool:
+        self._seen["small writes together"] += 1
+        try:
+            for one in writes:
+                self._disk.pwrite(one.handle, [one.data], one.position)
+        except OSError:
+            return False
+        return self.append_all(
+            [blocks.Record(w.name, w.position, memoryview(w.data)) for w in writes]
+        )
 
     def release_segment(self, name: str) -> bool:
         self._seen["segment released"] += 1

@@ -7,7 +7,7 @@ In addition to the invariants of `checkers`, these hold (K):
 - a leader knows of every record that its borrower has acknowledged, once it has refreshed the loan;
 - a leader that transfers its leadership takes no further batch;
 - the borrower does nothing for a recalled loan, nor after its lease has expired;
-- no member shares heartbeats with an unreachable broker for longer than an election time-out.
+- no follower shares heartbeats with an unreachable broker for longer than an election time-out.
 
 Next: `lending_mutations`.
 """
@@ -20,7 +20,6 @@ import functools
 import random
 import uuid
 import weakref
-from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -35,14 +34,12 @@ from quorate_broker.log.append_journal.journal import AppendJournal
 from quorate_broker.log.disk import FULL, Disk, reserve
 from quorate_broker.log.journal import StateJournal
 from quorate_broker.net.peers import raft_frames, rpc
-from quorate_broker.node import gossip
 from quorate_broker.node.data_path import data_path
 from quorate_broker.partition import loan_spec
+from quorate_broker.partition.effects import Effects, ProposeResult
 from quorate_broker.partition.lending import Loan
-from quorate_broker.partition.replica import Effects, ProposeResult
 from quorate_broker.raft import encoding
 from quorate_broker.raft.contacts import BrokerContacts
-from quorate_broker.raft.core import NEVER_MS
 from quorate_broker.raft.messages import Append, AppendReply, Message, Peer
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.wire import batch, frames
@@ -65,11 +62,10 @@ RULES = AppendRules(1 << 20, False, False, ENDLESS, ENDLESS, PRODUCER, -1)
 GRANT = Grant(None, [WritableTopic(TOPIC, TOPIC_ID.bytes, None, RULES)])
 _RAFT = RaftSettings()
 _ROUND_US = 1_000 * data_path.MAX_ROUND_MS
-_GOSSIP_US = 1_000 * gossip.INTERVAL_MS
-_MOST_UNREACHABLE_ROUNDS = _RAFT.election_max_ms // data_path.MAX_ROUND_MS
+_HEARTBEAT_US = 1_000 * _RAFT.heartbeat_ms
+_MOST_UNREACHABLE_ROUNDS = _RAFT.election_max_ms // _RAFT.heartbeat_ms
 _BLOCK_BYTES = 512
 _LEASE_MS = loan_spec.choose_lease_ms(_RAFT)
-_CONTACT_MS = loan_spec.choose_contact_timeout_ms(_RAFT)
 
 
 @dataclass(slots=True)
@@ -122,6 +118,9 @@ class LendingProcess(Process):
     """A process that lends its log to the native extension. See the module's docstring."""
 
     def __init__(self, world: World, host: Host, journal: StateJournal, log: ObservedLog) -> None:
+        self._contacts = BrokerContacts()
+        if world.dice.random() < 0.9:  # the others decline shared heartbeats, as older versions do
+            self.contacts = self._contacts
         super().__init__(world, host, journal, log)
         # the garbage collector cannot see a cycle through the extension
         clock = weakref.proxy(host.clock)
@@ -136,14 +135,13 @@ class LendingProcess(Process):
         self._renewed_ms = 0
         self._is_renewing = False
         self._acked_offset = 0
-        self._seen_ms: defaultdict[int, int] = defaultdict(lambda: NEVER_MS)
-        self._contacts = BrokerContacts(self._seen_ms.__getitem__)
+        self._seen_ms: dict[int, int] = {}
         self._unreachable_rounds = 0
         self._report_chance = world.dice.choice((0.1, 1.0))
         """The probability that a round sends reports that are not urgent. On a real broker this
         depends on the broker's other logs."""
         self._journal_writer = SimulatedWriter(host.disk, world.seen)
-        self.later(_GOSSIP_US, self._gossip)
+        self.later(0, self._share_heartbeats)
         if host.appends is not None:
             self.later(host.sync_us(), functools.partial(self._start_journal, host.appends))
 
@@ -283,6 +281,11 @@ class LendingProcess(Process):
         self.record_contact(sender.node_id)
         super().receive(sender, message)
 
+    def peer_lost(self, node: int) -> None:
+        self._seen_ms.pop(node, None)
+        self._contacts.record_disconnect(node)
+        super().peer_lost(node)
+
     def record_contact(self, node: int) -> None:
         """Records that Python has received a frame from that node."""
         self._seen_ms[node] = self._host.clock.monotonic_ms()
@@ -327,10 +330,17 @@ class LendingProcess(Process):
             self._fail_waiters()
         if self.replica.state.loan is None:
             self._lend()
+        else:
+            self._add_followers(self.replica.state.loan)
         if self._waiters:
             self.replica.watch_commit()
         if self._lent is not None:
             self._run_borrower()
+
+    def _add_followers(self, loan: Loan) -> None:
+        before = len(loan.links)
+        self.replica.add_lent_followers()
+        self._world.seen["follower joins a loan"] += len(loan.links) > before
 
     def _lend(self) -> None:
         dice, log = self._world.dice, self.log
@@ -339,9 +349,7 @@ class LendingProcess(Process):
         if self._world.scheduler.now_us > self._world.options.chaos_us + 10 * _ROUND_US:
             return  # an idle group quiesces
         place = (TOPIC_ID.bytes, 0, True, dice.random() < 0.5, _BLOCK_BYTES)
-        offer = loan_spec.Offer(
-            self.borrower, self._contacts, self._find_link, *place, journal=self._host.appends
-        )
+        offer = loan_spec.Offer(self.borrower, self._find_link, *place, journal=self._host.appends)
         loan = self.replica.lend(offer)
         if loan is not None:
             self._record_loan(loan)
@@ -368,19 +376,21 @@ class LendingProcess(Process):
         self.borrower.renew(loan_spec.choose_lease_ms(_RAFT))
         self._renewed_ms = now_ms
         self.later(_ROUND_US, self._run_round)
-        self._send_heartbeats()
-        for node in sorted(self._contacts.update(self._seen_ms, now_ms - _CONTACT_MS)):
-            self.replica.contact_changed(node, now_ms)
-        self._check_contacts()
         if (journal := self._host.appends) is not None and journal.has_full_file:
             self.later(self._host.sync_us(), functools.partial(self._reuse_journal_files, journal))
         is_its_turn = self._world.dice.random() < self._report_chance
         self._apply(self.borrower.run_round(is_its_turn))
         self.drive()
 
-    def _gossip(self) -> None:
+    def _share_heartbeats(self) -> None:
+        """Does the periodic work of `node.replicas.liveness`."""
+        self.later(_HEARTBEAT_US, self._share_heartbeats)
         self._send_heartbeats()
-        self.later(_GOSSIP_US, self._gossip)
+        now_ms = self._host.clock.monotonic_ms()
+        if self._contacts.update(self._seen_ms, self._seen_ms, now_ms - _RAFT.contact_timeout_ms):
+            self.replica.contact_changed(now_ms)
+            self.drive()
+        self._check_contacts()
 
     def _send_heartbeats(self) -> None:
         for host in self._world.hosts:
@@ -421,10 +431,11 @@ class LendingProcess(Process):
         must(age_ms <= _LEASE_MS, f"K: node {self._node} acts {age_ms} ms unrenewed")
 
     def _check_contacts(self) -> None:
-        loan = self.replica.state.loan
-        peers = loan.raft.peers if loan is not None and loan.raft.shares_heartbeats else ()
-        self._world.seen["heartbeats shared"] += bool(peers)
-        is_unreachable = any(peer.node_id not in self._contacts.reachable for peer in peers)
+        state = self.replica._raft._state
+        leader = state.leader if state.shares_heartbeats and not state.quiesced else None
+        self._world.seen["heartbeats shared"] += leader is not None
+        is_unreachable = leader is not None and not state.is_reachable(leader)
+        is_unreachable &= state.durable.covers(state.hard) and not self.is_closing
         self._world.seen["unreachable broker of a sharing group"] += is_unreachable
         self._unreachable_rounds = self._unreachable_rounds + 1 if is_unreachable else 0
         is_in_time = self._unreachable_rounds <= _MOST_UNREACHABLE_ROUNDS

@@ -19,15 +19,11 @@ from quorate_broker.log.jobs import Job
 from quorate_broker.log.journal import JournalJob, StateJournal, Vote
 from quorate_broker.log.recovery.scrub import Scrub
 from quorate_broker.log.segments.prefetch import Prefetch
-from quorate_broker.partition.replica import (
-    CorruptReplica,
-    Effects,
-    GroupMember,
-    ProposeResult,
-    Replica,
-)
+from quorate_broker.partition.effects import Effects, ProposeResult
+from quorate_broker.partition.replica import CorruptReplica, GroupMember, Replica
 from quorate_broker.partition.write_caching import WriteCaching
 from quorate_broker.raft import quorum
+from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.core import Role
 from quorate_broker.raft.membership import Membership
 from quorate_broker.raft.messages import AppendReply, HardState, Message, Peer
@@ -53,6 +49,9 @@ _SCRUB_BYTES = 1 << 20
 
 class Process:
     """One process, from its start until the host calls `end`. Disk faults belong to the host."""
+
+    contacts: BrokerContacts | None = None
+    """The basis of shared heartbeats, in a process that has them."""
 
     def __init__(self, world: World, host: Host, journal: StateJournal, log: ObservedLog) -> None:
         self.has_unreported_failure = False
@@ -83,7 +82,7 @@ class Process:
             checkpoint_ms=options.checkpoint_ms,
             eager_commit=options.eager_commit,
         )
-        seat = GroupMember(GROUP, host.peer, is_replaced=world.is_replaced)
+        seat = GroupMember(GROUP, host.peer, contacts=self.contacts, is_replaced=world.is_replaced)
         self.replica = Replica(seat, log, hard, settings, world.dice)
         # Brokers learn of the setting at different times, and older versions never do.
         if options.flush_ms >= 0 and world.dice.random() < 0.9:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from quorate_broker.errors import KafkaError
-from quorate_broker.partition.replica import ProposeResult
+from quorate_broker.partition.effects import ProposeResult
 from quorate_broker.raft import quorum
 from quorate_broker.raft.messages import Peer
 from quorate_testkit.broker.simulation.cached_writes import CachedWrites

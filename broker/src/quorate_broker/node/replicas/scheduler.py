@@ -1,0 +1,150 @@
+"""Decides when each partition of a broker runs: its timers, elections, transfers and catch-up.
+
+The departure or return of another broker is one event here. The event visits each partition once,
+without I/O, and queues only the partitions that have work to do (`turns`). The metadata and the
+coordinators' partitions have a timer of their own, and go first in every queue.
+Read next: `raft.shared_heartbeats`, `liveness`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Set
+
+from quorate_broker.clock import Clock
+from quorate_broker.node.replicas.deadlines import Deadlines
+from quorate_broker.node.replicas.group_names import METADATA_GROUP
+from quorate_broker.node.replicas.turns import Priority, Start, Turns
+from quorate_broker.partition.partition import Partition
+from quorate_broker.raft.contacts import BrokerContacts
+from quorate_broker.raft.health import BrokerHealth
+from quorate_broker.raft.state import Role
+
+MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 96, 16, 16
+TRANSFER_REST, BALANCING_REST = 0.5, 2
+ACTIVE_MS = 120_000
+"""A partition with an append in this time probably has clients."""
+
+
+class Scheduler:
+    """The timers and queues of a broker's partitions."""
+
+    def __init__(self, clock: Clock, find_leader: Callable[[str], int]) -> None:
+        """`find_leader` returns the broker that has last claimed to lead a group, or -1."""
+        self._clock, self._find_leader = clock, find_leader
+        self.health = BrokerHealth()
+        self.contacts = BrokerContacts()
+        self._internal = Deadlines(clock, self.tick)
+        self._ordinary = Deadlines(clock, self.tick)
+        self._deadlines: dict[Partition, Deadlines] = {}
+        self.elections = Turns(clock, MAX_ELECTIONS, lambda one: one.state.is_electing)
+        self.transfers = Turns(clock, MAX_TRANSFERS, _is_changing_leader, TRANSFER_REST)
+        self.balancing = Turns(clock, MAX_TRANSFERS // 2, _is_changing_leader, BALANCING_REST)
+        """The transfers to preferred leaders, which are in no hurry."""
+        self.catch_ups = Turns(clock, MAX_CATCH_UPS, _is_catching_up)
+        self._queues = (self.elections, self.transfers, self.balancing, self.catch_ups)
+        self._timeout_factor = 1
+
+    def add(self, partition: Partition, is_internal: bool) -> None:
+        self._deadlines[partition] = self._internal if is_internal else self._ordinary
+
+    def remove(self, partition: Partition) -> None:
+        self._deadlines.pop(partition).remove(partition)
+
+    def close(self) -> None:
+        self._deadlines.clear()
+        self._internal.close()
+        self._ordinary.close()
+
+    def update(self, partition: Partition) -> None:
+        """Reschedules a partition whose state may have changed."""
+        if (deadlines := self._deadlines.get(partition)) is None:
+            return
+        deadlines.update(partition)
+        for turns in self._queues:
+            turns.review(partition)
+        if partition.state.awaits_turn:
+            turns = self.catch_ups if self._is_led(partition) else self.elections
+            self.enqueue(turns, partition, self._start_election)
+
+    def enqueue(self, turns: Turns, partition: Partition, start: Start) -> None:
+        """Calls `start` when it is the partition's turn."""
+        turns.add(partition, self._prioritize(partition), start)
+
+    def _prioritize(self, partition: Partition) -> Priority:
+        if self._deadlines.get(partition) is self._internal:
+            return Priority.METADATA if partition.group == METADATA_GROUP else Priority.COORDINATOR
+        is_active = self._clock.monotonic_ms() - partition.state.appended_ms < ACTIVE_MS
+        return Priority.ACTIVE if is_active else Priority.IDLE
+
+    def _is_led(self, partition: Partition) -> bool:
+        """Whether a pre-vote will probably just make another broker's leader resume replication."""
+        return self._find_leader(partition.group) in self.contacts.reachable
+
+    def _start_election(self, partition: Partition) -> None:
+        if partition.state.awaits_turn:
+            self.subtract_pause(now_ms := self._clock.monotonic_ms())
+            partition.feed(partition.replica.take_turn, now_ms)
+
+    # -- time
+
+    def tick(self, now_ms: int) -> None:
+        """Ticks partitions whose deadline has passed. `Deadlines` calls this automatically."""
+        self.subtract_pause(now_ms)
+        for deadlines in (self._internal, self._ordinary):
+            for partition in deadlines.pop_due(now_ms):
+                partition.tick(now_ms)
+                deadlines.update(partition)
+
+    def subtract_pause(self, now_ms: int) -> None:
+        """Keeps the broker from blaming others for a time in which it did not run itself."""
+        if pause_ms := self.health.take_pause_ms(now_ms):
+            self.contacts.subtract_pause(pause_ms, now_ms)
+
+    def review(self, now_ms: int) -> None:
+        """Ends overdue turns, and shortens the timers after an overload. Call it regularly."""
+        for turns in self._queues:
+            turns.expire(now_ms)
+        before, self._timeout_factor = self._timeout_factor, self.health.timeout_factor
+        if self._timeout_factor < before:
+            self._internal.update_all()
+            self._ordinary.update_all()
+
+    # -- other brokers
+
+    def peer_lost(self, node_id: int) -> None:
+        """Handles a broken connection to another broker, which is reported several times."""
+        self.contacts.record_disconnect(node_id)
+        for partition in self._deadlines:
+            if partition.state.relies_on(node_id):
+                partition.peer_lost(node_id)
+            elif partition.state.awaits_turn:
+                self.update(partition)  # its catch-up may have become an election
+
+    def contacts_changed(self, node_ids: Set[int]) -> None:
+        """Handles brokers that have become reachable or unreachable."""
+        have_returned = node_ids <= self.contacts.reachable
+        for partition in self._deadlines:
+            state = partition.state
+            if state.awaits_turn:
+                self.update(partition)
+            elif state.role is Role.FOLLOWER and state.leader_id not in node_ids:
+                continue
+            elif have_returned and partition.is_leader:
+                self.enqueue(self.catch_ups, partition, self._start_catch_up)
+            else:
+                partition.feed_quietly(
+                    partition.replica.contact_changed, self._clock.monotonic_ms()
+                )
+
+    def _start_catch_up(self, partition: Partition) -> None:
+        now_ms = self._clock.monotonic_ms()
+        partition.feed(partition.replica.contact_changed, now_ms)
+        partition.tick(now_ms)
+
+
+def _is_catching_up(partition: Partition) -> bool:
+    return partition.state.is_electing or bool(partition.state.catching_up)
+
+
+def _is_changing_leader(partition: Partition) -> bool:
+    return partition.state.is_transferring or partition.state.leader is None

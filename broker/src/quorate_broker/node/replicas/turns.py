@@ -1,0 +1,112 @@
+"""Limits for how many partitions a broker does one kind of work at a time.
+
+When a broker leaves or returns, thousands of partitions need an election, a leadership transfer or
+a catch-up. If they all began at once, each would take so long that it timed out and began again. A
+partition therefore waits for its *turn*. A waiting partition costs nothing, and keeps serving if it
+can. The partitions whose turns begin together share their network frames and syncs.
+Read next: `scheduler`, which has one queue for each kind of work.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import enum
+from collections import OrderedDict
+from collections.abc import Callable
+
+from quorate_broker.clock import Clock
+from quorate_broker.partition.partition import Partition
+
+STALL_MS, MAX_TURN_MS = 1_000, 5_000
+"""A turn expires when no turn has ended for `STALL_MS`, or else after `MAX_TURN_MS`. Its work
+continues, but no longer keeps the other partitions waiting."""
+MAX_REST_MS = 500
+
+Start = Callable[[Partition], object]
+
+
+class Priority(enum.IntEnum):
+    """The order in which partitions get their turns."""
+
+    METADATA = 0
+    COORDINATOR = 1
+    REQUESTED = 2
+    """A client has asked for the partition while it was waiting."""
+    ACTIVE = 3
+    IDLE = 4
+
+
+class Turns:
+    """A queue of partitions. At most `limit` of them have a turn, which lasts while `is_busy`.
+
+    With `rest`, the turns begin in waves. After each wave, the queue rests for `rest` times the
+    wave's duration, which leaves the CPU to the clients.
+    """
+
+    def __init__(
+        self, clock: Clock, limit: int, is_busy: Callable[[Partition], bool], rest: float = 0
+    ) -> None:
+        self.rest = rest
+        self._clock, self._limit, self._is_busy = clock, limit, is_busy
+        self._loop = asyncio.get_running_loop()
+        self._queues: list[OrderedDict[Partition, Start]] = [OrderedDict() for _ in Priority]
+        self._waiting: dict[Partition, Priority] = {}
+        self._running: dict[Partition, int] = {}
+        """The time at which each turn began."""
+        self._began_ms = self._ended_ms = clock.monotonic_ms()
+        self._is_scheduled = False
+
+    def __len__(self) -> int:
+        return len(self._waiting) + len(self._running)
+
+    def __contains__(self, partition: Partition) -> bool:
+        return partition in self._waiting or partition in self._running
+
+    def add(self, partition: Partition, priority: Priority, start: Start) -> None:
+        """Calls `start` when it is the partition's turn. A waiting partition keeps its place."""
+        self._running.pop(partition, None)
+        self._queues[self._waiting.setdefault(partition, priority)][partition] = start
+        self._schedule()
+
+    def promote(self, partition: Partition) -> None:
+        """Moves a waiting partition forward, because a client needs it."""
+        priority = self._waiting.get(partition)
+        if priority is not None and priority > Priority.REQUESTED:
+            self._waiting[partition] = Priority.REQUESTED
+            self._queues[Priority.REQUESTED][partition] = self._queues[priority].pop(partition)
+
+    def review(self, partition: Partition) -> None:
+        """Ends the partition's turn if its work is done."""
+        if partition in self._running and not self._is_busy(partition):
+            del self._running[partition]
+            self._ended_ms = self._clock.monotonic_ms()
+            self._schedule()
+
+    def expire(self, now_ms: int) -> None:
+        """Ends the turns that take too long. Call it several times a second."""
+        if self._running:
+            oldest_ms = now_ms - (STALL_MS if now_ms - self._ended_ms >= STALL_MS else MAX_TURN_MS)
+            self._running = {
+                one: at_ms for one, at_ms in self._running.items() if at_ms > oldest_ms
+            }
+            self._schedule()
+
+    def _schedule(self) -> None:
+        has_room = len(self._running) < (1 if self.rest else self._limit)
+        if not (self._waiting and has_room) or self._is_scheduled:
+            return
+        self._is_scheduled = True
+        rest_ms = min(self.rest * (self._ended_ms - self._began_ms), MAX_REST_MS)
+        delay_ms = max(self._ended_ms + rest_ms - self._clock.monotonic_ms(), 0)
+        self._loop.call_later(delay_ms / 1000, self._start_turns)
+
+    def _start_turns(self) -> None:
+        self._is_scheduled, self._began_ms = False, self._clock.monotonic_ms()
+        for _ in range(min(self._limit - len(self._running), len(self._waiting))):
+            partition, start = next(filter(None, self._queues)).popitem(last=False)
+            del self._waiting[partition]
+            if not partition.is_stopped:
+                start(partition)
+                if self._is_busy(partition):
+                    self._running[partition] = self._began_ms
+        self._schedule()

@@ -1,0 +1,19 @@
+"""A `node.replicas.scheduler.Scheduler` in which no partition has to wait for its turn."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+class ImmediateScheduler:
+    """Starts all work at once. A test can fill a queue to make the scheduler look busy."""
+
+    transfers: Sequence[object] = ()
+    balancing: Sequence[object] = ()
+    catch_ups: Sequence[object] = ()
+
+    def enqueue(self, turns: object, partition: T, start: Callable[[T], object]) -> None:
+        start(partition)

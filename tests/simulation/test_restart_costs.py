@@ -1,0 +1,224 @@
+"""What a restart or a pause costs each partition, counted on whole brokers in virtual time.
+
+The counts cover all three brokers. A cost that grows with the number of partitions, or with the
+duration of an outage, exceeds these limits.
+"""
+
+import collections
+import dataclasses
+
+import pytest
+
+from quorate_broker.net.peers.mesh import Mesh
+from quorate_broker.node.replicas import scheduler
+from quorate_broker.partition.partition import Partition
+from quorate_broker.raft.lending import RaftLoan
+from quorate_broker.raft.state import Role
+from quorate_broker.wire import batch
+from quorate_testkit.broker.simulation.whole import options
+from quorate_testkit.broker.simulation.whole.clients import TOPIC
+from quorate_testkit.broker.simulation.whole.machine import Machine
+from quorate_testkit.broker.simulation.whole.run import WholeSimulation
+
+SECOND = 1_000_000
+COUNTED = {
+    "messages": (Mesh, "send"),
+    "passes": (Partition, "_drive"),
+    "recalls": (RaftLoan, "end"),
+}
+
+
+class Brokers(WholeSimulation):
+    """Three brokers without faults. `story` replaces the run of the seed."""
+
+    def __init__(self, partitions, native, story):
+        self.count, self.native, self.story = partitions, native, story
+        super().__init__(0)
+
+    def _adapt(self, drawn):
+        fields = dataclasses.fields(drawn)
+        calm = options.Options(
+            **{one.name: 0 for one in fields if one.default is dataclasses.MISSING}
+        )
+        times = {
+            "delay_low_us": 200,
+            "delay_high_us": 400,
+            "work_low_us": 1_000,
+            "work_high_us": 3_000,
+        }
+        sizes = {"segment_bytes": 1 << 20, "journal_bytes": 1 << 20, "scrub_ms": 86_400_000}
+        return dataclasses.replace(calm, nodes=3, native=self.native, **times, **sizes)
+
+    def _run(self):
+        self.start(*self.machines)
+        made = self._client(self._admin.make(TOPIC, self.count, 3))
+        self._until(made.done, 30 * SECOND, "no topic")
+        self.wait(15)
+        self.write()
+        self.story(self)
+        return 0
+
+    def start(self, *machines):
+        for machine in machines:
+            machine.has_faults = False
+            machine.start()
+
+    def wait(self, seconds):
+        self._pass(seconds * SECOND)
+
+    def replicas(self, *machines):
+        managers = [one.parts.replica_manager for one in machines or self.machines if one.parts]
+        return [one for manager in managers for one in manager if not manager.is_internal(one)]
+
+    def leaders(self, *machines):
+        return [one for one in self.replicas(*machines) if one.is_leader]
+
+    def write(self):
+        written = []
+        for machine in filter(lambda one: one.is_up, self.machines):
+            data = batch.build([batch.Record(None, b"v")], timestamp_ms=machine.clock.wall_ms())
+            with machine.loop.entered():
+                for one in self.leaders(machine):
+                    own = memoryview(bytearray(data))
+                    written.append(one.append(own, batch.parse_header(own), -1, 5_000))
+        self.wait(1)
+        assert len([one.result() for one in written]) == self.count
+
+    def check_normal(self):
+        assert [len(self.leaders(one)) for one in self.machines] == [self.count // 3] * 3
+        assert {one.state.in_sync for one in self.leaders()} == {frozenset({1, 2, 3})}
+        if self.native:
+            assert {len(one.state.loan.links) for one in self.leaders()} == {2}
+
+
+@pytest.fixture
+def counts(monkeypatch):
+    found = collections.Counter()
+
+    def count(name, method):
+        def counted(*arguments):
+            found[name] += 1
+            return method(*arguments)
+
+        return counted
+
+    for name, (owner, method) in COUNTED.items():
+        monkeypatch.setattr(owner, method, count(name, getattr(owner, method)))
+    monkeypatch.setattr(Machine, "_look", lambda _: None)  # it scans all replicas in each iteration
+    return found
+
+
+@pytest.mark.parametrize(
+    ("partitions", "native"),
+    [
+        pytest.param(150, 1, marks=pytest.mark.quick),
+        (150, 0),
+        pytest.param(3_000, 1, marks=pytest.mark.full),
+    ],
+)
+def test_each_event_costs_a_partition_only_a_few_messages_passes_and_recalls(
+    partitions, native, counts
+):
+    def check(event, **limits):
+        found = {name: round(counts[name] / partitions, 1) for name in limits}
+        assert all(found[name] <= limit for name, limit in limits.items()), (event, found)
+        counts.clear()
+
+    def story(brokers):
+        first = brokers.machines[0]
+        for end in (first.stop, first.kill):
+            loans = {one: one.state.loan for one in brokers.leaders(*brokers.machines[1:])}
+            counts.clear()
+            end()
+            brokers.wait(15)
+            check("departure", messages=9, passes=17, recalls=2.5)
+            brokers.write()
+            counts.clear()
+            brokers.start(first)
+            brokers.wait(15)
+            check("return", messages=20, passes=32, recalls=1.5)
+            brokers.check_normal()
+            assert all(one.state.loan is loan for one, loan in loans.items())
+
+        terms = [one.state.term for one in brokers.replicas()]
+        for machine in brokers.machines:
+            machine.paused_until_us = brokers.scheduler.now_us + (
+                30 * SECOND + machine.node_id * 99_000
+            )
+        brokers.wait(35)
+        check("pause", messages=1.5, passes=5, recalls=0.1)
+        assert [one.state.term for one in brokers.replicas()] == terms
+
+        for machine in brokers.machines:
+            machine.kill()
+        counts.clear()
+        brokers.start(*brokers.machines)
+        brokers.wait(15)
+        check("restart of all", messages=25, passes=42, recalls=1)
+        brokers.check_normal()
+        if native:
+            assert 0 < brokers.seen["small writes together"] < partitions * 3
+
+    Brokers(partitions, native, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_elections_and_transfers_wait_for_their_turn(monkeypatch):
+    monkeypatch.setattr(scheduler, "MAX_ELECTIONS", 2)
+    monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
+
+    def find_most(brokers, count):
+        return max(brokers._pass(2_000) or count() for _ in range(500))
+
+    def story(brokers):
+        first, second, _ = brokers.machines
+        first.stop()
+        assert (
+            find_most(
+                brokers, lambda: sum(one.state.is_transferring for one in brokers.replicas(first))
+            )
+            == 2
+        )
+        brokers.wait(5)
+        brokers.start(first)
+        brokers.wait(15)
+        first.kill()
+        assert (
+            find_most(
+                brokers,
+                lambda: sum(one.state.role is Role.CANDIDATE for one in brokers.replicas(second)),
+            )
+            == 2
+        )
+        assert len(brokers.leaders()) == brokers.count
+
+    Brokers(45, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+@pytest.mark.parametrize("sync_s", [0.8, 3])
+def test_slow_disks_elect_a_leader_in_one_term(sync_s):
+    def story(brokers):
+        first, *others = brokers.machines
+        for machine in others:
+            machine.draw_work_us = lambda: int(sync_s * SECOND)
+        first.kill()
+        brokers._pass(int(8 * sync_s * SECOND))
+        assert sorted(one.state.term for one in brokers.leaders()) == [1] * 8 + [2] * 4
+
+    Brokers(12, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_an_overload_does_not_delay_the_first_elections_after_a_restart():
+    def story(brokers):
+        for machine in brokers.machines:
+            machine.kill()
+        brokers.start(*brokers.machines[1:])
+        for _ in range(400):
+            for machine in filter(lambda one: one.parts, brokers.machines):
+                machine.parts.replica_manager.health.require_factor(8, machine.clock.monotonic_ms())
+            brokers._pass(10_000)
+        assert len(brokers.leaders()) == brokers.count
+
+    Brokers(12, 0, story).run()
