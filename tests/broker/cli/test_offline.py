@@ -1,6 +1,7 @@
 """The parts of `quorate` that need no cluster: arguments, profiles, completion and output."""
 
 import pkgutil
+import re
 import shlex
 import subprocess
 import sys
@@ -48,7 +49,9 @@ def test_every_command_has_help_a_function_and_a_valid_example(quorate) -> None:
 
 def test_the_commands_in_all_guides_are_valid() -> None:
     lines = [line for page in (*pages.GUIDES, *pages.ON_THEIR_OWN) for line in pages.commands(page)]
-    ours = [shlex.split(one.partition(">")[0])[1:] for one in lines if one.startswith("quorate ")]
+    ours = [
+        shlex.split(re.split("[>|]", one)[0])[1:] for one in lines if one.startswith("quorate ")
+    ]
     assert len([parsing.parse(words) for words in ours]) > 20
 
 

@@ -128,9 +128,9 @@ class Search:
         known = (await self._user.survey.logs([topic.name])).get(topic.name, {})
         chosen = self._query.partition
         indexes = [chosen] if chosen >= 0 else list(range(len(topic.partitions)))
-        silent = [index for index in indexes if index not in known]
+        unanswered = [index for index in indexes if index not in known]
         indexes = [index for index in indexes if index in known]
-        if len(indexes) + len(silent) > MAX_PARTITIONS:
+        if len(indexes) + len(unanswered) > MAX_PARTITIONS:
             new = sorted(
                 set(indexes) - self._cursor.keys(),
                 key=lambda i: (known[i].start == known[i].end, -known[i].newest_ms),
@@ -141,7 +141,7 @@ class Search:
                 f"Only the {MAX_PARTITIONS} partitions that had the newest records are read. "
                 "Choose others by number."
             )
-        notes += [f"The leader of partition {index} did not answer." for index in silent]
+        notes += [f"The leader of partition {index} did not answer." for index in unanswered]
         notes += [
             f"Partition {index}: the records before offset {known[index].start} have been deleted."
             for index in indexes
