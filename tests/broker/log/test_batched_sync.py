@@ -177,3 +177,31 @@ def test_step_by_step_is_files_and_folders() -> None:
     sync_each(disk, [Unsynced([handle], ["/d"])])
     disk.crash()
     assert disk.content("/d/f") == b"kept"
+
+
+def test_many_logs_reopen_with_one_sync_and_one_scan_and_close_together() -> None:
+    disk = Counting(random.Random(1))
+    for log in opened(disk):
+        for offset in range(RECORDS):
+            log.append(
+                batch.build(
+                    [batch.Record(None, b"v")], base_offset=offset, leader_epoch=1, timestamp_ms=0
+                )
+            )
+        job = log.take_job()
+        assert job is not None
+        job.run()
+    disk.crash()
+    disk.shared.clear()
+    group = Group(None, is_one_of_many=True)
+    found = run_all_steps(disk, [Log.open_steps(disk, path, SETTINGS, 0, group) for path in LOGS])
+    logs, reads = [log for log in found if isinstance(log, Log)], disk.seen["pread"]
+    assert disk.shared == [len(LOGS)]
+    for log in logs:
+        assert [index for index, *_ in log.replay_entries(0)] == list(range(RECORDS))
+        assert log.active_handle >= 0
+    assert disk.seen["pread"] == reads
+    assert run_all_steps(disk, [log.close_steps() for log in logs]) == [None] * len(LOGS)
+    assert set(disk.shared) == {len(LOGS)}
+    disk.crash()
+    assert {(log.next_offset, log.recovery.tail_bytes) for log in opened(disk)} == {(RECORDS, 0)}

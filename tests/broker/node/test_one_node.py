@@ -19,6 +19,7 @@ from quorate_broker.cluster.image import Image, Topic
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import commands as group_commands
+from quorate_broker.log.batched_sync import Steps
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.disk import OsDisk
 from quorate_broker.log.journal import StateJournal
@@ -206,15 +207,15 @@ def test_a_topic_is_deleted_although_its_disk_is_full(tmp_path: pathlib.Path) ->
         partition = node.replica_manager.get(topic.id, 0)
         assert partition is not None
         folder = pathlib.Path(node.datadir.group_path(topic.id, 0))
-        close, tries = partition.replica.log.close, []
+        close, tries = partition.replica.log.close_steps, []
 
-        def full_at_first() -> None:
+        def full_at_first() -> Steps[None]:
             tries.append(1)
             if len(tries) == 1:
                 raise OSError(errno.ENOSPC, "no space left on device")
-            close()
+            yield from close()
 
-        partition.replica.log.close = full_at_first  # type: ignore[method-assign]
+        partition.replica.log.close_steps = full_at_first  # type: ignore[method-assign]
         await node.asked(commands.DeleteTopics(("t",)))
         await node.until(lambda: not folder.exists())
         assert len(tries) == 2

@@ -170,6 +170,18 @@ class Job:
             yield from self._index_steps(index)
         yield from replace_file_steps(self.disk, self.path, checkpoints.NAME, self.checkpoint)
 
+    def run_steps(self) -> Steps[None]:
+        """Like `run`, but a job that only writes a checkpoint shares its syncs."""
+        if not self.is_only_checkpoint:
+            self.run()
+            return
+        try:
+            yield from self.checkpoint_steps()
+        except OSError as error:
+            self.end(error)
+            raise
+        self.end(None)
+
     def only_appends_to(self, segment: Segment) -> bool:
         """Whether the job keeps this segment active and writes to no other segment."""
         is_elsewhere = any(write.segment is not segment or write.seal for write in self.writes)

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log.batched_sync import Steps, run_steps
 from quorate_broker.log.cache_budget import CacheBudget
-from quorate_broker.log.disk import Buffer, Disk, close_quietly
+from quorate_broker.log.disk import Buffer, Disk, Unsynced, close_quietly
 from quorate_broker.log.entry_cache import Entry
 from quorate_broker.log.flushing import Flusher, PendingTruncation
 from quorate_broker.log.jobs import Job as Job
@@ -525,25 +525,29 @@ class Log(LogView):
         native extension, this method closes the files without writing. Recovery finds the
         extension's appends at the next start.
         """
+        run_steps(self._disk, self.close_steps())
+
+    def close_steps(self) -> Steps[None]:
+        """Closes the log in steps, so that it can share syncs with other logs."""
         is_borrowed = self.is_lent or self._lent_write_runs
         if self.corrupt is None and self.failed is None and not is_borrowed:
             if self._flusher.job is not None:
                 self.job_done(self._flusher.job)
             self._flusher.schedule_final_checkpoint()
             while (job := self.take_job()) is not None:
-                job.run()
+                yield from job.run_steps()
                 self.job_done(job)
-            self._trim()
+            yield from self._trim()
         self._flusher.close_files()
 
-    def _trim(self) -> None:
+    def _trim(self) -> Steps[None]:
         active = self._layout.active if self._layout.segments else None
         if active is None or active.allocated <= active.size:
             return
         self._files.prepare(active)
         assert active.handle is not None, "`prepare` must have opened the file"
         self._disk.truncate(active.handle, active.size)
-        self._disk.sync(active.handle)
+        yield Unsynced([active.handle], error_handle=active.handle)
         active.allocated = active.size
 
 

@@ -32,6 +32,7 @@ from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader
 
 FOREVER_MS = 2**63 - 1
+_FEW_ENTRIES = 16
 _REPLAY_STEP = 1 << 20
 T = TypeVar("T")
 
@@ -61,6 +62,7 @@ class LogView:
         self._files = OpenFiles(disk, path, recovered.layout)
         self._cache = EntryCache()
         self._state = recovered.state
+        self._scanned = () if self.corrupt else recovered.tail
 
     # ------------------------------------------------------------------------------ where it ends
 
@@ -490,7 +492,18 @@ class LogView:
 
     def replay_entries(self, from_index: int) -> Iterator[tuple[int, BatchHeader, memoryview]]:
         """Yields (last index, header, bytes) of every entry that ends at or after `from_index`,
-        including internal entries. Call it with `checkpoint_index + 1`."""
+        including internal entries. Call it with `checkpoint_index + 1`, before the log changes."""
+        scanned, self._scanned = self._scanned, ()
+        if scanned and 0 <= scanned[0].place.index - from_index <= _FEW_ENTRIES:
+            self._files.prepare(self._layout.active)  # the first write is cheaper with an open file
+            earlier = self.walk(from_index, 1 << 10)  # they were uncommitted at the checkpoint
+            while from_index < scanned[0].place.index:
+                first_index, header, data = next(earlier)
+                from_index = first_index + max(0, header.last_offset_delta) + 1
+                yield from_index - 1, header, data
+            for found in scanned:
+                from_index = found.last_index + 1
+                yield from_index - 1, found.header, found.data
         for first_index, header, data in self.walk(from_index, _REPLAY_STEP):
             yield first_index + max(0, header.last_offset_delta), header, data
 

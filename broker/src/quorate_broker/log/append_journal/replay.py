@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from quorate_broker.log.append_journal import blocks
 from quorate_broker.log.append_journal.blocks import Block, Record
 from quorate_broker.log.disk import Disk, Unsynced
+from quorate_broker.log.recovery.scan import data_end
 from quorate_broker.log.segments.files import opened
 
 _OPEN_SEGMENTS = 256
@@ -68,7 +69,9 @@ def _read_blocks(
     """Returns the blocks of a file, and their end if an invalid block follows. The end is read
     twice, because a faulty read of the last block would look like a torn write."""
     with opened(disk, path) as handle:
-        content = disk.pread(handle, disk.size(handle), 0)
+        # The last block may end in zeros, and the second read covers two more blocks.
+        used = data_end(disk, handle, 0) + 3 * blocks.MAX_BLOCK_BYTES
+        content = disk.pread(handle, min(used, disk.size(handle)), 0)
         found = list(blocks.find_blocks(content, token))
         end = found[-1].end if found else 0
         size = 2 * blocks.MAX_BLOCK_BYTES
@@ -95,10 +98,20 @@ def restore_segments(disk: Disk, contents: Contents, may_be_stale: bool) -> None
         with ExitStack() as files:
             handles = [files.enter_context(opened(disk, path)) for path in some]
             for handle, path in zip(handles, some, strict=True):
+                if not may_be_stale:
+                    _write_runs(disk, handle, contents.segments[path])
+                    continue
                 for record in contents.segments[path]:
-                    if not may_be_stale or _only_fills_holes(disk, handle, record):
+                    if _only_fills_holes(disk, handle, record):
                         disk.pwrite(handle, [record.data], record.position)
             disk.sync_all([Unsynced(handles, error_handle=handles[0])])
+
+
+def _write_runs(disk: Disk, handle: int, records: list[Record]) -> None:
+    """Writes each run of adjacent records with one call."""
+    gaps = [at for at in range(1, len(records)) if records[at].position != records[at - 1].end]
+    for begin, end in itertools.pairwise([0, *gaps, len(records)]):
+        disk.pwrite(handle, [each.data for each in records[begin:end]], records[begin].position)
 
 
 def _only_fills_holes(disk: Disk, handle: int, record: Record) -> bool:

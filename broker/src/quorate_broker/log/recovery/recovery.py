@@ -9,9 +9,9 @@
    are moved to a separate file, and a replicated log is marked as suspect (`distrust`).
 4. The tail is copied to a new segment file and synced, and the old file is truncated at the
    checkpoint. Syncing the old file would not be enough: after a failed sync, the page cache can
-   hold data that the kernel will never write. If the tail is large, or there is no space for a
-   copy, the tail stays in place instead. It is synced and evicted from the page cache before step
-   2, so that the scan reads the disk itself.
+   hold data that the kernel will never write. If the tail is large, many logs are being opened, or
+   there is no space for a copy, the tail stays in place instead. It is synced and evicted from the
+   page cache before step 2, so that the scan reads the disk itself.
 
 Recovery does not move the checkpoint. The next regular checkpoint, a few seconds later, covers the
 tail. For a new log, recovery creates only the checkpoint file.
@@ -25,7 +25,7 @@ from __future__ import annotations
 
 import errno
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from enum import StrEnum
@@ -55,7 +55,7 @@ from quorate_broker.log.segments.files import (
 )
 from quorate_broker.log.segments.index import BatchLocation
 from quorate_broker.log.segments.layout import Layout, Segment, segment_name
-from quorate_broker.log.segments.reader import follow
+from quorate_broker.log.segments.reader import SegmentEntry, follow
 from quorate_broker.log.suspicion import COPIED, Suspicion
 from quorate_broker.wire.batch import HEADER_SIZE
 
@@ -88,6 +88,8 @@ class Group:
     """Returns whether a membership has other voters, which can repair this log."""
     is_copy: bool = False
     """Whether the data directory is a copy, which may be older than this replica."""
+    is_one_of_many: bool = False
+    """Whether so many logs are being opened that even small tails should stay in place."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,6 +116,8 @@ class Recovered:
     checkpoint: checkpoints.Checkpoint | None
     state: tuple[int, bytes] | None
     report: RecoveryReport
+    tail: Sequence[SegmentEntry] = ()
+    """The first entries after the checkpoint, so that the replica need not read them again."""
 
 
 @dataclass(slots=True)
@@ -163,7 +167,7 @@ def open_log(
         corrupt=corrupt,
         wall_ms=wall_ms,
     )
-    return Recovered(recovery.layout, recovery.known, recovery.state, report)
+    return Recovered(recovery.layout, recovery.known, recovery.state, report, recovery.tail)
 
 
 class _Recovery:
@@ -187,6 +191,7 @@ class _Recovery:
         self.layout = Layout(index_interval)
         self.known: checkpoints.Checkpoint | None = None
         self.state: tuple[int, bytes] | None = None
+        self.tail: list[SegmentEntry] = []
         self.torn_bytes = 0
         self.tail_bytes = 0
         self.copied_bytes = 0
@@ -215,7 +220,7 @@ class _Recovery:
             sources = self._sources(bases, files)
             if self.is_full:
                 yield from self._drop_pages(sources)
-            elif len(sources) == 1 and self._is_large(sources[0]):
+            elif len(sources) == 1 and (self.group.is_one_of_many or self._is_large(sources[0])):
                 self.is_in_place = yield from self._drop_pages(sources)
             for number, source in enumerate(sources):
                 self._scan(source, sources[number + 1 :])
@@ -310,6 +315,11 @@ class _Recovery:
                 layout.place(found.header, found.data)
                 source.end = found.end_position
                 self.scanned_batches += 1
+                if (
+                    self.group.is_one_of_many
+                    and self.tail_bytes + source.end - source.begin <= _STEP
+                ):
+                    self.tail.append(found)
         rest = inspect_rest(self.disk, handle, source.end, end, layout.next_offset)
         if rest.torn_bytes:
             self._confirm_invalid(source)

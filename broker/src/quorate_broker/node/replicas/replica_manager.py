@@ -53,6 +53,9 @@ log = logging.getLogger(__name__)
 EARLY_GROUPS = 256
 EARLY_MESSAGES = 4
 SETTLE_S = 5.0
+MANY_LOGS = 16
+"""From this many logs in one disk job on, copying their tails would delay the start."""
+CLOSE_BATCH_SIZE = 32
 EARLY_MS = 2_000
 
 
@@ -236,7 +239,7 @@ class ReplicaManager:
         A replica starts an election immediately if it is the only voter, or if it is the preferred
         leader of a new partition. Any other preferred leader asks for its turn immediately.
         """
-        steps = map(self._recovery_steps, wanted)
+        steps = (self._recovery_steps(each, len(wanted) >= MANY_LOGS) for each in wanted)
         disk = self._parts.disk
         recovered = await self._parts.disks.call(lambda: run_all_steps(disk, list(steps)))
         for each, opened in zip(wanted, recovered, strict=True):
@@ -267,14 +270,16 @@ class ReplicaManager:
         partition.report_failure()
         return partition
 
-    def _recovery_steps(self, wanted: ReplicaSpec) -> Steps[Replica]:
+    def _recovery_steps(self, wanted: ReplicaSpec, is_one_of_many: bool = False) -> Steps[Replica]:
         parts = self._parts
         path = parts.datadir.group_path(wanted.topic_id, wanted.index)
         founding = None
         if wanted.founders is not None:
             founding = membership.of(map(_peer, wanted.founders)).encode()
         now_ms = parts.clock.wall_ms()
-        facts = Group(founding, membership.is_replicated, parts.datadir.may_lack_replicas)
+        facts = Group(
+            founding, membership.is_replicated, parts.datadir.may_lack_replicas, is_one_of_many
+        )
         opened = yield from Log.open_steps(parts.disk, path, wanted.log, now_ms, facts)
         if wanted.has_other_voters and _is_copy_of_sole_voter(opened, parts.me):
             opened.corrupt = f"{path} is a copy from before the partition had other replicas"
@@ -328,7 +333,7 @@ class ReplicaManager:
             partition.close()
             self._report_driven(partition)
             await partition.settled()
-            await self._close_log(partition)
+            await self._close_logs(partition)
 
     async def reopen(self, partition: Partition, *, set_aside: bool) -> bool:
         """Recover the log of a failed replica. With `set_aside`, quarantine that log and start an
@@ -342,7 +347,7 @@ class ReplicaManager:
             if wanted is None or self._partitions.get(partition.group) is not partition:
                 return False
             await partition.settled()
-            await self._close_log(partition)
+            await self._close_logs(partition)
             if set_aside:
                 wanted = dataclasses.replace(wanted, founders=None)
                 self._wanted[partition.group] = wanted
@@ -381,22 +386,25 @@ class ReplicaManager:
                 SETTLE_S,
             )
             return
+        for partition in partitions:
+            partition.replica.checkpoint(self._parts.clock.monotonic_ms())
+        size = CLOSE_BATCH_SIZE if len(partitions) >= MANY_LOGS else 1
         async with asyncio.TaskGroup() as tasks:
-            for partition in partitions:
-                partition.replica.checkpoint(self._parts.clock.monotonic_ms())
-                tasks.create_task(self._close_log(partition))
+            for first in range(0, len(partitions), size):
+                tasks.create_task(self._close_logs(*partitions[first : first + size]))
 
-    async def _close_log(self, partition: Partition) -> None:
-        """Close a log. After a disk error, the log is recovered when it is next opened."""
-        close = partition.replica.log.close
-        try:
-            await self._parts.disks.call(close)
-        except OSError as error:
+    async def _close_logs(self, *partitions: Partition) -> None:
+        """Close logs with shared syncs. After a disk error, the next opening recovers a log."""
+        parts, steps = self._parts, [each.replica.log.close_steps() for each in partitions]
+        errors = await parts.disks.call(lambda: run_all_steps(parts.disk, steps))
+        for partition, error in zip(partitions, errors, strict=True):
+            if error is None:
+                continue
             log.error(
                 "%s: log not closed cleanly, will be recovered later: %s", partition.name, error
             )
-            with contextlib.suppress(OSError):
-                await self._parts.disks.call(close)  # the log has failed, so this only closes files
+            with contextlib.suppress(OSError):  # the log has failed, so this only closes files
+                await parts.disks.call(partition.replica.log.close)
 
     # -- driving
 

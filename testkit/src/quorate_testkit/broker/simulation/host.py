@@ -168,7 +168,9 @@ class Host:
         journal = StateJournal.open(disk, JOURNAL_PATH)
         disk.mkdirs(LOG_PATH)
         now_ms = self.clock.wall_ms()
-        group = Group(self._founding(journal), membership.is_replicated)
+        group = Group(
+            self._founding(journal), membership.is_replicated, is_one_of_many=self.node % 3 == 0
+        )
         log = run_steps(disk, ObservedLog.open_steps(disk, LOG_PATH, sizes, now_ms, group))
         while log.corrupt is not None:  # repeats if the new log is misread too
             self.check_reported_corruption(log.corrupt)
