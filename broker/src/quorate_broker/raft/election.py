@@ -186,8 +186,8 @@ def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
         and not _has_leader(state)
         and _is_electable(state, sender, message)
     )
-    doubt = trust.find_doubt(state, message, granted)
-    state.send(sender, PreVoteReply(state.term, message.term, granted and not doubt, doubt))
+    caveat = trust.find_caveat(state, message, granted)
+    state.send(sender, PreVoteReply(state.term, message.term, granted and not caveat, caveat))
     if granted and state.role is Role.PRE_CANDIDATE and _precedes(state, sender, message):
         state.follow(state.term, None)
     elif state.queues_elections and not _has_leader(state) and not state.timeout_ms:
@@ -230,7 +230,7 @@ def on_pre_vote_reply(state: State, sender: Peer, message: PreVoteReply) -> None
         return
     if state.role is not Role.PRE_CANDIDATE or message.asked != state.term + 1:
         return
-    if trust.record_vote(state, sender, message.granted, message.doubt) is quorum.Outcome.WON:
+    if trust.record_vote(state, sender, message.granted, message.caveat) is quorum.Outcome.WON:
         start_election(state)
 
 
@@ -248,15 +248,15 @@ def on_vote(state: State, sender: Peer, message: Vote) -> None:
     if granted:
         state.hard, state.voted_ms = HardState(state.term, sender), state.now_ms
         state.restart_timer()
-    doubt = trust.find_doubt(state, message, granted)
-    state.send(sender, VoteReply(state.term, granted and not doubt, doubt))
+    caveat = trust.find_caveat(state, message, granted)
+    state.send(sender, VoteReply(state.term, granted and not caveat, caveat))
 
 
 def on_vote_reply(state: State, sender: Peer, message: VoteReply) -> None:
     if message.term > state.term:
         state.follow(message.term, None)
     elif message.term == state.term and state.role is Role.CANDIDATE:
-        _conclude(state, trust.record_vote(state, sender, message.granted, message.doubt))
+        _conclude(state, trust.record_vote(state, sender, message.granted, message.caveat))
 
 
 def on_timeout_now(state: State, sender: Peer, message: TimeoutNow) -> None:

@@ -335,7 +335,7 @@ def on_append_reply(state: State, sender: Peer, message: AppendReply) -> None:
         return
     follower.last_reply_ms = state.now_ms
     if _has_shrunk(follower, message):
-        follower.forget_log(message.rejected)
+        follower.reset_match(message.rejected)
     if (
         follower.mode is Mode.SNAPSHOT
         or message.rejected <= follower.match
@@ -431,10 +431,10 @@ def _follower(
 def _confirm_leadership(state: State, leading: LeaderState, waiting: Progress) -> None:
     """Accepts a follower that has lost its votes, or asks the voters that have not answered."""
     assert waiting.confirm_after_ms is not None
-    silent = trust.list_unconfirmed(state, leading, waiting.confirm_after_ms)
-    if not silent:
+    missing = trust.list_unconfirmed(state, leading, waiting.confirm_after_ms)
+    if not missing:
         waiting.confirm_after_ms = None
-    for peer in silent:
+    for peer in missing:
         if leading.followers[peer].confirm_after_ms is None:  # or each reply would cause another
             _send_heartbeat(state, peer, leading.followers[peer], quiesce=False)
 

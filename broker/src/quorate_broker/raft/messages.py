@@ -71,8 +71,8 @@ class HardState(msgspec.Struct, frozen=True):
         return other.vote is None or self.vote == other.vote
 
 
-class Doubt(IntEnum):
-    """Why a vote does not count fully (`trust`). A reply with a doubt never has `granted` set, so
+class Caveat(IntEnum):
+    """Why a vote does not count fully (`trust`). A reply with a caveat never has `granted` set, so
     older versions take it for a refusal."""
 
     NONE = 0
@@ -94,7 +94,7 @@ class PreVoteReply(msgspec.Struct, frozen=True, array_like=True, tag=2):
     term: Term
     asked: Term
     granted: bool
-    doubt: Doubt = Doubt.NONE
+    caveat: Caveat = Caveat.NONE
 
 
 class Vote(msgspec.Struct, frozen=True, array_like=True, tag=3):
@@ -113,7 +113,7 @@ class Vote(msgspec.Struct, frozen=True, array_like=True, tag=3):
 class VoteReply(msgspec.Struct, frozen=True, array_like=True, tag=4):
     term: Term
     granted: bool
-    doubt: Doubt = Doubt.NONE
+    caveat: Caveat = Caveat.NONE
 
 
 class Append(msgspec.Struct, frozen=True, array_like=True, tag=5):

@@ -132,9 +132,9 @@ class Progress:
             return
         self.nonce = nonce
         if nonce:
-            self.forget_log(last_index)
+            self.reset_match(last_index)
 
-    def forget_log(self, last_index: int) -> None:
+    def reset_match(self, last_index: int) -> None:
         """Discards the acknowledgements of a follower whose log has become shorter."""
         self.match = self.received = self.sent_commit = -1
         self.caught_up_ms = NEVER_MS

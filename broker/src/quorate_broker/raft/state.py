@@ -24,7 +24,7 @@ from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.membership import Membership, VoterSets
-from quorate_broker.raft.messages import LOST_VOTES, Doubt, HardState, Message, Peer
+from quorate_broker.raft.messages import LOST_VOTES, Caveat, HardState, Message, Peer
 from quorate_broker.raft.ports import RaftLog, RandomSource
 from quorate_broker.raft.progress import NEVER_MS
 from quorate_broker.raft.settings import RaftSettings
@@ -152,7 +152,7 @@ class State:
         """When to start an election if no broker is overloaded; None until the first tick."""
         self.leader_contact_ms = NEVER_MS
         """When the leader's last message arrived. Votes are then refused for `election_min_ms`."""
-        self.votes: dict[Peer, Doubt | None] = {}
+        self.votes: dict[Peer, Caveat | None] = {}
         """The answers to this member's election or pre-vote. None is a refusal."""
 
         self.matched = -1

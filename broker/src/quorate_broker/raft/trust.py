@@ -2,7 +2,7 @@
 
 Raft is safe because a voter refuses every candidate that lacks one of the voter's entries. A voter
 whose log has become shorter can no longer do that. Until it has caught up with a leader, its vote
-therefore carries a `Doubt`:
+therefore carries a `Caveat`:
 
     the log is   cause                                  the vote counts
     intact                                              always
@@ -12,9 +12,9 @@ therefore carries a `Doubt`:
 If all voters agree, no replica has more than the candidate, so waiting could not save an entry.
 This lets a group continue after a power cut has torn the last write of every replica. A voter whose
 disk was replaced has no entries, and is not waited for. If a suspect replica knows where its log
-ended, it votes without doubt for a candidate that has at least as much.
+ended, it votes normally for a candidate that has at least as much.
 
-A copy has also forgotten its votes, so it may have elected a newer leader than the one that it now
+A copy has also lost its votes, so it may have elected a newer leader than the one that it now
 follows. A leader ignores such a follower until the other voters have confirmed the leadership.
 """
 
@@ -22,39 +22,40 @@ from __future__ import annotations
 
 from quorate_broker.raft import quorum
 from quorate_broker.raft.leader_state import LeaderState
-from quorate_broker.raft.messages import LOST_VOTES, Doubt, Peer, PreVote, Vote
+from quorate_broker.raft.messages import LOST_VOTES, Caveat, Peer, PreVote, Vote
 from quorate_broker.raft.quorum import Outcome
 from quorate_broker.raft.state import State
 
 
-def find_doubt(state: State, request: PreVote | Vote, is_granted: bool) -> Doubt:
-    """Returns the doubt with which this member answers a candidate."""
+def find_caveat(state: State, request: PreVote | Vote, is_granted: bool) -> Caveat:
+    """Returns the caveat with which this member answers a candidate."""
     suspicion = state.log.suspicion
     if suspicion is None:
-        return Doubt.LOST if state.log.recovering and not is_granted else Doubt.NONE
+        return Caveat.LOST if state.log.recovering and not is_granted else Caveat.NONE
     end = suspicion.former_end
     has_all = end is not None and (request.last_term, request.last_index) >= end
-    return Doubt.SUSPECT if is_granted and not has_all else Doubt.NONE
+    return Caveat.SUSPECT if is_granted and not has_all else Caveat.NONE
 
 
-def record_vote(state: State, voter: Peer, is_granted: bool, doubt: Doubt) -> Outcome:
+def record_vote(state: State, voter: Peer, is_granted: bool, caveat: Caveat) -> Outcome:
     """Records an answer to this member's election or pre-vote, and returns the outcome so far."""
-    state.votes[voter] = doubt if is_granted or doubt else None
+    state.votes[voter] = caveat if is_granted or caveat else None
     votes = state.votes
 
-    def count(*accepted: Doubt) -> Outcome:
+    def count(*accepted: Caveat) -> Outcome:
         granted = {peer: vote in accepted for peer, vote in votes.items()}
         return quorum.joint_vote_result(state.voter_sets, granted)
 
-    outcome = count(Doubt.NONE, Doubt.SUSPECT)
-    if outcome is not Outcome.WON or count(Doubt.NONE) is Outcome.WON:
+    outcome = count(Caveat.NONE, Caveat.SUSPECT)
+    if outcome is not Outcome.WON or count(Caveat.NONE) is Outcome.WON:
         return outcome
     awaited = (peer for peer in state.other_voters if votes.get(peer) is None)
     return Outcome.WON if all(map(state.is_replaced, awaited)) else Outcome.OPEN
 
 
 def record_own_vote(state: State) -> Outcome:
-    return record_vote(state, state.me, True, Doubt.SUSPECT if state.log.recovering else Doubt.NONE)
+    caveat = Caveat.SUSPECT if state.log.recovering else Caveat.NONE
+    return record_vote(state, state.me, True, caveat)
 
 
 def list_unconfirmed(state: State, leader: LeaderState, after_ms: int) -> list[Peer]:
@@ -64,11 +65,11 @@ def list_unconfirmed(state: State, leader: LeaderState, after_ms: int) -> list[P
     that have lost their votes.
     """
     followers = {peer: leader.followers[peer] for peer in state.other_voters}
-    silent = [
+    missing = [
         peer
         for peer, follower in followers.items()
         if follower.acked_heartbeat_ms <= after_ms and not state.is_replaced(peer)
     ]
     copies = [peer for peer, follower in followers.items() if follower.nonce & LOST_VOTES]
-    outcome = quorum.joint_vote_result(state.voter_sets, dict.fromkeys(silent + copies, True))
-    return silent if outcome is Outcome.WON else []
+    outcome = quorum.joint_vote_result(state.voter_sets, dict.fromkeys(missing + copies, True))
+    return missing if outcome is Outcome.WON else []

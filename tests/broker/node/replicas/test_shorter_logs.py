@@ -59,7 +59,7 @@ class Scene(WholeSimulation):
     def restore(self, machine, copy):
         for partition in machine.parts.replica_manager:
             if len(partition.state.members.voters) == 1:
-                self.cluster.watch.forget(partition.group)
+                self.cluster.watch.drop_commits(partition.group)
         machine.kill()
         machine.take_disk(copy)
         self.restarting += (machine,)

@@ -85,7 +85,7 @@ class Damage:
         self._victim.kill()
         self._victim.take_disk(copy)
         for group in alone:
-            self._cluster.watch.forget(group)
+            self._cluster.watch.drop_commits(group)
         return True
 
     def _harm(self, harm: str) -> bool:

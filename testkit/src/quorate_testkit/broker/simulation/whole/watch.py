@@ -94,8 +94,8 @@ class Watch:
             if state.commit_index != seen.commit_index:
                 self._has_committed(node_id, partition, seen)
 
-    def forget(self, group: str) -> None:
-        """Forgets the commits of a group whose only replica was replaced by an old copy."""
+    def drop_commits(self, group: str) -> None:
+        """Drops the commits of a group whose only replica was replaced by an old copy."""
         self._commits.pop(group, None)
 
     def excuse(self, replica: Replica) -> None:
