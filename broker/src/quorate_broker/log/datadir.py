@@ -176,7 +176,7 @@ class DataDir:
         self._disk.unlink(f"{self.path}/{_COPIED}")
         self.may_lack_replicas = False
 
-    def forget_takeover(self) -> None:
+    def clear_takeover(self) -> None:
         """Clear `is_taken_over`, durably. Blocking."""
         if self._disk.exists(f"{self.path}/{_COPIED}"):
             self._disk.unlink(f"{self.path}/{_COPIED}")

@@ -178,7 +178,7 @@ class Broker:
         retention = self._log_maintenance.retention
         open_store = self._resources.environment.open_store
         self.parts.store.owner = StoreOwner(self.parts, self._resources.datadir, open_store)
-        self.parts.store.rebuilds = Rebuilds(self.parts)
+        self.parts.store.rebuilds = Rebuilds(self.parts, self.parts.store_owner)
         return TieredStorage(self.parts, retention, self.disk_space)
 
     def start_data_path(self, environment: NativeEnvironment) -> DataPath:

@@ -19,8 +19,8 @@ from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.store_claim import Marker, StoreState
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.datadir import DataDir
-from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.environment import OpenStore
+from quorate_broker.node.tiering.parts import Parts
 from quorate_broker.object_store.store import ObjectStore, StoreError
 from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, notes
@@ -45,7 +45,7 @@ MOVED = (
 class StoreOwner:
     """The gate to the object store for everything that writes or deletes. `run` is its task."""
 
-    def __init__(self, parts: BrokerComponents, datadir: DataDir, open_store: OpenStore) -> None:
+    def __init__(self, parts: Parts, datadir: DataDir, open_store: OpenStore) -> None:
         self._parts = parts
         self._datadir = datadir
         self._open_store = open_store
@@ -235,7 +235,7 @@ class StoreOwner:
         if self._datadir.is_taken_over and self._has_claims:
             async with self._changing:
                 await self._commit(store_claim.disowned(self._image.store_claim))
-                await self._parts.disks.call(self._datadir.forget_takeover)
+                await self._parts.disks.call(self._datadir.clear_takeover)
         claim = self._image.store_claim
         marker = await self.verify()
         if self._has_claims and self._parts.controller.leads:
@@ -302,7 +302,7 @@ class StoreOwner:
         ):
             advice = "To continue without the records in the former store, add --force"
             raise StoreError(f"{self._explain_missing()}. {advice}")
-        await self._parts.disks.call(self._datadir.forget_takeover)
+        await self._parts.disks.call(self._datadir.clear_takeover)
         if not self._has_claims:
             await self.verify()
             return

@@ -18,7 +18,8 @@ from quorate_broker.backup import restored_objects
 from quorate_broker.cluster.store_claim import StoreState
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.remote_log import UNUSED, RemoteLog, Span
-from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.tiering.ownership import StoreOwner
+from quorate_broker.node.tiering.parts import Parts
 from quorate_broker.object_store.store import StoredObject, StoreError, StoreUnavailableError
 from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, objects, rebuilding, tree
@@ -41,7 +42,8 @@ T = TypeVar("T")
 class Rebuilds:
     """The rebuilds on one broker. `run` is the background task."""
 
-    def __init__(self, parts: BrokerComponents) -> None:
+    def __init__(self, parts: Parts, owner: StoreOwner) -> None:
+        self._owner = owner
         self._parts = parts
         self._waiting: asyncio.Queue[Partition] = asyncio.Queue()
         self._results: dict[Partition, tuple[object, RemoteLog | str] | None] = {}
@@ -79,7 +81,8 @@ class Rebuilds:
             partition = await self._waiting.get()
             position = self._position(partition)
             try:
-                self._results[partition] = position, await _Rebuild(self._parts, partition).run()
+                rebuild = _Rebuild(self._parts, self._owner, partition)
+                self._results[partition] = position, await rebuild.run()
             except (StoreError, KafkaError) as error:
                 self._results[partition] = position, str(error)
 
@@ -87,13 +90,13 @@ class Rebuilds:
 class _Rebuild:
     """Builds the remote log of one partition. It changes nothing in the replica."""
 
-    def __init__(self, parts: BrokerComponents, partition: Partition) -> None:
+    def __init__(self, parts: Parts, owner: StoreOwner, partition: Partition) -> None:
         if (spec := parts.replica_manager.spec_of(partition)) is None:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self._parts = parts
         self._partition = partition
-        self._owner = parts.store_owner
-        self._store = parts.store_owner.store
+        self._owner = owner
+        self._store = owner.store
         cluster_id = parts.controller.image.cluster_id
         self._folder = keys.partition_folder(cluster_id, spec.topic_id, spec.index)
         self._remote = UNUSED
