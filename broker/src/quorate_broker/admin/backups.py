@@ -178,12 +178,13 @@ def routes(view: View) -> list[Endpoint]:
         return {**view.restore, **view.report_retention_hold()}
 
     async def restore_topic(request: Request) -> TopicRestore:
-        name, query = request.path_params["name"], request.query_params
+        name = request.path_params["name"]
         if problem := topic_names.find_name_problem(name):
             raise HTTPException(400, problem)
-        if len(request_id := query.get("request_id", "")) > MAX_REQUEST_ID:
+        if len(request_id := request.query_params.get("request_id", "")) > MAX_REQUEST_ID:
             raise HTTPException(400, f"request_id must have at most {MAX_REQUEST_ID} characters")
-        old_name, backup = query.get("topic") or name, query.get("backup", "")
+        old_name = request.query_params.get("topic") or name
+        backup = request.query_params.get("backup", "")
         return await view.require_backups().topics.start(name, old_name, backup, request_id)
 
     async def describe_topic_restore(request: Request) -> TopicRestore:
