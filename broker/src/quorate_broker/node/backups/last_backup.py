@@ -1,6 +1,6 @@
 """Knows the time of the cluster's newest complete backup, for the metrics.
 
-The broker that completes a backup tells the other brokers. Each broker also lists the store from
+The broker that completes a backup notifies the others. Each broker also lists the store from
 time to time, which covers restarts and deleted backups. Read next: `service`.
 """
 

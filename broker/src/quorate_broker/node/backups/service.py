@@ -87,8 +87,8 @@ class BackupService:
             sizes = manifest.size_bytes, manifest.uploaded_bytes
             log.info("Backup %s is complete: %d bytes, %d uploaded", run.name, *sizes)
             news = messages.Completed(manifest.cut_ms)
-            told = (self._send(one, news) for one in self._parts.controller.image.brokers)
-            await asyncio.gather(*told, return_exceptions=True)
+            sent = (self._send(one, news) for one in self._parts.controller.image.brokers)
+            await asyncio.gather(*sent, return_exceptions=True)
             return
         self._failed.put_last(run.name, {**_describe_run(run), "state": "failed"})
 

@@ -40,7 +40,7 @@ KEPT_FREE_DIVISOR = 10
 
 
 class TopicBuilder:
-    """Restores one topic at a time. `is_short` tells whether the disk is running out of space."""
+    """Restores one topic at a time. `is_short` returns whether the disk is running out of space."""
 
     def __init__(
         self,

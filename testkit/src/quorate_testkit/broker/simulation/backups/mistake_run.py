@@ -50,10 +50,10 @@ class MistakeSimulation:
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(extents, "OBJECT_BYTES", self.options.object_bytes)
             patch.setattr(extents, "SMALL_BYTES", 0)
-            written = virtual_time.run(self._tell(patch))
+            written = virtual_time.run(self._play(patch))
         return Report(self.trace.checksum, self.seen.total(), written, 0, self.seen)
 
-    async def _tell(self, patch: pytest.MonkeyPatch) -> int:
+    async def _play(self, patch: pytest.MonkeyPatch) -> int:
         story, dice = Story(patch, self._dice), self._dice
         *while_running, last = self.options.mistakes
         async with story.serving(self.options.nodes):
