@@ -74,6 +74,7 @@ def test_a_result_that_its_topic_refuses_becomes_a_dead_letter(
     ]
 
 
+@pytest.mark.full
 def test_a_dead_letter_that_cannot_be_written_repeats_no_result(kafka: Kafka, source) -> None:
     tiny = kafka.topic(config={"max.message.bytes": 100})
     processor = kafka.processor("steps:split", source=source, dead_letter_topic=tiny)

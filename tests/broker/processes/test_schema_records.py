@@ -232,6 +232,7 @@ def test_the_command_produces_json_with_a_schema(site, registry, tmp_path, form:
     )
 
 
+@pytest.mark.full
 def test_a_processor_decodes_as_its_user_and_waits_for_a_missing_acl(site, mixed, tmp_path) -> None:
     secret = {"bootstrap.servers": site.listener, "ca.crt": site.authority.certificate.read_text()}
     secret |= {"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-512"}
