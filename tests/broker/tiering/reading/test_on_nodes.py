@@ -295,5 +295,5 @@ async def test_the_dashboard_waits_for_a_slow_store_and_marks_aborted_records(si
         user = types.SimpleNamespace(leader=lambda *_: 1, send=lambda sent, *_: topic.ask(sent, 12))
         scan = Scan(cast(User, user), site.broker.context.image.topics["t"], 0, 0, 2, None)
         with topic.delayed(0.9):
-            found = [one.transaction async for one in scan.run(Filter(), 1 << 20)]
+            found = [one.transaction async for one in scan.run(Filter("", "", ""), 1 << 20)]
         assert (found, scan.problem) == (["aborted", "committed"], "")
