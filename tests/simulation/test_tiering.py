@@ -23,10 +23,10 @@ class Mutation(NamedTuple):
 
 MUTATIONS = [
     Mutation(mutations.a_failed_upload_counts, LOST, 36),
-    Mutation(mutations.open_transactions_are_uploaded, "K: ", 186),
+    Mutation(mutations.open_transactions_are_uploaded, "K: ", 189),
     Mutation(mutations.the_log_is_read_before_the_listing, LOST, 36),
     Mutation(mutations.a_sweep_does_not_wait_for_uploads, LOST, 36),
-    Mutation(mutations.deleted_topics_count_as_purged, LOST, 36),
+    Mutation(mutations.deleted_topics_count_as_purged, LOST, 37),
     Mutation(mutations.orphans_are_not_swept, "left behind", 59),
 ]
 
