@@ -190,7 +190,7 @@ def of_retention(value: str) -> Callable[[Running], Awaitable[None]]:
         for number in range(12):
             await produce(partition, (b"k%d" % number, b"v" * 400), timestamp_ms=1_000)
         assert partition.state.start_offset == 0
-        if one.name == "log.retention.check.interval.ms":
+        if one.name in ("log.retention.check.interval.ms", "restore.retention.hold.ms"):
             other = commands.ChangeSettings(put={"log.retention.bytes": "1000"})
             await one.parts.controller.command(other, one.parts.peers)
         await one.set(value)
@@ -478,7 +478,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "log.cleaner.max.compaction.lag.ms": of_cleaner("max_compaction_lag_ms", "5"),
     "storage.full.policy": full_policy,
     "storage.min.free.bytes": free_bytes,
-    "restore.retention.hold.ms": looked_up("5"),
+    "restore.retention.hold.ms": of_retention("0"),
     "topic.delete.retention.ms": looked_up("5"),
     "log.scrub.interval.ms": scrub_interval,
     "log.scrub.max.bytes.per.second": looked_up("4096"),
