@@ -306,6 +306,7 @@ def recover(chosen: argparse.Namespace) -> NoReturn:
 
     options = recovery.Options(
         **_admin_access(chosen),
+        send=None,
         lost=chosen.lost,
         begin_empty=tuple(chosen.begin_empty),
         is_confirmed=chosen.yes,
