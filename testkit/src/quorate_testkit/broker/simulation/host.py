@@ -402,6 +402,10 @@ class Host:
         if process.is_corrupt:
             self._wants_aside = True
             self._pair = process.replica.pair
+            voters = len(process.replica.state.members.voters)
+            must(
+                not self._pair or voters <= 2, f"J: node {self.node} takes {voters} voters for two"
+            )
         else:
             self._was_misread = False
         log = process.log
