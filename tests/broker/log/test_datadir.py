@@ -115,6 +115,25 @@ def test_a_copy_that_takes_over_keeps_the_original_incarnation(folder: Path) -> 
     again.close()
 
 
+@pytest.mark.parametrize(
+    ("clear", "left"),
+    [(DataDir.confirm_replicas, (False, True)), (DataDir.clear_takeover, (True, False))],
+)
+def test_the_two_marks_of_a_copy_are_cleared_separately(
+    folder: Path, clear: Callable[[DataDir], None], left: tuple[bool, bool]
+) -> None:
+    formed(folder).close()
+    in_another_place(folder)
+    data = DataDir.open(OsDisk(), str(folder), 1, "another")
+    assert data.copied is not None
+    data.save(data.copied)
+    clear(data)
+    data.close()
+    again = DataDir.open(OsDisk(), str(folder), 1, "")
+    assert (again.may_lack_replicas, again.is_taken_over) == left
+    again.close()
+
+
 def test_a_copy_without_its_votes_never_takes_over_the_original_incarnation(folder: Path) -> None:
     """Without the votes of the original, the copy could vote twice in the same term."""
     formed(folder).close()

@@ -2,7 +2,7 @@
 
     LOCK                             held (flock) by the one process that may write here
     node.json                        format, cluster id, node id, incarnation, phase, genesis
-    COPIED                           present until the metadata records that the cluster is a copy
+    taken-over                       present until the metadata records that the cluster is a copy
     raft/state.log                   terms and votes of all groups: `journal`
     appends/                         small writes that the segments may lack: `append_journal`
     groups/<topic-uuid>-<partition>/ segments, indexes and checkpoint of one replica: `log`
@@ -56,7 +56,7 @@ _DAMAGED_JOURNAL = "damaged append journal"
 """A file identity that matches no file. Storing it makes the broker treat the directory as a
 copy."""
 _LOCK = "LOCK"
-_COPIED = "COPIED"
+_TAKEN_OVER = "taken-over"
 _NODE = "node.json"
 _GROUPS = "groups"
 _COPIED = "copied"
@@ -102,7 +102,7 @@ class DataDir:
         identity that is not stored yet."""
         self.may_lack_replicas = disk.exists(f"{path}/{_COPIED}")
         """Whether the directory is a copy that may be older than some of the broker's replicas."""
-        self.is_taken_over = disk.exists(f"{path}/{_COPIED}")
+        self.is_taken_over = disk.exists(f"{path}/{_TAKEN_OVER}")
         """Whether the cluster has started from copies, and its metadata may not say so yet."""
         self._disk = disk
         self._lock = lock
@@ -161,7 +161,7 @@ class DataDir:
         copied, self.copied = self.copied, None
         if copied is not None and node == copied:
             if copied.birthmark != _DAMAGED_JOURNAL:
-                replace_file(self._disk, self.path, _COPIED, b"")
+                replace_file(self._disk, self.path, _TAKEN_OVER, b"")
             self.node = _write(self._disk, self.path, replace(node, resumed=True))
             return
         assert (node.node_id, node.incarnation) == (self.node.node_id, self.node.incarnation)
@@ -178,8 +178,8 @@ class DataDir:
 
     def clear_takeover(self) -> None:
         """Clear `is_taken_over`, durably. Blocking."""
-        if self._disk.exists(f"{self.path}/{_COPIED}"):
-            self._disk.unlink(f"{self.path}/{_COPIED}")
+        if self._disk.exists(f"{self.path}/{_TAKEN_OVER}"):
+            self._disk.unlink(f"{self.path}/{_TAKEN_OVER}")
         self._disk.sync_dir(self.path)
         self.is_taken_over = False
 
@@ -274,7 +274,8 @@ class DataDir:
         """
         target = self._unused_retired_path(f"node-{owner.node_id}.{owner.incarnation}")
         self._disk.mkdirs(target)
-        for name in (_GROUPS, blocks.FOLDER, posixpath.dirname(JOURNAL), _COPIED, _NODE):
+        votes = posixpath.dirname(JOURNAL)
+        for name in (_GROUPS, blocks.FOLDER, votes, _COPIED, _TAKEN_OVER, _NODE):
             if self._disk.exists(f"{self.path}/{name}"):
                 self._disk.rename(f"{self.path}/{name}", f"{target}/{name}")
                 self._disk.sync_dir(target)
