@@ -1,5 +1,6 @@
 """`quorate schemas`, with two real registries."""
 
+import asyncio
 import json
 import pathlib
 from collections.abc import Callable, Iterator
@@ -8,6 +9,11 @@ import httpx
 import pytest
 
 from quorate_broker.cli import main
+from quorate_broker.processors import Record, credentials
+from quorate_broker.processors.backlog import Waiting
+from quorate_broker.processors.options import Options
+from quorate_broker.processors.results import ProcessorError
+from quorate_broker.processors.schema_decoding import SchemaDecoding
 from quorate_testkit.broker import processes
 from quorate_testkit.broker.harnesses.registry import avro
 
@@ -57,6 +63,7 @@ def test_schemas_are_registered_checked_shown_and_deleted(run: Run, tmp_path: pa
     run("schemas register a/b 2.AVSC")
     assert "is BACKWARD" in run("schemas compatibility a/b --reset")
     run("schemas register box box.avsc --reference Order=a/b@1")
+    assert "nothing was compared" in run("schemas check bx box.avsc --reference Order=a/b@latest")
     run("schemas register :.test:note note")
     assert "--type" in run("schemas register text text.json", 1)
     assert [tuple(one.values()) for one in json.loads(run("schemas list -o json"))] == [
@@ -66,6 +73,10 @@ def test_schemas_are_registered_checked_shown_and_deleted(run: Run, tmp_path: pa
     ]
     assert json.loads(run("schemas show a/b 1")) == json.loads(files["1.json"])
     assert run("schemas show :.test: --id 1").endswith("message Note {}\n")
+    (tmp_path / "gone").write_text("k: null")
+    run("topics create orders -p 1")
+    run("produce orders gone --key-separator : --schema a/b")
+    assert json.loads(run("consume orders -e -o json"))["value"] is None
     assert "--yes" in run("schemas delete a/b 2", 1)
     assert "references exist" in run("schemas delete a/b --yes", 1)
     run("schemas delete a/b 2 --yes")
@@ -107,3 +118,19 @@ def test_a_comparison_lists_what_differs_or_is_unusable(
             ("short", "alias"),
         ]
         assert "cannot read the registry" in run(f"schemas compare {theirs}/wrong", 1)
+
+
+def test_a_processor_does_not_take_the_proxy_for_an_empty_registry(here: processes.Cluster) -> None:
+    clients = credentials.load_registry(Options(function="a:b", registry=here.url(1, "proxy")))
+    with pytest.raises(ProcessorError, match="not a schema registry"):
+        asyncio.run(SchemaDecoding(clients).decode([Waiting(Record(b"\0\0\0\0\1\2"), 6)]))
+
+
+def test_a_record_is_decoded_in_the_context_of_its_topic(run: Run, tmp_path: pathlib.Path) -> None:
+    for subject, field in (("people-value", "age"), (":.shop:sales-value", "price")):
+        (tmp_path / "one.avsc").write_text(avro(**{field: "int"}))
+        assert "the id 1" in run(f"schemas register {subject} one.avsc")
+    (tmp_path / "sale").write_text('{"price": 7}')
+    run("topics create sales -p 1")
+    run("produce sales sale --schema :.shop:sales-value")
+    assert json.loads(run("consume sales -e --decode")) == {"price": 7}

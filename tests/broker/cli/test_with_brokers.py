@@ -15,6 +15,7 @@ import confluent_kafka
 import httpx
 import pytest
 
+from quorate_broker.cli.commands import produce
 from quorate_broker.cli.connection import target
 from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.client.gateway import Gateway
@@ -264,6 +265,8 @@ def test_a_time_is_not_taken_for_an_offset_and_trimmed_records_are_no_lag(quorat
     assert "write a time" in quorate("consume backlog -e --from 20260131", 1)
     assert "beyond the end" in quorate("topic trim backlog --to 11 --yes", 1)
     assert "Add --yes" in quorate("topic trim backlog --to end", 1)
+    assert "future" in quorate(f"topic trim backlog --to @{hour_ago + 7200} --yes", 1)
+    assert "2020-01-31 07:00:00 UTC" in quorate("topic trim backlog --to 2020-01-31T08:00+01:00")
     quorate("topic trim backlog --to end --dry-run")
     assert "up to 7 records" in quorate("topic trim backlog --to -3 --yes")
     assert quorate("consume backlog -e") == numbers(7, 10)
@@ -300,11 +303,36 @@ def test_settings_are_changed_together_or_not_at_all(quorate) -> None:
     assert {"setting": name, "value": -1, "source": "default"} in quorate.json("settings --all")
 
 
+def test_a_retention_setting_without_effect_names_the_one_in_effect(quorate, monkeypatch) -> None:
+    notes: list[str] = []
+    monkeypatch.setattr("quorate_broker.cli.output.note", notes.append)
+    quorate("settings set log.retention.hours=200")
+    quorate("settings get log.retention.ms")
+    quorate("settings unset log.retention.hours")
+    assert notes == ["The retention time comes from log.retention.hours=200 instead."]
+
+
+def test_a_running_producer_uses_added_partitions(quorate, monkeypatch) -> None:
+    fill(quorate, "grown", 1)
+    Path("keyed").write_text("".join(f"{number}:v\n" for number in range(10)))
+    copy = produce._copy
+
+    def grow_first(*arguments) -> None:
+        quorate("topics alter grown -p 2")
+        eventually(lambda: "grown=2" in quorate("topics --template {name}={partitions}"), "growth")
+        copy(*arguments)
+
+    monkeypatch.setattr(produce, "_copy", grow_first)
+    quorate("produce grown keyed --key-separator :")
+    assert "1" in quorate("consume grown -e --template {partition}")
+
+
 def test_quotas_are_set_listed_and_deleted(quorate) -> None:
     def expect(*rows: str) -> None:
         line = "quotas --principal bob --template {client_id}:{limit}"
         eventually(lambda: quorate(line).split() == list(rows), f"the quotas {rows}")
 
+    assert "--default user" in quorate("quotas set producer_byte_rate=1 --principal *", 1)
     quorate("quotas set producer_byte_rate=1.5MB --principal User:bob consumer_byte_rate=1KiB")
     quorate("quotas set request_percentage=12.5 --principal bob --default client-id")
     expect(":1024", ":1500000", "<default>:12.5")

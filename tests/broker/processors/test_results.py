@@ -78,3 +78,10 @@ def test_every_dead_letter_can_be_written() -> None:
     large = results.dead_letter(OPTIONS, Record(bytes(2_000_000)), RAISED, 1)
     assert large.size < 1_000
     assert ("quorate.error.truncated", b"true") in large.headers
+
+
+def test_a_decoded_decimal_keeps_its_digits() -> None:
+    text = b'{"total":12345678901234567890.12,"rate":0.5}'
+    record = Record(b"stored", decoded_value=text)
+    assert results.encode(record.json(), record, ["a"]) == [EncodedOutput("a", None, text, ())]
+    assert record.json()["total"] * 0.5 == pytest.approx(6.1728394e18)

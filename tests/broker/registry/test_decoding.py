@@ -39,7 +39,7 @@ class Registry:
 def test_binary_keys_cause_few_look_ups_and_do_not_affect_the_values() -> None:
     registry = Registry()
     records = [Record((number << 32).to_bytes(8), VALUE) for number in range(200)]
-    decoded = asyncio.run(registry.decoder.decode(records))
+    decoded = asyncio.run(registry.decoder.decode(records, "t"))
     assert {(type(one.key), one.value.json) for one in decoded} == {
         (decoding.Undecodable, b'["S"]')
     }
@@ -50,6 +50,6 @@ def test_a_schema_is_cached_but_an_outage_is_not() -> None:
     registry, records = Registry(), [Record(None, VALUE)]
     registry.is_down = True
     with pytest.raises(decoding.UnavailableError):
-        asyncio.run(registry.decoder.decode(records))
+        asyncio.run(registry.decoder.decode(records, "t"))
     for registry.is_down in (False, True):
-        assert asyncio.run(registry.decoder.decode(records))[0].value.schema_id == 2
+        assert asyncio.run(registry.decoder.decode(records, "t"))[0].value.schema_id == 2

@@ -62,7 +62,7 @@ class SchemaDecoding:
 
         def attempt(decoder: decoding.RecordDecoder) -> list[decoding.Parts]:
             try:
-                return kafka.runner.run(decoder.decode(chunk))
+                return kafka.runner.run(decoder.decode(chunk, chunk[0].topic))
             except decoding.UnavailableError as error:
                 raise TemporaryError(str(error)) from None
 

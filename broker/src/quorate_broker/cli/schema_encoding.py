@@ -53,7 +53,8 @@ class SchemaEncoding:
 
     def encode(self, chunks: Iterable[Lines]) -> Iterator[Lines]:
         """Yield the lines before the first one that does not fit, and then raise CommandError."""
-        for lines in chunks:
+        for chunk in chunks:
+            lines = {number: self._as_tombstone(one) for number, one in chunk.items()}
             keys, values = self._encode("key", lines), self._encode("value", lines)
             encoded: Lines = {}
             for number, one in lines.items():
@@ -63,6 +64,11 @@ class SchemaEncoding:
                     raise CommandError(f"line {number}: {key if isinstance(key, str) else value!s}")
                 encoded[number] = Record(key, value, one.headers)
             yield encoded
+
+    def _as_tombstone(self, one: Record) -> Record:
+        """Confluent's serializers write the value null as a tombstone, whatever the schema."""
+        is_null = "value" in self._schemas and (one.value or b"").strip() == b"null"
+        return Record(one.key, None, one.headers) if is_null and one.key is not None else one
 
     def _encode(self, part: str, lines: Lines) -> dict[int, bytes | str]:
         """Return the stored bytes or an error message for each line that has this part."""

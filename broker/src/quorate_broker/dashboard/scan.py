@@ -101,7 +101,7 @@ class Scan:
         deltas = range(self.offset - header.base_offset, self.end - header.base_offset)
         for chunk in decoding.in_chunks(records.iterate(plain, header.count)):
             new = [one for one in chunk if one.offset_delta in deltas]
-            decoded = await self.decoder.decode(new) if self.decoder else ()
+            decoded = await self.decoder.decode(new, self.topic.name) if self.decoder else ()
             for record, parts in zip(new, decoded or [decoding.NO_SCHEMAS] * len(new), strict=True):
                 offset = header.base_offset + record.offset_delta
                 self.offset = offset + 1

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import sys
 from collections.abc import Mapping, Sequence
+from decimal import Decimal
 from typing import Any
 
 Headers = tuple[tuple[str, bytes | None], ...]
@@ -12,6 +14,22 @@ Headers = tuple[tuple[str, bytes | None], ...]
 
 class InvalidRecordError(ValueError):
     """A function raises this error to send a record to the dead-letter topic without retries."""
+
+
+class LongNumber(float):
+    """A decoded number that a float may round. Its text, and its JSON in a result, are exact."""
+
+    def __init__(self, text: str) -> None:
+        self._text = text
+
+    def __str__(self) -> str:
+        return self._text
+
+
+def _parse_float(text: str) -> float:
+    number = float(text)
+    is_exact = len(text) <= sys.float_info.dig or Decimal(repr(number)) == Decimal(text)
+    return number if is_exact else LongNumber(text)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -45,7 +63,7 @@ class Record:
         """
         text = self.decoded_value or self.text()
         try:
-            return json.loads(text)
+            return json.loads(text, parse_float=_parse_float if self.decoded_value else None)
         except (ValueError, RecursionError) as error:
             raise InvalidRecordError(f"the value is not JSON: {error}") from None
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from quorate_broker.processors.options import MAX_BACKOFF_MS, Options
-from quorate_broker.processors.records import Headers, Output, Record
+from quorate_broker.processors.records import Headers, LongNumber, Output, Record
 from quorate_broker.processors.status import Reason
 
 MAX_RECORD_BYTES = 1_000_000
@@ -138,7 +138,13 @@ def _to_bytes(value: object) -> bytes | None:
             return bytes(value)
         case str():
             return value.encode()
-    return msgspec.json.encode(value)
+    return msgspec.json.encode(value, enc_hook=_encode_number)
+
+
+def _encode_number(value: object) -> msgspec.Raw:
+    if not isinstance(value, LongNumber):
+        raise TypeError(f"Encoding objects of type {type(value).__name__} is unsupported")
+    return msgspec.Raw(str(value))
 
 
 def retry_delay_ms(options: Options, failure: Failure, attempts: int) -> int | None:

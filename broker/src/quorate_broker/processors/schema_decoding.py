@@ -17,6 +17,7 @@ from quorate_broker.processors.status import Reason
 from quorate_broker.registry import decoding
 from quorate_broker.registry.calls import Call, Caller, Reply
 from quorate_broker.registry.client import RegistryClient
+from quorate_broker.registry.errors import RegistryError
 from quorate_broker.schemas.worker import WorkerEngine
 from quorate_broker.web.admin_client import AdminClient
 from quorate_broker.wire.records import Record
@@ -48,17 +49,31 @@ class _Registry:
 class SchemaDecoding:
     def __init__(self, clients: Sequence[AdminClient]) -> None:
         self._engine = WorkerEngine()
+        self._is_checked = False
         self._client = RegistryClient(_Registry(clients), Caller())
         self._decoder = decoding.RecordDecoder(self._client, self._engine)
 
     async def close(self) -> None:
         await self._engine.close()
 
+    async def _check_address(self) -> None:
+        """Another server, such as the HTTP Proxy, would seem to lack every schema."""
+        try:
+            await self._client.get("schemas", "types")
+        except RegistryError as error:
+            if error.status == 404:
+                problem = f"the server is not a schema registry ({error}): check --registry"
+                raise decoding.UnavailableError(problem) from None
+        self._is_checked = True
+
     async def decode(self, queue: Sequence[Waiting]) -> None:
         """Decode the first records of a queue in place. Raises ProcessorError."""
         records = (Record(one.record.key, one.record.value, one.record.headers) for one in queue)
         try:
-            decoded = await self._decoder.decode(next(decoding.in_chunks(records)))
+            if not self._is_checked:
+                await self._check_address()
+            chunk = next(decoding.in_chunks(records))
+            decoded = await self._decoder.decode(chunk, queue[0].record.topic)
         except decoding.UnavailableError as error:
             raise ProcessorError(Reason.REGISTRY_FAILED, str(error)) from None
         for waiting, parts in zip(queue, decoded, strict=False):

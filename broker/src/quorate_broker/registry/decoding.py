@@ -86,19 +86,25 @@ class RecordDecoder:
         self._client = client
         self._engine = engine
         self._tagged_unions = tagged_unions
-        self._schemas: BoundedMap[int | uuid.UUID, Found | Undecodable] = BoundedMap(
+        self._schemas: BoundedMap[tuple[int | uuid.UUID, str], Found | Undecodable] = BoundedMap(
             MAX_CACHED_SCHEMAS
         )
 
-    async def decode(self, chunk: Sequence[Record]) -> list[Parts]:
-        """Return one result for each record. Raises UnavailableError."""
+    async def decode(self, chunk: Sequence[Record], topic: str) -> list[Parts]:
+        """Return one result for each record. Raises UnavailableError.
+
+        Each context has its own ids, so the subjects of `topic` select the context.
+        """
         keys = [framing.split(one.key, one.headers, is_key=True) for one in chunk]
         values = [framing.split(one.value, one.headers) for one in chunk]
         if not any(keys) and not any(values):
             return [NO_SCHEMAS] * len(chunk)
-        return list(map(Parts, await self._decode_all(keys), await self._decode_all(values)))
+        decoded_keys = await self._decode_all(keys, f"{topic}-key")
+        return list(map(Parts, decoded_keys, await self._decode_all(values, f"{topic}-value")))
 
-    async def _decode_all(self, framed: Sequence[framing.Framed | None]) -> list[Part]:
+    async def _decode_all(
+        self, framed: Sequence[framing.Framed | None], subject: str
+    ) -> list[Part]:
         by_schema: dict[int | uuid.UUID, dict[int, bytes]] = {}
         for index, one in enumerate(framed):
             if one is not None:
@@ -106,10 +112,10 @@ class RecordDecoder:
         parts: dict[int, Part] = {}
         misses = 0
         for name, payloads in by_schema.items():
-            if name not in self._schemas and misses < MAX_MISSES:
-                self._schemas[name] = await self._look_up(name)
-                misses += isinstance(self._schemas[name], Undecodable)
-            found = self._schemas.get(name) or Undecodable(
+            if (name, subject) not in self._schemas and misses < MAX_MISSES:
+                self._schemas[name, subject] = await self._look_up(name, subject)
+                misses += isinstance(self._schemas[name, subject], Undecodable)
+            found = self._schemas.get((name, subject)) or Undecodable(
                 f"schema {name} was not looked up, because {MAX_MISSES} other look-ups have failed"
             )
             if isinstance(found, Undecodable):
@@ -118,10 +124,10 @@ class RecordDecoder:
                 parts |= zip(payloads, await self._apply(found, [*payloads.values()]), strict=True)
         return [parts.get(index) for index in range(len(framed))]
 
-    async def _look_up(self, name: int | uuid.UUID) -> Found | Undecodable:
+    async def _look_up(self, name: int | uuid.UUID, subject: str) -> Found | Undecodable:
         try:
             if isinstance(name, int):
-                return await self._client.by_id(name)
+                return await self._client.by_id(name, subject)
             return await self._client.by_guid(str(name))
         except RegistryError as error:
             reason = f"cannot read schema {name}: {error.message}"

@@ -56,7 +56,7 @@ def test_batches_that_wait_for_the_registry_count_against_the_budget() -> None:
     budget, held = pages.Budget(), []
 
     class Unavailable:
-        async def decode(self, chunk: object) -> None:
+        async def decode(self, chunk: object, topic: str) -> None:
             held.append(budget.held_bytes)
             raise UnavailableError("no leader")
 

@@ -147,9 +147,8 @@ class _Writer:
         self._kafka, self._topic = kafka, chosen.topic
         self._what = f"write to topic {chosen.topic!r}"
         codec = batch.Codec[chosen.compression.upper()]
-        self._partitions = kafka.partitions(
-            chosen.topic, [] if chosen.partition is None else [chosen.partition]
-        )
+        self._chosen = [] if chosen.partition is None else [chosen.partition]
+        kafka.partitions(chosen.topic, self._chosen)  # fails if the topic or partition is missing
         self._producer = kafka.run(self._what, lambda: Producer.start(kafka.gateway, codec))
         self._turn = self._producer.id
         self.written = self._producer.written
@@ -162,11 +161,17 @@ class _Writer:
 
     def write(self, records: Sequence[Record]) -> None:
         """Return when the brokers have acknowledged all the records."""
-        count, now_ms = len(self._partitions), SystemClock().wall_ms()
+        self._kafka.run(self._what, lambda: self._write(records))
+
+    async def _write(self, records: Sequence[Record]) -> None:
+        gateway = self._kafka.gateway
+        topic = await gateway.retry(lambda: gateway.topic(self._topic))  # partitions may be added
+        partitions = self._chosen or range(len(topic.leaders))
+        count, now_ms = len(partitions), SystemClock().wall_ms()
         placed: dict[int, list[Record]] = collections.defaultdict(list)
         self._turn += 1
         for one in records:
             at = self._turn % count if one.key is None else partition_for_key(one.key, count)
-            placed[self._partitions[at]].append(Record(one.key, one.value, one.headers, now_ms))
+            placed[partitions[at]].append(Record(one.key, one.value, one.headers, now_ms))
         wanted = {Partition(self._topic, index): listed for index, listed in placed.items()}
-        self._kafka.run(self._what, lambda: self._producer.write(wanted))
+        await self._producer.write(wanted)

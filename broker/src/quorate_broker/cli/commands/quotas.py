@@ -36,6 +36,11 @@ def list_all(session: Session, chosen: Namespace) -> None:
 
 def change(session: Session, chosen: Namespace) -> None:
     entity = _entity(chosen)
+    for kind, name in entity.items():
+        if name in ("*", "<default>"):
+            raise CommandError(
+                f"a quota for {name!r} would apply only to that exact name: use --default {kind}"
+            )
     changes = [
         alter_client_quotas.OpData(key=_quota(name), value=_limit(_quota(name), text))
         for name, text in chosen.pairs

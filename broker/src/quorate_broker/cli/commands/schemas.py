@@ -106,12 +106,24 @@ def register(session: Session, chosen: Namespace) -> None:
 
 def check(session: Session, chosen: Namespace) -> None:
     body, path = _read_schema(chosen), ("compatibility", "subjects", chosen.subject, "versions")
-    found = _run(_connect(session).post(*path, body=body, normalize=chosen.normalize, verbose=True))
+    client = _connect(session)
+    found = _run(client.post(*path, body=body, normalize=chosen.normalize, verbose=True))
     if found["is_compatible"]:
-        output.show(chosen, found, [f"The schema is compatible with {chosen.subject}."])
+        text = f"The schema is compatible with {chosen.subject}."
+        if _run(_is_missing(client, chosen.subject)):
+            text = f"The subject {chosen.subject} does not exist, so nothing was compared."
+        output.show(chosen, found, [text])
         return
     output.show(chosen, found, [x for x in found["messages"] if not x.startswith("{oldSchema:")])
     raise CommandError(f"the schema cannot be registered under {chosen.subject}")
+
+
+async def _is_missing(client: RegistryClient, subject: str) -> bool:
+    try:
+        await client.get("subjects", subject, "versions")
+    except RegistryError as error:
+        return error.code == Code.SUBJECT_NOT_FOUND
+    return False
 
 
 def _read_schema(chosen: Namespace) -> Json:
@@ -119,7 +131,7 @@ def _read_schema(chosen: Namespace) -> Json:
     for name, target in chosen.reference:
         subject, _, number = target.rpartition("@")
         if not (subject and number.isdecimal()):
-            subject, number = target, LATEST
+            subject, number = target.removesuffix("@latest"), LATEST
         references.append({"name": name, "subject": subject, "version": int(number)})
     kind = chosen.type or schema_files.recognize(chosen.file, text)
     return {"schema": text, "schemaType": kind.upper(), "references": references}
@@ -177,6 +189,9 @@ async def _change_setting(
         raise CommandError("give either --set or --reset")
     if chosen.set or chosen.reset:
         await client.request("PUT", *path, body={field: chosen.set and chosen.set.upper()}, **query)
+    is_subject = chosen.subject and not chosen.subject.endswith(":")
+    if is_subject and await _is_missing(client, chosen.subject):
+        output.note(f"The subject {chosen.subject} has no schemas yet.")
     return await client.get(*path, defaultToGlobal=True)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import urllib.parse
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from quorate_broker.cli import output
 from quorate_broker.cli.connection.session import Session
@@ -13,6 +13,7 @@ from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.text import counted
 
 PATH = "/v1/cluster_config"
+_MS, _HOURS = "log.retention.ms", "log.retention.hours"
 
 
 def list_all(session: Session, chosen: Namespace) -> None:
@@ -29,6 +30,16 @@ def list_all(session: Session, chosen: Namespace) -> None:
 def get(session: Session, chosen: Namespace) -> None:
     value = _read(session, chosen.name)
     output.show(chosen, {"setting": chosen.name, "value": value}, [_as_text(value)])
+    _note_override(session, [chosen.name])
+
+
+def _note_override(session: Session, names: Collection[str]) -> None:
+    """Two settings give the retention time. Say so if the other one is in effect."""
+    if _MS in names or _HOURS in names:
+        own = session.admin.call("GET", f"{PATH}?include_defaults=false")
+        used = _MS if _MS in own else _HOURS
+        if used in own and used not in names:
+            output.note(f"The retention time comes from {used}={own[used]} instead.")
 
 
 def _read(session: Session, name: str) -> object:
@@ -76,3 +87,5 @@ def _apply(session: Session, chosen: Namespace, put: Json, removed: Sequence[str
     lines += [f"{name} takes effect when the brokers restart." for name in after_restart]
     result = {"set": put, "unset": removed, "applied": not chosen.dry_run}
     output.show(chosen, result | {"needs_restart": after_restart}, lines)
+    if not chosen.dry_run:
+        _note_override(session, names)

@@ -5,6 +5,7 @@ The command sends the offsets of its preview, so it never deletes records that a
 
 from __future__ import annotations
 
+import datetime
 import uuid
 from argparse import Namespace
 
@@ -14,6 +15,8 @@ from quorate_broker.cli.connection.kafka import BROKER_TIMEOUT_MS, Kafka, check
 from quorate_broker.cli.connection.retrying import TemporaryError
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.cli.values import Position
+from quorate_broker.clock import SystemClock
 from quorate_broker.errors import ErrorCode
 from quorate_broker.text import counted
 from quorate_broker.wire.messages import delete_records
@@ -21,9 +24,10 @@ from quorate_broker.wire.messages import delete_records
 
 def trim(session: Session, chosen: Namespace) -> None:
     kafka, name = session.kafka, chosen.topic
+    cutoff = _describe_time(chosen.to, SystemClock().wall_ms())
     topic_id = kafka.metadata([name]).topics[0].topic_id
     rows = _plan(kafka, chosen)
-    lines, count = output.table(rows), sum(one["records"] for one in rows)
+    lines, count = [*cutoff, *output.table(rows)], sum(one["records"] for one in rows)
     subject = f"up to {counted(count, 'record')} of topic {name}"
     if chosen.dry_run:
         lines.append("Nothing was changed, because of --dry-run.")
@@ -35,6 +39,20 @@ def trim(session: Session, chosen: Namespace) -> None:
         kafka.retry(lambda: _delete(kafka, name, topic_id, starts))
         lines = [*(lines if chosen.yes else []), f"Deleted {subject}."]
     output.show(chosen, {"name": name, "applied": not chosen.dry_run, "partitions": rows}, lines)
+
+
+def _describe_time(position: Position, now_ms: int) -> list[str]:
+    """Show a time in full, because 6m can be read as months. A future time is refused."""
+    if position.kind not in ("time", "age"):
+        return []
+    at_ms = position.number if position.kind == "time" else now_ms - position.number
+    if at_ms > now_ms:
+        raise CommandError(
+            "the time of --to is in the future: check its date and zone, or use `--to end` to "
+            "delete all records"
+        )
+    moment = datetime.datetime.fromtimestamp(max(0, at_ms) // 1000, datetime.UTC)
+    return [f"Records from {moment:%Y-%m-%d %H:%M:%S} UTC onward are kept."]
 
 
 def _plan(kafka: Kafka, chosen: Namespace) -> list[Json]:

@@ -103,7 +103,7 @@ class Search:
         lower, upper = (self._cursor, origins) if self._goes_back else (origins, self._cursor)
         has_older = any(lower[index] > log.start for index, log in logs.items())
         has_newer = any(upper[index] < log.end for index, log in logs.items())
-        decoded = zip(shown, await _decode(shown, decoder, notes), strict=True)
+        decoded = zip(shown, await _decode(self._query.name, shown, decoder, notes), strict=True)
         return {
             "rows": [_shape(match, parts, query.whole) for match, parts in decoded],
             "topic_id": self._topic_id,
@@ -209,7 +209,7 @@ class Search:
 
 
 async def _decode(
-    matches: list[Match], decoder: decoding.RecordDecoder | None, notes: list[str]
+    topic: str, matches: list[Match], decoder: decoding.RecordDecoder | None, notes: list[str]
 ) -> list[decoding.Parts]:
     """Decode records by their schemas. If the registry fails, add a note to `notes` instead."""
     decoded: list[decoding.Parts] = []
@@ -217,7 +217,7 @@ async def _decode(
         try:
             async with asyncio.timeout(MAX_DECODING_SECONDS):
                 for chunk in decoding.in_chunks(one.record for one in matches):
-                    decoded += await decoder.decode(chunk)
+                    decoded += await decoder.decode(chunk, topic)
         except (decoding.UnavailableError, TimeoutError) as error:
             reason = str(error) or "the schema registry did not answer in time"
             notes.append(f"Some records are not decoded: {reason}.")

@@ -145,7 +145,8 @@ class Page:
         for chunk in decoding.in_chunks(records.iterate(raw, header.count)):
             new = [one for one in chunk if one.offset_delta >= first]
             del new[self.wanted.max_records - self.count :]
-            self._render(partition, header, zip(new, await self._decode(new), strict=True))
+            decoded = await self._decode(new, partition.topic)
+            self._render(partition, header, zip(new, decoded, strict=True))
             if self.is_full:
                 return
             self._since_pause += len(chunk)
@@ -153,11 +154,11 @@ class Page:
                 self._since_pause = 0
                 await asyncio.sleep(0)
 
-    async def _decode(self, chunk: list[records.Record]) -> list[decoding.Parts]:
+    async def _decode(self, chunk: list[records.Record], topic: str) -> list[decoding.Parts]:
         if self.wanted.decoder is None:
             return [decoding.NO_SCHEMAS] * len(chunk)
         try:
-            return await self.wanted.decoder.decode(chunk)
+            return await self.wanted.decoder.decode(chunk, topic)
         except decoding.UnavailableError as error:
             raise Refusal(503, str(error), 1) from None
 
