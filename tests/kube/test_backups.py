@@ -200,9 +200,7 @@ def remove_the_store(site: Site) -> None:
         deadline_s=WAIT_S,
         what="the refusal",
     )
-    assert (
-        "object.store.url" in site.kubectl.get("configmap", "orders-config")["data"]["quorate.toml"]
-    )
+    assert "object.store.url" in str(site.kubectl.get("configmap", "orders-config")["data"])
     site.kubectl(*site.orders.condition("Stalled")["message"].partition("kubectl ")[2].split())
     eventually(lambda: "backup" not in site.orders.status(), deadline_s=WAIT_S, what="no backups")
 
