@@ -160,6 +160,7 @@ OWN_NAME = {
     "await-metadata",
     "backup",
     "controller",
+    "disk-usage",
     "drop-records",
     "end-transaction",
     "explain-group",
