@@ -5,7 +5,7 @@ import random
 import pytest
 
 from quorate_broker.admin.backups import KEEP_UNKNOWN_MS
-from quorate_broker.backup import catalog
+from quorate_broker.backup import catalog, reading
 from quorate_broker.backup.leases import StoreBusyError
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.simulation.backups.wrong_store import WrongStore
@@ -23,6 +23,16 @@ def test_an_unknown_object_stays_for_a_week_after_it_was_noticed() -> None:
             done = await catalog.delete(store, "any", random.Random(1), wall_ms, KEEP_UNKNOWN_MS)
             assert (done.unknown_bytes, done.removed_bytes) == (unknown_bytes, 3 - unknown_bytes)
         assert store.objects == {}
+
+    virtual_time.run(run())
+
+
+def test_other_files_among_the_manifests_are_not_unreadable_backups() -> None:
+    async def run() -> None:
+        store = WrongStore(virtual_time.LoopClock().wall_ms)
+        for name in ("app.yaml", "staging/manifests/daily.json", "damaged.json"):
+            await store.put(f"manifests/{name}", b"abc")
+        assert list((await reading.list_manifests(store)).unreadable) == ["manifests/damaged.json"]
 
     virtual_time.run(run())
 

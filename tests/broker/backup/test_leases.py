@@ -63,3 +63,18 @@ def test_a_lease_that_was_not_renewed_in_time_stays_invalid() -> None:
 
     with pytest.raises(BackupError, match="could not be renewed"):
         virtual_time.run(run())
+
+
+def test_other_files_in_the_folder_are_neither_leases_nor_deleted() -> None:
+    async def run() -> None:
+        store = MemoryStore(virtual_time.LoopClock().wall_ms)
+        foreign = {"leases/office.pdf", "leases/backup-plan.txt", "leases/manifests/daily.json"}
+        for key in foreign:
+            await store.put(key, b"content")
+        for minutes in (11, 0):
+            await pass_minutes(minutes)
+            async with leases.hold(store, Kind.DELETION, random.Random(1)):
+                await store.put("leases/office.pdf", b"new content")
+            assert store.objects.keys() == foreign
+
+    virtual_time.run(run())

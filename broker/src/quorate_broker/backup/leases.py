@@ -19,6 +19,7 @@ import asyncio
 import contextlib
 import enum
 import random
+import re
 import sys
 from collections.abc import AsyncIterator, Callable
 
@@ -40,6 +41,10 @@ class Kind(enum.StrEnum):
     BACKUP = "backup"
     RESTORE = "restore"
     DELETION = "deletion"
+
+
+_KEY = re.compile(rf"{LEASES}({'|'.join(Kind)})-[0-9a-z]+")
+"""Objects with other keys belong to somebody else, and are never deleted."""
 
 
 class StoreBusyError(BackupError):
@@ -155,7 +160,12 @@ def _new_key(kind: Kind, source: random.Random) -> str:
 
 
 async def _list(store: ObjectStore) -> dict[str, int]:
-    return {one.key: one.modified_ms for _ in range(LISTINGS) async for one in walk(store, LEASES)}
+    return {
+        one.key: one.modified_ms
+        for _ in range(LISTINGS)
+        async for one in walk(store, LEASES)
+        if _KEY.fullmatch(one.key)
+    }
 
 
 async def _check_others(

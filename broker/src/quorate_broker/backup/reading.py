@@ -7,6 +7,7 @@ Read next: `leases`.
 
 from __future__ import annotations
 
+import re
 from typing import NamedTuple
 
 from quorate_broker.backup import formats
@@ -21,6 +22,8 @@ from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore, 
 
 MAX_BACKUPS = 10_000
 LISTINGS = 2
+_MANIFEST_KEY = re.compile(rf"{formats.MANIFESTS}[^/]+\.json")
+"""Other files in the folder are not backups."""
 
 
 class Listing(NamedTuple):
@@ -73,6 +76,8 @@ async def list_manifests(
 async def _list_keys(store: ObjectStore) -> list[StoredObject]:
     found: list[StoredObject] = []
     async for one in walk(store, formats.MANIFESTS):
+        if not _MANIFEST_KEY.fullmatch(one.key):
+            continue
         if len(found) >= MAX_BACKUPS:
             raise BackupError(
                 f"the store has more than {MAX_BACKUPS} backups: delete the objects of old backups "
