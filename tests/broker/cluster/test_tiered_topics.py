@@ -74,3 +74,12 @@ def test_every_way_of_disabling_has_to_be_confirmed() -> None:
         assert "remote.log.delete.on.disable=true" in error_of(leader, change)
     confirmed = disabled | {"remote.log.delete.on.disable": "true"}
     assert error_of(leader, commands.ConfigChange("t", confirmed)) == "accepted"
+
+
+def test_a_confirmation_ends_when_tiered_storage_is_enabled_again() -> None:
+    leader = formed()
+    error_of(leader, commands.NewTopic("t", config=ENABLED))
+    confirmed = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+    for settings in (confirmed, ENABLED):
+        assert error_of(leader, commands.ConfigChange("t", settings)) == "accepted"
+    assert "To confirm" in error_of(leader, commands.ConfigChange("t", drop=tuple(ENABLED)))

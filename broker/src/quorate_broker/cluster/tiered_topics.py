@@ -14,6 +14,7 @@ from quorate_broker.config.definitions.topic_config import SAME_AS_TOTAL
 from quorate_broker.errors import ErrorCode, KafkaError
 
 ENABLE = "remote.storage.enable"
+DELETE_ON_DISABLE = "remote.log.delete.on.disable"
 CLUSTER_SETTINGS = (
     "log.cleanup.policy",
     "log.local.retention.bytes",

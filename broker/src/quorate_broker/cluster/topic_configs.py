@@ -47,6 +47,9 @@ def _resolve_config(image: Image, topic: Topic, change: ConfigChange) -> dict[st
     own = {} if change.replace else dict(topic.config)
     for name in change.drop:
         own.pop(name, None)
+    if change.put.get(tiered_topics.ENABLE) == "true" and not tiered_topics.is_tiered(topic):
+        # The confirmation of an earlier deletion does not cover the records to come.
+        own.pop(tiered_topics.DELETE_ON_DISABLE, None)
     own |= change.put
     present = {
         name: present_list(image, topic, name)
