@@ -166,6 +166,15 @@ async def test_retention_counts_only_completed_scheduled_backups_of_this_cluster
     assert (hours("age"), hours("overdue")) == (0, 0)
 
 
+@with_cluster(objectStore=STORE, backup=daily(keepLast=1))
+async def test_a_backup_from_the_future_does_not_displace_the_newest_one(world, harness):
+    await world.run()
+    (newest,), name = world.stored, "orders-scheduled-20260101-000000-a"
+    world.known[name] = Backup(name=name, cluster_id="id-1", cut_at="2027-01-01T00:00:00Z")
+    await world.run(2, hours=1)
+    assert world.stored == [newest, name]
+
+
 @with_cluster(objectStore=STORE, backup=daily(keepLast=1, keepFor="36h"))
 async def test_a_refused_deletion_stops_no_backup_and_young_backups_stay(world, harness):
     world.errors = {"delete": "denied"}

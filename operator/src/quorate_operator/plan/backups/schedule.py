@@ -136,7 +136,13 @@ def find_expired(target: BackupTarget, listing: StoreListing, now: datetime.date
     if target.schedule is None or (retention := target.schedule.retention) is None:
         return []
     keep_s = seconds(retention.keep_for or "0s")
-    scheduled = [one for one in target.own(listing) if target.is_scheduled(one.name)]
+    scheduled = [
+        one
+        for one in target.own(listing)
+        # A backup that a wrong clock has dated in the future must not displace newer ones.
+        if target.is_scheduled(one.name)
+        and not (one.cut_at and _parse_time(one.cut_at) > now + MAX_CLOCK_SKEW)
+    ]
     return [
         one.name
         for one in scheduled[: -retention.keep_last]
