@@ -102,6 +102,22 @@ async def walk(store: ObjectStore, prefix: str) -> AsyncIterator[StoredObject]:
         after = page[-1].key
 
 
+async def put_confirmed(store: ObjectStore, key: str, *pieces: Piece) -> None:
+    """Write an object that is not empty, and read its last byte back. A store, or a gateway in
+    front of it, may acknowledge a write that it has lost or truncated."""
+    size = sum(map(len, pieces))
+    await store.put(key, *pieces)
+    try:
+        is_complete = len(await store.get_range(key, size - 1, 1)) == 1
+    except ObjectNotFoundError:
+        is_complete = False
+    if not is_complete:
+        raise StoreError(
+            f"the store has acknowledged the object {key}, but does not have all its {size} bytes: "
+            "check the store, and any proxy in front of it"
+        )
+
+
 def join_small(pieces: Iterable[Piece]) -> list[Piece]:
     """Join consecutive small pieces for `put`. A cloud client sends a piece without copying it,
     but has to wait for the interpreter's lock for each piece."""

@@ -19,7 +19,7 @@ from random import Random
 from msgspec import structs
 
 from quorate_broker.log.remote_log import RemoteLog, Span
-from quorate_broker.object_store.store import ObjectStore
+from quorate_broker.object_store.store import ObjectStore, put_confirmed
 from quorate_broker.tiering import keys, objects
 
 FANOUT = 16
@@ -40,7 +40,7 @@ def loader(store: ObjectStore, folder: str) -> Load:
 def saver(store: ObjectStore, folder: str, source: Random) -> Save:
     async def save(spans: Sequence[Span]) -> Span:
         data, span = objects.pack_list(keys.new_list_name(spans[0].base_offset, source), spans)
-        await store.put(folder + span.name, data)
+        await put_confirmed(store, folder + span.name, data)
         return span
 
     return save

@@ -21,7 +21,7 @@ from quorate_broker.backup.restored_objects import Survey
 from quorate_broker.log import remote_log
 from quorate_broker.log.remote_log import RemoteLog, Span
 from quorate_broker.node.disks import Disks
-from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore
+from quorate_broker.object_store.store import ObjectNotFoundError, ObjectStore, put_confirmed
 from quorate_broker.tiering import keys, objects, tree
 from quorate_broker.tiering.objects import Aborted
 from quorate_broker.wire.batch import Buffer
@@ -118,7 +118,7 @@ class TieredRestore:
                 name, [restored_objects.before(batches, end_offset)], aborted, self._wall_ms
             )
         )
-        await self._ports.store.put(self._folder + name, *pieces)
+        await put_confirmed(self._ports.store, self._folder + name, *pieces)
         return remote.extended(span, survey.epochs.items())
 
     async def _find_late_aborts(self, number: int, survey: Survey) -> list[Aborted]:
@@ -142,7 +142,7 @@ class TieredRestore:
     async def _save_list(self, spans: Sequence[Span]) -> Span:
         name = _name(spans[0].base_offset, spans[0].height + 1, "list")
         data, span = objects.pack_list(name, spans)
-        await self._ports.store.put(self._folder + name, data)
+        await put_confirmed(self._ports.store, self._folder + name, data)
         return span
 
 

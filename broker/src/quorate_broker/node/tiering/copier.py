@@ -21,7 +21,7 @@ from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
 from quorate_broker.node.tiering.leadership import Leadership
 from quorate_broker.node.workers import WorkQueue
-from quorate_broker.object_store.store import ObjectStore, Piece, StoreError
+from quorate_broker.object_store.store import ObjectStore, Piece, StoreError, put_confirmed
 from quorate_broker.tiering import keys, objects, tree
 
 ROUND_OBJECTS = 16
@@ -183,7 +183,7 @@ class Copier:
                 return
             self._sending[span] = self._parts.clock.wall_ms(), leader.partition.name
             try:
-                await self._store().put(round_.folder + span.name, *pieces)
+                await put_confirmed(self._store(), round_.folder + span.name, *pieces)
             except StoreError as error:
                 round_.error = StoreError(str(error))  # the traceback would keep the pieces alive
                 await asyncio.sleep(FAILURE_PAUSE_S)

@@ -20,7 +20,12 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.remote_log import UNUSED, RemoteLog, Span
 from quorate_broker.node.tiering.ownership import StoreOwner
 from quorate_broker.node.tiering.parts import Parts
-from quorate_broker.object_store.store import StoredObject, StoreError, StoreUnavailableError
+from quorate_broker.object_store.store import (
+    StoredObject,
+    StoreError,
+    StoreUnavailableError,
+    put_confirmed,
+)
 from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, objects, rebuilding, tree
 from quorate_broker.wire import compacted
@@ -186,7 +191,7 @@ class _Rebuild:
                     "%s: the store lacks the offsets %d to %d", partition.name, offset, last
                 )
             pieces, span = objects.pack(name, [data], aborted, following.newest_ms)
-            await self._store.put(self._folder + name, *pieces)
+            await put_confirmed(self._store, self._folder + name, *pieces)
             await self._add(span, list(restored_objects.survey(data).epochs.items()))
 
     async def _add(self, span: Span, epochs: Sequence[tuple[int, int]]) -> None:
