@@ -43,6 +43,10 @@ class View:
             )
 
     @property
+    def image(self):
+        return self.leader.image
+
+    @property
     def texts(self) -> dict[str, str]:
         return dict(self.leader.image.settings.get(0, {}))
 

@@ -25,7 +25,8 @@ plain_and_tls = pytest.mark.parametrize("has_tls", [False, True], ids=["plain", 
 def run(folder, test, *settings, has_tls=False, segment_bytes=1 << 20):
     async def main():
         async with real_node.running(folder, *settings, has_tls=has_tls) as broker:
-            topic = await broker.create_topic("t", PARTITIONS, segment_bytes=str(segment_bytes))
+            config = {"segment_bytes": str(segment_bytes), "retention_ms": "-1"}  # records are old
+            topic = await broker.create_topic("t", PARTITIONS, **config)
             producer = BusyProducer(broker, await broker.connect(), topic)
             await test(broker, producer, BusyConsumer(broker, await broker.connect(), topic))
 
