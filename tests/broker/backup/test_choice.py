@@ -8,6 +8,8 @@ from quorate_broker.backup.formats import BackupError, Manifest
 from quorate_broker.cluster import snapshot
 from quorate_broker.cluster.genesis import Ancestor
 
+NOW_MS = 8000 - choice.MAX_CLOCK_SKEW_MS  # second 9 is in the future
+
 
 def parse(text):
     """`b3:prod<a1` is of cluster b, named prod, at second 3. b was restored from the backup a1."""
@@ -37,6 +39,8 @@ def load(settings):
     ("store", "settings", "result"),
     [
         ("a1 a2 b3<a2 c4<b3<a2", "", "c4"),
+        ("a1 a2 a9", "", "ambiguous a9 a2"),
+        ("a1 a2 a9", "restore.backup=a9", "a9"),
         ("a1 a2 b3", "", "ambiguous b3 a2"),
         ("a1 a2 b3<a1", "", "ambiguous b3 a2"),
         ("a1 b2<a1 a3", "", "ambiguous a3 b2"),
@@ -65,7 +69,7 @@ def load(settings):
 )
 def test_a_restore_never_guesses(store, settings, result):
     try:
-        chosen = choice.choose([parse(one) for one in store.split()], load(settings))
+        chosen = choice.choose([parse(one) for one in store.split()], load(settings), NOW_MS)
     except choice.UnclearChoiceError as error:
         found = " ".join([error.reason, *(one.name for one in error.candidates)])
     except BackupError:

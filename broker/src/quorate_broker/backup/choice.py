@@ -21,6 +21,7 @@ from quorate_broker.config import Settings
 from quorate_broker.text import counted
 
 MAX_CANDIDATES = 10
+MAX_CLOCK_SKEW_MS = 3_600_000
 
 
 class UnclearChoiceError(BackupError):
@@ -39,7 +40,7 @@ class Choice(NamedTuple):
     warning: str
 
 
-def choose(manifests: Sequence[Manifest], settings: Settings) -> Choice | None:
+def choose(manifests: Sequence[Manifest], settings: Settings, now_ms: int) -> Choice | None:
     """Apply the `restore.*` settings to a store's manifests, which are sorted from old to new.
     Returns None if an empty cluster is to be created. Raises BackupError."""
     names = {one.cluster_id: one.cluster_name for one in manifests if one.cluster_name}
@@ -50,6 +51,7 @@ def choose(manifests: Sequence[Manifest], settings: Settings) -> Choice | None:
         raise BackupError(_explain_no_match(manifests, settings))
     chosen = matching[-1]
     _check_unambiguous(chosen, matching)
+    _check_order_known(matching, now_ms)
     newer = [one for one in manifests if one.cut_ms > chosen.cut_ms]
     own = settings.cluster_name
     newer_of_own = [one for one in newer if own in ("", names.get(one.cluster_id, own))]
@@ -99,6 +101,17 @@ def _check_unambiguous(chosen: Manifest, matching: Sequence[Manifest]) -> None:
             f"the store has backups of {len(rivals) + 1} clusters with different histories: "
             "choose one with restore.cluster.id or restore.backup",
             [chosen, *rivals],
+        )
+
+
+def _check_order_known(matching: Sequence[Manifest], now_ms: int) -> None:
+    past = [one for one in matching if one.cut_ms <= now_ms + MAX_CLOCK_SKEW_MS]
+    if 0 < len(past) < len(matching):
+        raise UnclearChoiceError(
+            "ambiguous",
+            f"the backup {matching[-1].name} is dated in the future, so it may not be the newest: "
+            "correct the clock, or choose a backup with restore.backup",
+            [matching[-1], past[-1]],
         )
 
 

@@ -65,7 +65,10 @@ def _delete_older(session: Session, new: Json, keep: int) -> None:
     others = [
         one["name"]
         for one in reversed(_list_in_cluster(session)["backups"])
-        if one["cluster_id"] == new["cluster_id"] and one["name"] != new["name"]
+        if one["cluster_id"] == new["cluster_id"]
+        and one["name"] != new["name"]
+        # A backup that a wrong clock has dated in the future must not displace newer ones.
+        and one["cut_at"] <= new["cut_at"]
     ]
     for name in list(filter(_GENERATED_NAME.fullmatch, others))[keep:]:
         output.note(_describe_deletion(name, session.admin.call("DELETE", _path(name))))

@@ -46,7 +46,9 @@ async def choose(resources: BrokerResources, store: ObjectStore) -> choice.Choic
             )
         if key == formats.manifest_key(name):
             raise error
-    return choice.choose(listing.manifests, resources.settings)
+    return choice.choose(
+        listing.manifests, resources.settings, resources.environment.clock.wall_ms()
+    )
 
 
 async def make(
