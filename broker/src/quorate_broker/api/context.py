@@ -430,10 +430,6 @@ class PartitionContext(Context, Protocol):
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership: ...
 
-    async def before_purge(self, topic_id: uuid.UUID, index: int, offset: int) -> None:
-        """Let a running backup save the records before `offset`, which are about to be deleted."""
-        ...
-
     @property
     def live_brokers(self) -> frozenset[int]: ...
 

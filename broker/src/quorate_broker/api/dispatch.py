@@ -50,6 +50,7 @@ from quorate_broker.api.groups import (
     offset_fetch,
     sync_group,
 )
+from quorate_broker.api.groups.context import CommitContext
 from quorate_broker.api.produce import init_producer_id, produce
 from quorate_broker.api.produce.context import ProduceContext
 from quorate_broker.api.security import acls, sasl, scram_credentials
@@ -69,7 +70,7 @@ from quorate_broker.api.topics import (
     elect_leaders,
     reassignments,
 )
-from quorate_broker.api.topics.context import TopicContext
+from quorate_broker.api.topics.context import PurgeContext, TopicContext
 from quorate_broker.api.transactions import (
     add_offsets_to_txn,
     add_partitions_to_txn,
@@ -94,6 +95,8 @@ class BrokerContext(
     CredentialContext,
     TelemetryContext,
     TopicContext,
+    PurgeContext,
+    CommitContext,
     MetadataContext,
     StorageContext,
     TransactionContext,

@@ -50,11 +50,11 @@ def of_topic(now: config.Settings, old: snapshot.State, own: dict[str, str]) -> 
     before = config.TopicConfig.resolve(effective(config.Settings(), old), own)
     after, kept = config.TopicConfig.resolve(now, own), dict(own)
     if _exceeds(before.retention_ms, after.retention_ms):
-        kept["retention.ms"] = str(before.retention_ms)
+        kept |= {"retention.ms": str(before.retention_ms)}
     if _exceeds(before.retention_bytes, after.retention_bytes):
-        kept["retention.bytes"] = str(before.retention_bytes)
+        kept |= {"retention.bytes": str(before.retention_bytes)}
     if before.cleanup_policy != after.cleanup_policy:
-        kept["cleanup.policy"] = before.cleanup_policy
+        kept |= {"cleanup.policy": before.cleanup_policy}
     return kept
 
 

@@ -93,8 +93,7 @@ class Broker:
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
         resources.view.attach_dns(broker._dns)
-        resources.view.attach_backups(broker.backups.load)
-        resources.view.report_backup = broker.backups.last.report
+        resources.view.attach_backups(broker.backups.load, broker.backups.last.report)
         if broker.registry.is_enabled:
             resources.view.attach_registry(broker.registry.statistics)
         return broker
@@ -255,7 +254,7 @@ class Broker:
             if self._view.serving and self.replica_reconciler.has_tried_all:
                 self.parts.leaders.starting.discard(self._peers.me.node_id)
             before, alive = alive, self._alive_brokers()
-            self.context.recent_brokers.record(alive, now_ms)
+            self.context.metadata_cache.brokers.record(alive, now_ms)
             self._replicas.events.tick(now_ms)
             self._replicas.slow_disk.tick(now_ms)
             # No callback reports that a broker has timed out, so poll for changes here.

@@ -14,6 +14,7 @@ from collections.abc import Callable
 
 from quorate_broker import config
 from quorate_broker.api.client_metrics.collector import ClientMetrics
+from quorate_broker.api.cluster.context import MetadataCache
 from quorate_broker.api.cluster.partition_answers import PartitionAnswers
 from quorate_broker.api.cluster.recent_brokers import RecentBrokers
 from quorate_broker.api.context import Leadership
@@ -112,8 +113,9 @@ class NodeContext:
         self.recent_deletions = RecentDeletions()
         self.commit_log = CommitLog()
         self.producer_connections = ProducerConnections()
-        self.partition_answers = PartitionAnswers()
-        self.recent_brokers = RecentBrokers(parts.clock.monotonic_ms())
+        self.metadata_cache = MetadataCache(
+            RecentBrokers(parts.clock.monotonic_ms()), PartitionAnswers(self.leaders_of)
+        )
 
     @property
     def settings(self) -> config.Settings:

@@ -130,8 +130,10 @@ class NodeView:
     def attach_registry(self, statistics: Statistics) -> None:
         self._registry = statistics
 
-    def attach_backups(self, load: Callable[[], Backups]) -> None:
-        self._load_backups = load
+    def attach_backups(
+        self, load: Callable[[], Backups], report: Callable[[], BackupReport | None]
+    ) -> None:
+        self._load_backups, self.report_backup = load, report
 
     # -- reading state
 

@@ -12,10 +12,10 @@ import contextlib
 import dataclasses
 import os
 import urllib.parse
-import urllib.request
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
+from urllib.request import getproxies, proxy_bypass
 
 from obstore import exceptions
 from obstore.store import AzureStore, GCSStore, S3Store
@@ -179,8 +179,8 @@ def _can_relay(location: StoreLocation) -> bool:
     if not location.endpoint.startswith("https://"):
         return False
     host = urllib.parse.urlsplit(location.endpoint).netloc
-    proxies = urllib.request.getproxies().keys() & {"https", "all"}
-    is_direct = not proxies or bool(urllib.request.proxy_bypass(host))
+    proxies = getproxies().keys() & {"https", "all"}
+    is_direct = not proxies or bool(proxy_bypass(host))
     return is_direct and location.credentials_source != "workload-identity"
 
 

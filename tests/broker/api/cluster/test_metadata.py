@@ -60,7 +60,7 @@ class TestBrokers:
         node.topic("t", replicas=3)
         node.leaders[node.image.topics["t"].id, 0] = Leadership(2, 7, (2, 3))
         node.controller_id = 2
-        node.recent_brokers.record([1, 2, 3], node.clock.now_ms)
+        node.metadata_cache.brokers.record([1, 2, 3], node.clock.now_ms)
         node.live_brokers = frozenset({1, 3})
 
         def ask_again() -> Any:

@@ -56,7 +56,7 @@ def listed(
     if is_librdkafka(call.software):
         now_ms = context.clock.monotonic_ms()
         for broker, endpoint in unreachable(context, image, call.listener):
-            if context.recent_brokers.includes(broker.node_id, now_ms):
+            if context.metadata_cache.brokers.includes(broker.node_id, now_ms):
                 yield broker, endpoint
 
 

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from quorate_broker.api.cluster.partition_answers import PartitionAnswers
 from quorate_broker.api.cluster.recent_brokers import RecentBrokers
-from quorate_broker.api.context import ControllerContext, Leadership, PartitionContext
+from quorate_broker.api.context import ControllerContext, PartitionContext
 from quorate_broker.api.groups.context import InternalTopicsContext
 from quorate_broker.api.topics.recent_deletions import RecentDeletions
-from quorate_broker.cluster.image import Topic
 from quorate_broker.cluster.quorum_status import QuorumStatus
+
+
+class MetadataCache(NamedTuple):
+    """What the broker remembers between Metadata requests."""
+
+    brokers: RecentBrokers
+    partitions: PartitionAnswers
 
 
 class BrokersContext(PartitionContext, Protocol):
@@ -22,14 +28,7 @@ class BrokersContext(PartitionContext, Protocol):
         ...
 
     @property
-    def recent_brokers(self) -> RecentBrokers: ...
-
-    @property
-    def partition_answers(self) -> PartitionAnswers: ...
-
-    def leaders_of(self, topic: Topic) -> list[Leadership]:
-        """Return what `leader` returns for each partition of the topic."""
-        ...
+    def metadata_cache(self) -> MetadataCache: ...
 
 
 class MetadataContext(BrokersContext, InternalTopicsContext, ControllerContext, Protocol):

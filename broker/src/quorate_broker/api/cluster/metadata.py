@@ -257,13 +257,12 @@ class TopicAnswers:
         return self._topic(topic)
 
     def _topic(self, topic: Topic) -> Answer:
-        leaders = self._context.leaders_of(topic)
         answer = Answer(
             error_code=0,
             name=topic.name,
             topic_id=topic.id,
             is_internal=topic.internal,
-            partitions=self._context.partition_answers.describe(topic, leaders, self._brokers),
+            partitions=self._context.metadata_cache.partitions.describe(topic, self._brokers),
         )
         if self._request.include_topic_authorized_operations:
             answer.topic_authorized_operations = authorized_operations(

@@ -7,7 +7,7 @@ partitions are the same as in the last response. Next: `metadata`.
 from __future__ import annotations
 
 import uuid
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
 from quorate_broker.api.context import Leadership
@@ -36,13 +36,13 @@ class _Cached(NamedTuple):
 class PartitionAnswers:
     """The last answer for each topic."""
 
-    def __init__(self) -> None:
+    def __init__(self, leaders_of: Callable[[Topic], Sequence[Leadership]]) -> None:
+        self._leaders_of = leaders_of
         self._topics: BoundedMap[uuid.UUID, _Cached] = BoundedMap(MAX_TOPICS)
 
-    def describe(
-        self, topic: Topic, leaders: Sequence[Leadership], brokers: Brokers
-    ) -> list[MetadataResponsePartition]:
+    def describe(self, topic: Topic, brokers: Brokers) -> list[MetadataResponsePartition]:
         """Returns the topic's partitions. The caller must not change the result."""
+        leaders = self._leaders_of(topic)
         partitions, known = tuple(topic.partitions), self._topics.get(topic.id)
         if known is None or (known.brokers, known.partitions) != (brokers, partitions):
             answers = [_describe(*one, brokers) for one in zip(partitions, leaders, strict=True)]

@@ -12,9 +12,6 @@ from quorate_broker.security.audit import CommitLog
 class GroupContext(Context, Protocol):
     """Extends the context with the group coordinators."""
 
-    @property
-    def commit_log(self) -> CommitLog: ...
-
     async def coordinate(self, group_id: str, command: GroupCommand[R]) -> R:
         """Run a command on this broker's coordinator for the group.
 
@@ -44,3 +41,10 @@ class InternalTopicsContext(PartitionContext, Protocol):
 
     @property
     def transactions(self) -> Transactions: ...
+
+
+class CommitContext(GroupContext, Protocol):
+    """The context of the OffsetCommit handler."""
+
+    @property
+    def commit_log(self) -> CommitLog: ...

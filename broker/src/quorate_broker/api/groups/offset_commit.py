@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from quorate_broker.api.context import Call
 from quorate_broker.api.groups import audit_lines, coordination
-from quorate_broker.api.groups.context import GroupContext
+from quorate_broker.api.groups.context import CommitContext, GroupContext
 from quorate_broker.api.topics import lookup, topic_names
 from quorate_broker.cluster.image import Topic
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -38,7 +38,7 @@ class CommittedTopic(Protocol):
 
 
 async def handle(
-    context: GroupContext, call: Call, request: offset_commit.OffsetCommitRequest
+    context: CommitContext, call: Call, request: offset_commit.OffsetCommitRequest
 ) -> offset_commit.OffsetCommitResponse:
     if not coordination.allowed(context, call, Operation.READ, request.group_id):
         return failed(call, request, ErrorCode.GROUP_AUTHORIZATION_FAILED)

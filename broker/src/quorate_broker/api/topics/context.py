@@ -23,3 +23,11 @@ class TopicContext(PartitionContext, ControllerContext, QuotaContext, Protocol):
         Raises KafkaError NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT.
         """
         ...
+
+
+class PurgeContext(PartitionContext, Protocol):
+    """The context of the DeleteRecords handler."""
+
+    async def before_purge(self, topic_id: uuid.UUID, index: int, offset: int) -> None:
+        """Let a running backup save the records before `offset`, which are about to be deleted."""
+        ...

@@ -5,8 +5,9 @@ Next: `context.PartitionView.move_start`.
 
 from __future__ import annotations
 
-from quorate_broker.api.context import Call, PartitionContext
+from quorate_broker.api.context import Call
 from quorate_broker.api.topics import lookup
+from quorate_broker.api.topics.context import PurgeContext
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security import audit
 from quorate_broker.security.principal import Operation
@@ -18,7 +19,7 @@ Answer = messages.DeleteRecordsPartitionResult
 
 
 async def handle(
-    context: PartitionContext, call: Call, request: messages.DeleteRecordsRequest
+    context: PurgeContext, call: Call, request: messages.DeleteRecordsRequest
 ) -> messages.DeleteRecordsResponse:
     found = await lookup.each_partition(
         request.topics, lambda wanted, one: _answer(context, call, wanted.name, one)
@@ -46,7 +47,7 @@ def failed(
 
 
 async def _answer(
-    context: PartitionContext, call: Call, name: str, asked: messages.DeleteRecordsPartition
+    context: PurgeContext, call: Call, name: str, asked: messages.DeleteRecordsPartition
 ) -> Answer:
     try:
         low = await _delete(context, call, name, asked)
@@ -56,7 +57,7 @@ async def _answer(
 
 
 async def _delete(
-    context: PartitionContext, call: Call, name: str, asked: messages.DeleteRecordsPartition
+    context: PurgeContext, call: Call, name: str, asked: messages.DeleteRecordsPartition
 ) -> int:
     """Delete the records, and return the new log start offset."""
     if not lookup.allowed(context, call, Operation.DELETE, name):

@@ -18,6 +18,7 @@ from typing import Any, NoReturn, TypeVar, cast
 from quorate_broker import config
 from quorate_broker.api import dispatch
 from quorate_broker.api.client_metrics.collector import ClientMetrics
+from quorate_broker.api.cluster.context import MetadataCache
 from quorate_broker.api.cluster.partition_answers import PartitionAnswers
 from quorate_broker.api.cluster.recent_brokers import RecentBrokers
 from quorate_broker.api.context import (
@@ -350,8 +351,9 @@ class StubNode:
         self.recent_deletions = RecentDeletions()
         self.commit_log = CommitLog()
         self.producer_connections = ProducerConnections()
-        self.partition_answers = PartitionAnswers()
-        self.recent_brokers = RecentBrokers(self.clock.now_ms)
+        self.metadata_cache = MetadataCache(
+            RecentBrokers(self.clock.now_ms), PartitionAnswers(self.leaders_of)
+        )
         self.transactions: Transactions = NoTransactions()
         self.authorizer: Authorizer = AllowAll()
         self.quota_manager = QuotaManager()
