@@ -192,7 +192,8 @@ def test_settings_that_only_tune_kafka_are_accepted_with_a_warning(
 
     assert configs("--alter", "--add-config", "num.io.threads=16,num.network.threads=8")[0] == 0
     assert "  num.io.threads=16 " in configs("--describe")[1]
-    warnings = re.findall("have no effect here and can be removed: (.*)", broker.log(1))
+    log = broker.nodes[1].log_file.read_text()
+    warnings = re.findall("have no effect here and can be removed: (.*)", log)
     assert warnings == ["background.threads", "num.io.threads, num.network.threads"]
     status, printed = configs("--alter", "--add-config", "num.io.thread=16")
     assert status == 1
