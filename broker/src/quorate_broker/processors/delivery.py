@@ -39,12 +39,11 @@ class Batch:
         self.by_partition: dict[Partition, list[Outcome]] = collections.defaultdict(list)
         self.offsets: Positions = {}
         self.size = 0
-
-    @property
-    def outcomes(self) -> list[Outcome]:
-        return [one for some in self.by_partition.values() for one in some]
+        self.outcomes: list[Outcome] = []
+        """In the order of the calls."""
 
     def add(self, outcome: Outcome) -> None:
+        self.outcomes.append(outcome)
         self.by_partition[Partition(outcome.record.topic, outcome.record.partition)].append(outcome)
         self.size += sum(one.size + OUTPUT_OVERHEAD_BYTES for one in outcome.outputs)
 
