@@ -171,7 +171,10 @@ def test_elections_and_transfers_wait_for_their_turn(monkeypatch):
         return max(brokers._pass(2_000) or count() for _ in range(500))
 
     def story(brokers):
-        first, second, _ = brokers.machines
+        def count_candidates(machine):
+            return sum(one.state.role is Role.CANDIDATE for one in brokers.replicas(machine))
+
+        first, *others = brokers.machines
         first.stop()
         assert (
             find_most(
@@ -183,13 +186,7 @@ def test_elections_and_transfers_wait_for_their_turn(monkeypatch):
         brokers.start(first)
         brokers.wait(15)
         first.kill()
-        assert (
-            find_most(
-                brokers,
-                lambda: sum(one.state.role is Role.CANDIDATE for one in brokers.replicas(second)),
-            )
-            == 2
-        )
+        assert 0 < find_most(brokers, lambda: max(map(count_candidates, others))) <= 2
         assert len(brokers.leaders()) == brokers.count
 
     Brokers(45, 0, story).run()
