@@ -1,6 +1,7 @@
 """Empty pods become one cluster, once; a volume of another cluster does not get in."""
 
 import dataclasses
+import functools
 import time
 from collections.abc import Iterator
 
@@ -52,10 +53,12 @@ def test_three_empty_brokers_started_one_by_one_form_one_cluster_once_all_are_up
     holds = {node_id: late.kill(node_id, hold=True) for node_id in late.broker_ids()}
 
     def let_in(node_id: int) -> None:
-        """A new pod, since the node would start the refused one only after a pause."""
+        """Replaces the pod, because the kubelet would start the refused one only after a pause.
+
+        The old pod can still start and answer before it ends, so this waits until it is gone.
+        """
         holds.pop(node_id).release()
-        name = late.pod_of(node_id)
-        late.kubectl("delete", "pod", name, "--now", "--wait=false", "--ignore-not-found")
+        late.kubectl("delete", "pod", late.pod_of(node_id), "--now", "--ignore-not-found")
         eventually(lambda: late.health(node_id), deadline_s=UP_S, what="an answer")
 
     try:
@@ -64,7 +67,7 @@ def test_three_empty_brokers_started_one_by_one_form_one_cluster_once_all_are_up
             let_in(node_id)
             until = time.monotonic() + ALONE_S
             while time.monotonic() < until:
-                health = late.health(node_id)
+                health = eventually(functools.partial(late.health, node_id), what="an answer")
                 assert health["controller_id"] == -1, "fewer than all seeds form no cluster"
                 status = late.status()
                 assert "leader" not in status
