@@ -24,7 +24,7 @@ from collections.abc import Callable
 from quick import HERE, Sample, Target, broker, spread
 
 from quorate_broker import config, native
-from quorate_broker.cluster.append_rules import append_rules
+from quorate_broker.cluster.topics.append_rules import append_rules
 from quorate_broker.partition import admission
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import Codec, Record

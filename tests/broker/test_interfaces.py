@@ -65,7 +65,7 @@ def test_every_handler_of_the_kafka_api_takes_a_small_context() -> None:
 def test_every_module_of_the_admin_api_takes_a_small_view() -> None:
     sizes = {
         file.name: len(members(first_parameter(file, function)))
-        for file, function in functions("admin/*.py")
+        for file, function in functions("admin/**/*.py")
         if function.name == "routes" and function.args.args
     }
     assert "topics.py" in sizes

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from quorate_broker import config, native
-from quorate_broker.cluster.append_rules import append_rules
+from quorate_broker.cluster.topics.append_rules import append_rules
 
 
 def test_the_extension_is_used_unless_it_is_turned_off():

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from quorate_broker import config
 from quorate_broker.log import checkpoint as checkpoints
-from quorate_broker.log import datadir, journal
+from quorate_broker.log import datadir, vote_journal
 from quorate_broker.log.batched_sync import replace_file
 from quorate_broker.log.errors import CorruptLogError, DataDirError, JournalError
 from quorate_broker.log.log import Log, LogSettings
@@ -110,7 +110,7 @@ def test_a_journal_with_invalid_utf8_is_refused_as_corrupt() -> None:
     head = struct.pack(">4sQI", b"QVJ1", 0, len(payload))
     block = head + struct.pack(">I", crc32c(payload, crc32c(head))) + payload
     with pytest.raises(JournalError, match="cannot be read"):
-        journal.replay(block + block)
+        vote_journal.replay(block + block)
 
 
 def test_a_node_file_of_ten_thousand_brackets_is_refused_with_a_message() -> None:

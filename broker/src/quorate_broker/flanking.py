@@ -8,7 +8,7 @@ removed immediately on a clean shutdown.
 The node runs next to users' containers, so the brokers do not trust it. The node's own principal
 may only register and list the nodes. If the brokers require authentication, the node uses the
 credentials of each HTTP client for that client's requests. The node becomes ready as soon as it
-reaches a broker, which requires no credentials. Read next: `admin.flanking_registry` (the
+reaches a broker, which requires no credentials. Read next: `admin.flanking.flanking_registry` (the
 registrations), `proxy.remote_users`.
 """
 
@@ -30,9 +30,10 @@ from starlette.types import Scope
 
 from quorate_broker import config
 from quorate_broker.admin import app as admin_app
-from quorate_broker.admin import flanking_app, metrics_port
-from quorate_broker.admin.flanking_nodes import RegistrationResult
-from quorate_broker.admin.flanking_registry import REGISTER_INTERVAL_MS
+from quorate_broker.admin.flanking import flanking_app
+from quorate_broker.admin.flanking.flanking_nodes import RegistrationResult
+from quorate_broker.admin.flanking.flanking_registry import REGISTER_INTERVAL_MS
+from quorate_broker.admin.metrics import metrics_port
 from quorate_broker.clock import Clock, new_uuid
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.rate_limited_log import RateLimitedLog

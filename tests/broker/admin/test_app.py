@@ -9,7 +9,8 @@ from collections.abc import Callable
 import httpx
 import pytest
 
-from quorate_broker.admin import app, requests
+from quorate_broker.admin import app
+from quorate_broker.admin.http import requests
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import AllowAll, Client, Operation, ResourceType

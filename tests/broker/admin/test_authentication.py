@@ -14,8 +14,8 @@ import jwt
 import pytest
 
 from quorate_broker import config
-from quorate_broker.admin import access
 from quorate_broker.admin import app as admin_app
+from quorate_broker.admin.http import access
 from quorate_broker.cli import undelete
 from quorate_broker.node.security.authentication import Authentication
 from quorate_broker.node.security.tokens import Tokens

@@ -9,7 +9,8 @@ import httpx
 import pytest
 
 from quorate_broker import config
-from quorate_broker.admin import app, probes
+from quorate_broker.admin import app
+from quorate_broker.admin.brokers import probes
 from quorate_broker.admin.view import AppliedSettings, BrokerInfo, Overview, PartitionState
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate_broker.admin import flanking_registry
-from quorate_broker.admin.flanking_registry import FlankingNode, FlankingRegistry
+from quorate_broker.admin.flanking import flanking_registry
+from quorate_broker.admin.flanking.flanking_registry import FlankingNode, FlankingRegistry
 
 
 def node(node_id: int = 101, incarnation: str = "a", ready: bool = True) -> FlankingNode:

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate_broker.admin import group_findings
+from quorate_broker.admin.coordinators import group_findings
 from quorate_broker.admin.view import GroupExplanation, PartitionLag
 from quorate_broker.cli import parsing
 from quorate_broker.cli.grammar import index

@@ -13,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
-from quorate_broker.admin import access
+from quorate_broker.admin.http import access
 from quorate_broker.cli import recover
 from quorate_broker.clock import SystemClock
 from quorate_broker.config.tls_files import TlsFiles

@@ -7,7 +7,8 @@ import datetime
 import pathlib
 import re
 
-from quorate_broker.admin import flanking_app, metrics
+from quorate_broker.admin.flanking import flanking_app
+from quorate_broker.admin.metrics import metrics
 from quorate_broker.admin.view import (
     BackupReport,
     ConsumerGroupCounters,

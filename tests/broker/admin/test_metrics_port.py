@@ -12,7 +12,7 @@ from starlette.responses import PlainTextResponse
 from starlette.routing import Route
 
 from quorate_broker.admin import app as admin
-from quorate_broker.admin import metrics_port
+from quorate_broker.admin.metrics import metrics_port
 from quorate_testkit.broker.cases.rights import authorizer
 from quorate_testkit.broker.fakes.admin_view import FakeView
 

@@ -8,7 +8,7 @@ import httpx
 from starlette.requests import Request
 
 from quorate_broker.admin import app
-from quorate_broker.admin.openapi import Endpoint
+from quorate_broker.admin.http.openapi import Endpoint
 from quorate_broker.admin.view import ClusterView
 from quorate_broker.cluster import commands
 from quorate_broker.web import paths

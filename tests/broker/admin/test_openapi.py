@@ -9,7 +9,8 @@ import sys
 
 from starlette.routing import Route
 
-from quorate_broker.admin import app, openapi
+from quorate_broker.admin import app
+from quorate_broker.admin.http import openapi
 from quorate_testkit.broker.fakes.admin_view import FakeView
 
 ROUTES = app.build(FakeView()).routes

@@ -6,9 +6,9 @@ import dataclasses
 
 import pytest
 
-from quorate_broker.admin import recovery
+from quorate_broker.admin.brokers import recovery
 from quorate_broker.cli import recover
-from quorate_broker.cluster.quorum_loss import (
+from quorate_broker.cluster.membership.quorum_loss import (
     DiskState,
     Findings,
     GroupAssessment,

@@ -2,7 +2,8 @@
 
 import types
 
-from quorate_broker.admin import replica_limit, shapes
+from quorate_broker.admin import shapes
+from quorate_broker.admin.brokers import replica_limit
 from quorate_broker.cli import parsing
 from quorate_broker.cli.commands import cluster as cluster_commands
 from quorate_broker.cluster import commands

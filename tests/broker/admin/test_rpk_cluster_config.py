@@ -18,7 +18,8 @@ import httpx
 import pytest
 
 from quorate_broker import config
-from quorate_broker.admin import app, sent_values
+from quorate_broker.admin import app
+from quorate_broker.admin.settings import sent_values
 from quorate_broker.admin.view import Overview
 from quorate_broker.cluster import commands
 from quorate_broker.web import serve

@@ -8,7 +8,8 @@ from typing import Any
 import httpx
 import pytest
 
-from quorate_broker.admin import app, topics
+from quorate_broker.admin import app
+from quorate_broker.admin.topics import topics
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_testkit.broker.fakes import virtual_time

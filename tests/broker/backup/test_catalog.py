@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from quorate_broker.admin.backups import KEEP_UNKNOWN_MS
+from quorate_broker.admin.storage.backups import KEEP_UNKNOWN_MS
 from quorate_broker.backup import catalog, reading
 from quorate_broker.backup.leases import StoreBusyError
 from quorate_testkit.broker.fakes import virtual_time

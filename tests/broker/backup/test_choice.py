@@ -6,7 +6,7 @@ from quorate_broker import config
 from quorate_broker.backup import choice, restored_settings
 from quorate_broker.backup.formats import BackupError, Manifest
 from quorate_broker.cluster import snapshot
-from quorate_broker.cluster.genesis import Ancestor
+from quorate_broker.cluster.membership.genesis import Ancestor
 
 NOW_MS = 8000 - choice.MAX_CLOCK_SKEW_MS  # second 9 is in the future
 

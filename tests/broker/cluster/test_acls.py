@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate_broker.cluster import acls, commands, records
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.security import acls
 from quorate_broker.errors import ErrorCode
 from quorate_broker.security.acls import MAX_ACLS, Acl, AclFilter, PatternType, Permission
 from quorate_broker.security.principal import Operation, ResourceType

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate_broker import config
-from quorate_broker.cluster.append_rules import AppendRules, append_rules
+from quorate_broker.cluster.topics.append_rules import AppendRules, append_rules
 
 DEFAULT = AppendRules(
     max_message_bytes=1_048_588,

@@ -5,9 +5,10 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate_broker.cluster import client_quotas, commands, records, snapshot
+from quorate_broker.cluster import commands, records, snapshot
 from quorate_broker.cluster.commands import QuotaChange
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.security import client_quotas
 from quorate_broker.errors import ErrorCode
 from quorate_broker.quotas.quotas import (
     CONNECTION_CREATION_RATE,

@@ -7,9 +7,10 @@ import dataclasses
 import msgspec
 import pytest
 
-from quorate_broker.cluster import commands, credentials, records
-from quorate_broker.cluster.credentials import Credentials, to_record
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.security import credentials
+from quorate_broker.cluster.security.credentials import Credentials, to_record
 from quorate_broker.errors import ErrorCode
 from quorate_broker.security.verifiers import ScramMechanism, derive
 from quorate_testkit.broker.fakes.stub_node import StubNode

@@ -6,9 +6,10 @@ import uuid
 
 import pytest
 
-from quorate_broker.cluster import commands, deleted_topics, records
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.topics import deleted_topics
 from quorate_broker.errors import ErrorCode
 from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
 from quorate_testkit.broker.harnesses.replaying import HEADER

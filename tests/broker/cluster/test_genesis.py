@@ -8,8 +8,8 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorate_broker.cluster import genesis
-from quorate_broker.cluster.genesis import Genesis, Phase, SeedState
+from quorate_broker.cluster.membership import genesis
+from quorate_broker.cluster.membership.genesis import Genesis, Phase, SeedState
 from quorate_broker.cluster.records import Member
 
 SEEDS = (1, 2, 3)

@@ -10,11 +10,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorate_broker.clock import new_uuid
-from quorate_broker.cluster import commands, members, placement, reassignment, records, topics
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.commands import Reassignment
 from quorate_broker.cluster.image import Image, PartitionInfo
+from quorate_broker.cluster.membership import members
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.replicas import placement, reassignment
 from quorate_broker.cluster.state_machine import ClusterStateMachine, Defaults
+from quorate_broker.cluster.topics import topics
 from quorate_broker.errors import ErrorCode
 from quorate_broker.wire import batch
 from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader

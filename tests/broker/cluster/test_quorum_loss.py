@@ -6,15 +6,17 @@ import uuid
 
 import pytest
 
-from quorate_broker.cluster import commands, members, quorum_loss, records, state_machine, topics
+from quorate_broker.cluster import commands, records, state_machine
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.quorum_loss import (
+from quorate_broker.cluster.membership import members, quorum_loss
+from quorate_broker.cluster.membership.quorum_loss import (
     DiskState,
     Recoverability,
     ReplicaState,
     SurveyResponses,
 )
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.topics import topics
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Peer
 

@@ -8,10 +8,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorate_broker.cluster import commands, reassignment, rebalancing, records
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.commands import NewTopic, Reassignment
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.replicas import reassignment, rebalancing
 from quorate_broker.errors import ErrorCode
 from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
 

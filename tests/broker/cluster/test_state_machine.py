@@ -9,9 +9,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorate_broker.clock import new_uuid
-from quorate_broker.cluster import commands, placement
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Endpoint, Member
+from quorate_broker.cluster.replicas import placement
 from quorate_broker.cluster.state_machine import PRODUCER_ID_BLOCK, Defaults
 from quorate_broker.errors import ErrorCode
 from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate_broker.cluster import commands, records
-from quorate_broker.cluster.topics import Defaults
+from quorate_broker.cluster.topics.topics import Defaults
 from quorate_broker.config import Settings
 from quorate_broker.errors import ErrorCode
 from quorate_testkit.broker.harnesses.metadata import MetadataLeader

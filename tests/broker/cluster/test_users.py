@@ -5,10 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate_broker.cluster import acls, commands, credentials, records, users
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.commands import UserChange
-from quorate_broker.cluster.credentials import to_record
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.security import acls, credentials, users
+from quorate_broker.cluster.security.credentials import to_record
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.quotas.quotas import Entity
 from quorate_broker.security.acls import Acl, PatternType, Permission

@@ -15,9 +15,9 @@ import pytest
 from quorate_broker.__main__ import main
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.disk import OsDisk
-from quorate_broker.log.journal import StateJournal, Vote
 from quorate_broker.log.log import Log, LogSettings
 from quorate_broker.log.remote_log import RemoteLog, Span
+from quorate_broker.log.vote_journal import StateJournal, Vote
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Peer
 from quorate_broker.wire import batch

@@ -13,8 +13,8 @@ from quorate_broker.cluster import records
 from quorate_broker.cluster.image import Image
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.disk import OsDisk
-from quorate_broker.log.journal import StateJournal
 from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.log.vote_journal import StateJournal
 from quorate_broker.node.replicas.group_names import METADATA_TOPIC
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Peer

@@ -19,7 +19,7 @@ import pytest
 from quorate_broker.log.datadir import DataDir, NodeFile
 from quorate_broker.log.disk import Disk, OsDisk
 from quorate_broker.log.errors import DataDirError
-from quorate_broker.log.journal import StateJournal
+from quorate_broker.log.vote_journal import StateJournal
 from quorate_testkit.broker.fakes.simdisk import PowerCutError, SimDisk
 
 TOPIC = uuid.UUID("7a1f0a0e-0000-4000-8000-00000000beef")

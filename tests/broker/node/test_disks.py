@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import pytest
 
 from quorate_broker.log.disk import Buffer, OsDisk
-from quorate_broker.log.journal import StateJournal
+from quorate_broker.log.vote_journal import StateJournal
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.workers import ThreadWorkers, Work, WorkQueue
 from quorate_broker.raft.messages import HardState, Peer

@@ -14,15 +14,15 @@ import pytest
 
 from quorate_broker import config
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.genesis import Genesis
 from quorate_broker.cluster.image import Image, Topic
+from quorate_broker.cluster.membership.genesis import Genesis
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import commands as group_commands
 from quorate_broker.log.batched_sync import Steps
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.disk import OsDisk
-from quorate_broker.log.journal import StateJournal
+from quorate_broker.log.vote_journal import StateJournal
 from quorate_broker.net.peers.mesh import Mesh
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.context import OFFSETS_TOPIC, NodeContext

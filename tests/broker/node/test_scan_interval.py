@@ -15,8 +15,8 @@ from quorate_broker import config
 from quorate_broker.clock import SystemClock
 from quorate_broker.cluster import records
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.partition_assignment import TargetChanged
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.replicas.partition_assignment import TargetChanged
 from quorate_broker.node import scan_interval
 from quorate_broker.node.maintenance.drop_report import DropReport
 from quorate_broker.node.membership.membership_reconciler import MembershipReconciler

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate_broker import config
-from quorate_broker.cluster.append_rules import AppendRules, append_rules
+from quorate_broker.cluster.topics.append_rules import AppendRules, append_rules
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.partition import admission
 from quorate_broker.partition.admission import RejectedRecords

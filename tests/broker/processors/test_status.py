@@ -7,8 +7,8 @@ import os
 import msgspec
 import pytest
 
-from quorate_broker.admin import flanking_registry
-from quorate_broker.admin.flanking_registry import FlankingRegistry, NodeReport
+from quorate_broker.admin.flanking import flanking_registry
+from quorate_broker.admin.flanking.flanking_registry import FlankingRegistry, NodeReport
 from quorate_broker.processors import status
 from quorate_broker.processors.status import ProcessorStatus, ReportedError, State
 from quorate_testkit.broker.fakes.admin_view import FLANKING, FakeView, ask

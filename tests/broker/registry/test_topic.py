@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from quorate_broker.admin import metrics
+from quorate_broker.admin.metrics import metrics
 from quorate_broker.cluster import commands
 from quorate_broker.registry.errors import RegistryError
 from quorate_broker.registry.state import State

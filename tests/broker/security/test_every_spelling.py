@@ -12,7 +12,7 @@ from starlette.applications import Starlette
 from starlette.routing import Route
 
 from quorate_broker.admin import app as admin
-from quorate_broker.admin import metrics_port
+from quorate_broker.admin.metrics import metrics_port
 from quorate_broker.proxy import app as proxy
 from quorate_broker.web import authentication, serve
 from quorate_broker.web.authentication import OPEN_PATHS, SignIn

@@ -15,8 +15,8 @@ import msgspec
 import pytest
 from starlette.routing import Route
 
-from quorate_broker.admin import access
 from quorate_broker.admin import app as admin
+from quorate_broker.admin.http import access
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node import peer_requests
 from quorate_broker.proxy import app as proxy

@@ -12,7 +12,7 @@ from starlette.applications import Starlette
 from starlette.routing import Route
 
 from quorate_broker.admin import app as admin
-from quorate_broker.admin import flanking_app
+from quorate_broker.admin.flanking import flanking_app
 from quorate_broker.proxy import app as proxy
 
 APPS = {

@@ -19,38 +19,17 @@ from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from quorate_broker.admin import (
-    access,
-    auditing,
-    backups,
-    brokers,
-    cluster_config,
-    consoles,
-    controller_status,
-    deleted_topics,
-    flanking_nodes,
-    groups,
-    log_levels,
-    maintenance,
-    metrics,
-    moving,
-    openapi,
-    partitions,
-    probes,
-    processors,
-    recovery,
-    requests,
-    responses,
-    security,
-    shapes,
-    stored_backups,
-    tiered_storage,
-    topics,
-    transactions,
-    user_batches,
-    users,
-)
-from quorate_broker.admin.openapi import Endpoint, Query
+from quorate_broker.admin import consoles, shapes
+from quorate_broker.admin.brokers import brokers, controller_status, maintenance, probes, recovery
+from quorate_broker.admin.coordinators import groups, transactions
+from quorate_broker.admin.flanking import flanking_nodes, processors
+from quorate_broker.admin.http import access, auditing, openapi, requests, responses
+from quorate_broker.admin.http.openapi import Endpoint, Query
+from quorate_broker.admin.metrics import metrics
+from quorate_broker.admin.security import security, user_batches, users
+from quorate_broker.admin.settings import cluster_config, log_levels
+from quorate_broker.admin.storage import backups, stored_backups, tiered_storage
+from quorate_broker.admin.topics import deleted_topics, moving, partitions, topics
 from quorate_broker.api.error_messages import message_of
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import AllowAll, Authorizer

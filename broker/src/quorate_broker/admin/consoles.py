@@ -11,7 +11,7 @@ from typing import TypedDict
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from quorate_broker.admin.openapi import Endpoint
+from quorate_broker.admin.http.openapi import Endpoint
 
 
 class License(TypedDict):

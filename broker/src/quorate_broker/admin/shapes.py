@@ -11,8 +11,9 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
 from quorate_broker import config
-from quorate_broker.admin import replica_limit, responses
-from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.brokers import replica_limit
+from quorate_broker.admin.flanking.flanking_registry import FlankingNode
+from quorate_broker.admin.http import responses
 from quorate_broker.admin.view import (
     BrokerInfo,
     Decommission,

@@ -16,8 +16,8 @@ from typing import NamedTuple, Protocol, TypeVar
 
 import msgspec
 
-from quorate_broker.admin.flanking_registry import FlankingNode
-from quorate_broker.admin.replica_limit import Excess
+from quorate_broker.admin.brokers.replica_limit import Excess
+from quorate_broker.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.api.client_metrics.collector import ClientReport
 from quorate_broker.cluster.commands import (
     Command,

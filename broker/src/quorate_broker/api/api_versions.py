@@ -4,8 +4,8 @@ Every client sends this request first, in the newest version that the client sup
 does not support that version, it sends a version 0 response that has the error UNSUPPORTED_VERSION
 and lists the supported versions (`net.clients.connection` calls `failed`). The table of versions is
 in `wire.apis`, which also explains why the range of Produce begins at version 0. The features are
-in `cluster.features`; clients and tools infer the Kafka version from them. Source: KIP-35, KIP-511,
-KIP-584.
+in `cluster.settings.features`; clients and tools infer the Kafka version from them. Source: KIP-35,
+KIP-511, KIP-584.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import re
 
 from quorate_broker.api import feature_levels
 from quorate_broker.api.context import Call, Context
-from quorate_broker.cluster import features
+from quorate_broker.cluster.settings import features
 from quorate_broker.errors import ErrorCode
 from quorate_broker.wire import apis
 from quorate_broker.wire.messages import api_versions

@@ -35,9 +35,9 @@ from quorate_broker.security.principal import UNKNOWN, Authorizer, Client
 if TYPE_CHECKING:
     from quorate_broker import config
     from quorate_broker.clock import Clock
-    from quorate_broker.cluster.append_rules import AppendRules
     from quorate_broker.cluster.commands import Command
     from quorate_broker.cluster.image import Image, Topic
+    from quorate_broker.cluster.topics.append_rules import AppendRules
     from quorate_broker.groups.share.commands import ShareState, StateCommand
     from quorate_broker.log.remote_log import RemoteLog
     from quorate_broker.quotas.quota_manager import QuotaManager

@@ -8,8 +8,9 @@ support. Next: `api_versions` and `dispatch`, which use this module.
 
 from __future__ import annotations
 
-from quorate_broker.cluster import features, records
+from quorate_broker.cluster import records
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.settings import features
 from quorate_broker.wire.apis import ApiKey
 
 _NEEDED = {

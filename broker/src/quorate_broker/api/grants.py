@@ -16,8 +16,8 @@ from typing import NamedTuple
 from quorate_broker.api.context import Call
 from quorate_broker.api.produce.context import ProduceContext
 from quorate_broker.cluster import records
-from quorate_broker.cluster.append_rules import AppendRules
 from quorate_broker.cluster.image import Topic
+from quorate_broker.cluster.topics.append_rules import AppendRules
 from quorate_broker.config.settings import RACK_AWARE
 from quorate_broker.log.lending import Cursor
 from quorate_broker.partition import admission

@@ -16,7 +16,7 @@ import msgspec
 
 from quorate_broker.backup.formats import BackupError
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.topic_names import SCHEMAS_TOPIC as SCHEMAS_TOPIC
+from quorate_broker.cluster.topics.topic_names import SCHEMAS_TOPIC as SCHEMAS_TOPIC
 from quorate_broker.transactions.records import TOPIC as TRANSACTIONS_TOPIC
 
 OFFSETS_TOPIC = "__consumer_offsets"

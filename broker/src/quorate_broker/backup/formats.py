@@ -25,7 +25,7 @@ from typing import Annotated
 
 import msgspec
 
-from quorate_broker.cluster.genesis import Ancestor
+from quorate_broker.cluster.membership.genesis import Ancestor
 from quorate_broker.wire import batch
 
 FORMAT = 1

@@ -13,8 +13,9 @@ import msgspec
 
 from quorate_broker.backup.cut import OFFSETS_TOPIC, SCHEMAS_TOPIC
 from quorate_broker.backup.formats import BackupError, Contents
-from quorate_broker.cluster import placement, records, snapshot
-from quorate_broker.cluster.genesis import Genesis, RestorePlan
+from quorate_broker.cluster import records, snapshot
+from quorate_broker.cluster.membership.genesis import Genesis, RestorePlan
+from quorate_broker.cluster.replicas import placement
 from quorate_broker.transactions.records import TOPIC as TRANSACTIONS_TOPIC
 
 SKIPPED_PRODUCER_IDS = 1_000_000_000

@@ -1,7 +1,7 @@
 """`quorate recover`: shows possible data loss, asks for confirmation, then recovers.
 
-The command calls the Admin API of a surviving broker (`admin.recovery`), and that broker makes all
-decisions. The command may be repeated after an interruption. `main` runs it as
+The command calls the Admin API of a surviving broker (`admin.brokers.recovery`), and that broker
+makes all decisions. The command may be repeated after an interruption. `main` runs it as
 `quorate-broker recover`.
 """
 

@@ -1,7 +1,7 @@
 """Lists deleted topics and restores one, for `quorate-broker topics` and `quorate topics`.
 
-The command is a client of the Admin API (`admin.deleted_topics`) of any broker in the cluster. The
-restore request names the topic by id, and is repeated if the response is lost.
+The command is a client of the Admin API (`admin.topics.deleted_topics`) of any broker in the
+cluster. The restore request names the topic by id, and is repeated if the response is lost.
 """
 
 from __future__ import annotations

@@ -13,10 +13,12 @@ import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from quorate_broker.cluster import acls, partition_assignment, quota_records, records, snapshot
-from quorate_broker.cluster.credentials import Credentials
-from quorate_broker.cluster.partition_assignment import PartitionInfo as PartitionInfo
+from quorate_broker.cluster import records, snapshot
 from quorate_broker.cluster.records import Endpoint, Member
+from quorate_broker.cluster.replicas import partition_assignment
+from quorate_broker.cluster.replicas.partition_assignment import PartitionInfo as PartitionInfo
+from quorate_broker.cluster.security import acls, quota_records
+from quorate_broker.cluster.security.credentials import Credentials
 from quorate_broker.config import Settings, TopicConfig
 from quorate_broker.config.definitions import defaults
 from quorate_broker.quotas.quotas import Quotas

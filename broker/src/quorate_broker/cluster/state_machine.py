@@ -16,28 +16,24 @@ from __future__ import annotations
 import uuid
 from collections.abc import Callable
 
-from quorate_broker.cluster import (
-    acls,
+from quorate_broker.cluster import commands, records
+from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.membership import members
+from quorate_broker.cluster.replicas import reassignment, rebalancing
+from quorate_broker.cluster.security import acls, client_quotas, credentials, users
+from quorate_broker.cluster.settings import (
     client_metrics,
-    client_quotas,
     cluster_settings,
-    commands,
-    credentials,
-    deleted_topics,
     features,
     group_configs,
-    members,
-    reassignment,
-    rebalancing,
-    records,
-    store_claim,
     topic_configs,
-    users,
 )
-from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.topics import MAX_PARTITIONS_PER_COMMAND as MAX_PARTITIONS_PER_COMMAND
-from quorate_broker.cluster.topics import Decision, Topics, always_up
-from quorate_broker.cluster.topics import Defaults as Defaults
+from quorate_broker.cluster.topics import deleted_topics, store_claim
+from quorate_broker.cluster.topics.topics import (
+    MAX_PARTITIONS_PER_COMMAND as MAX_PARTITIONS_PER_COMMAND,
+)
+from quorate_broker.cluster.topics.topics import Decision, Topics, always_up
+from quorate_broker.cluster.topics.topics import Defaults as Defaults
 from quorate_broker.config.definitions import defaults
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.raft.state_machine import Outcome

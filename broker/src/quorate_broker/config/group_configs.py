@@ -1,8 +1,8 @@
 """The settings that an individual group can override, under Kafka's names.
 
 Most group settings take their default from a broker setting. For some group settings, two more
-broker settings define the minimum and the maximum. Read next: `cluster.group_configs`, which
-validates the group settings.
+broker settings define the minimum and the maximum. Read next: `cluster.settings.group_configs`,
+which validates the group settings.
 """
 
 from __future__ import annotations

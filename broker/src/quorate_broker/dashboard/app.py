@@ -25,8 +25,8 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from quorate_broker.admin import access, requests
 from quorate_broker.admin.app import ERROR_HANDLERS, error_response
+from quorate_broker.admin.http import access, requests
 from quorate_broker.dashboard import streams
 from quorate_broker.dashboard.actions import brokers, offsets, produce
 from quorate_broker.dashboard.actions import topics as topic_actions

@@ -15,8 +15,8 @@ from typing import Generic, NamedTuple, TypeVar
 
 from starlette.exceptions import HTTPException
 
-from quorate_broker.admin import processors
-from quorate_broker.admin.stored_backups import BackupList, StoredBackups
+from quorate_broker.admin.flanking import processors
+from quorate_broker.admin.storage.stored_backups import BackupList, StoredBackups
 from quorate_broker.dashboard import answers, questions
 from quorate_broker.dashboard.backend import Backend
 from quorate_broker.dashboard.pacing import paced

@@ -18,7 +18,7 @@ from quorate_broker.inspection.replayed_disk import ReplayedDisk
 from quorate_broker.inspection.segments import Claim, ExpectedBatch, read_segment
 from quorate_broker.inspection.topics import Topics
 from quorate_broker.log import checkpoint as checkpoints
-from quorate_broker.log import datadir, journal, statefile
+from quorate_broker.log import datadir, statefile, vote_journal
 from quorate_broker.log.checkpoint import Checkpoint
 from quorate_broker.log.disk import ReadOnlyDisk, read_whole
 from quorate_broker.log.errors import CorruptLogError, DataDirError, JournalError
@@ -100,7 +100,7 @@ def _data_directory(disk: ReadOnlyDisk, path: str, options: Options) -> Report:
     node = _read_or_report(damage, lambda: datadir.read_node(disk, path))
     if node is None and not damage:
         damage.append("node.json is gone: the node id of this data is unknown")
-    states = _read_or_report(damage, lambda: journal.read_states(disk, f"{path}/{_JOURNAL}"))
+    states = _read_or_report(damage, lambda: vote_journal.read_states(disk, f"{path}/{_JOURNAL}"))
     names = _names(disk, f"{path}/groups")
     if states is None and names and not damage:
         damage.append(f"{_JOURNAL} is gone: the votes of {len(names)} groups are lost")
@@ -139,7 +139,7 @@ def _replay_appends(path: str, damage: list[str], notes: list[str]) -> ReadOnlyD
     return disk
 
 
-def _state(state: journal.TermAndVote) -> dict[str, Any]:
+def _state(state: vote_journal.TermAndVote) -> dict[str, Any]:
     return {"term": state.term, "vote": None if state.vote is None else state.vote._asdict()}
 
 
@@ -160,7 +160,7 @@ def _group(
     disk: ReadOnlyDisk,
     path: str,
     options: Options,
-    state: journal.TermAndVote | None,
+    state: vote_journal.TermAndVote | None,
     in_use: bool,
 ) -> Group:
     """Inspect the directory of a group.
@@ -184,7 +184,7 @@ class _Folder:
         self._damage: list[str] = []
         self._notes: list[str] = []
 
-    def read(self, state: journal.TermAndVote | None) -> Group:
+    def read(self, state: vote_journal.TermAndVote | None) -> Group:
         known = _read_or_report(
             self._damage, lambda: checkpoints.load(self._disk, self._path, founding=b"")
         )

@@ -3,7 +3,7 @@
     LOCK                             held (flock) by the one process that may write here
     node.json                        format, cluster id, node id, incarnation, phase, genesis
     taken-over                       present until the metadata records that the cluster is a copy
-    raft/state.log                   terms and votes of all groups: `journal`
+    raft/state.log                   terms and votes of all groups: `vote_journal`
     appends/                         small writes that the segments may lack: `append_journal`
     groups/<topic-uuid>-<partition>/ segments, indexes and checkpoint of one replica: `log`
     copied                           exists until a copied directory has all of its replicas again
@@ -37,11 +37,11 @@ from quorate_broker.log.append_journal import blocks, replay
 from quorate_broker.log.batched_sync import TEMPORARY, replace_file
 from quorate_broker.log.disk import FULL, Disk, close_quietly, read_whole
 from quorate_broker.log.errors import DataDirError
-from quorate_broker.log.journal import StateJournal
 from quorate_broker.log.recovery import distrust
 from quorate_broker.log.recovery.quarantine import quarantine_log
 from quorate_broker.log.segments.files import opened
 from quorate_broker.log.suspicion import COPIED, Suspicion
+from quorate_broker.log.vote_journal import StateJournal
 
 log = logging.getLogger(__name__)
 

@@ -3,8 +3,8 @@
 Everything durable goes through this protocol, so that the simulator can substitute
 `quorate_testkit.broker.fakes.simdisk.SimDisk`, which injects power cuts, torn writes and errors
 from a random seed. Every method may raise `OSError`. Handles are small integers. Paths are strings
-with `/`. `log.log` uses the disk for segments, `log.journal` for votes and `log.datadir` for the
-node's identity.
+with `/`. `log.log` uses the disk for segments, `log.vote_journal` for votes and `log.datadir` for
+the node's identity.
 """
 
 from __future__ import annotations

@@ -23,10 +23,10 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate_broker.cluster import store_claim
-from quorate_broker.cluster.credentials import Credentials
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.security.credentials import Credentials
+from quorate_broker.cluster.topics import store_claim
 from quorate_broker.log.errors import DataDirError
 from quorate_broker.node.backups.loader import BackupLoader
 from quorate_broker.node.components import NO_STORE, BrokerComponents

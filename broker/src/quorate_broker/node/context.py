@@ -27,7 +27,7 @@ from quorate_broker.api.transactions.producer_connections import ProducerConnect
 from quorate_broker.clock import Clock, new_uuid
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image, Topic
-from quorate_broker.cluster.quorum_status import QuorumStatus
+from quorate_broker.cluster.membership.quorum_status import QuorumStatus
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import placement
 from quorate_broker.groups.commands import (

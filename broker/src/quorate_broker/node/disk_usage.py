@@ -1,6 +1,6 @@
 """Measures this broker's data disk, and asks the other brokers for theirs.
 
-A broker that does not answer in time is left out. Read next: `admin.brokers`.
+A broker that does not answer in time is left out. Read next: `admin.brokers.brokers`.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from typing import Protocol, TypeVar, cast
 
 from quorate_broker.log.checkpoint_queue import CheckpointQueue
 from quorate_broker.log.jobs import Job
-from quorate_broker.log.journal import JournalJob, StateJournal, Vote
+from quorate_broker.log.vote_journal import JournalJob, StateJournal, Vote
 from quorate_broker.node.workers import Workers, WorkQueue
 from quorate_broker.raft.messages import HardState, Peer
 

@@ -11,7 +11,7 @@ import dataclasses
 from typing import TYPE_CHECKING
 
 from quorate_broker import config
-from quorate_broker.admin import access
+from quorate_broker.admin.http import access
 from quorate_broker.net.clients import server
 from quorate_broker.net.clients.limits import ConnectionLimits, choose_max_idle_ms
 from quorate_broker.net.tls_ports import make_https

@@ -20,18 +20,18 @@ from typing import TYPE_CHECKING
 
 from quorate_broker import config, native
 from quorate_broker.admin import app as admin_app
-from quorate_broker.admin import metrics_port
+from quorate_broker.admin.metrics import metrics_port
 from quorate_broker.clock import Clock, new_uuid
-from quorate_broker.cluster.genesis import Genesis, Phase
+from quorate_broker.cluster.membership.genesis import Genesis, Phase
 from quorate_broker.cluster.records import Member
-from quorate_broker.log import journal
+from quorate_broker.log import vote_journal
 from quorate_broker.log.append_journal.journal import AppendJournal
 from quorate_broker.log.datadir import JOURNAL, DataDir, NodeFile
 from quorate_broker.log.disk import FULL, Disk, OsDisk
 from quorate_broker.log.disk_layers.ballast import BallastDisk
 from quorate_broker.log.disk_layers.sync_timer import SyncTimer
 from quorate_broker.log.errors import DataDirError, JournalError
-from quorate_broker.log.journal import StateJournal
+from quorate_broker.log.vote_journal import StateJournal
 from quorate_broker.net.tls_ports import make_https
 from quorate_broker.node import listeners
 from quorate_broker.node.broker import Broker
@@ -398,7 +398,7 @@ class Node:
         if lock is None:
             return False
         try:
-            journal.trim(self._disk, f"{path}/{JOURNAL}")
+            vote_journal.trim(self._disk, f"{path}/{JOURNAL}")
         finally:
             self._disk.close(lock)
         return True

@@ -13,8 +13,8 @@ import msgspec
 from starlette.datastructures import Headers
 from starlette.types import Scope
 
-from quorate_broker.admin import access
-from quorate_broker.admin.flanking_registry import FIRST_ID
+from quorate_broker.admin.flanking.flanking_registry import FIRST_ID
+from quorate_broker.admin.http import access
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.broker import Broker

@@ -16,7 +16,7 @@ import msgspec
 from starlette.types import Scope
 
 from quorate_broker import config
-from quorate_broker.admin import access
+from quorate_broker.admin.http import access
 from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.client import versions
 from quorate_broker.client.gateway import ANY_BROKER, REQUEST_MS

@@ -1,6 +1,6 @@
 """Asks the leaders which records of their partitions are on disk, and which are in the store.
 
-A broker that does not answer in time is left out. Read next: `admin.tiered_storage`.
+A broker that does not answer in time is left out. Read next: `admin.storage.tiered_storage`.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from collections.abc import Sequence
 
 import msgspec
 
-from quorate_broker.admin.tiered_storage import StoreStatus, TieredPartition, Usage
+from quorate_broker.admin.storage.tiered_storage import StoreStatus, TieredPartition, Usage
 from quorate_broker.admin.view import TieredStorageReport
-from quorate_broker.cluster import store_claim
+from quorate_broker.cluster.topics import store_claim
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import NO_STORE, BrokerComponents

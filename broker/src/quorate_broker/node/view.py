@@ -17,12 +17,16 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from quorate_broker import config
-from quorate_broker.admin import replica_limit
-from quorate_broker.admin.backups import Backups, RetentionHold, no_restore
-from quorate_broker.admin.controller_status import ControllerStatus
-from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
-from quorate_broker.admin.tiered_storage import StoreStatus, Usage
-from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
+from quorate_broker.admin.brokers import replica_limit
+from quorate_broker.admin.brokers.controller_status import ControllerStatus
+from quorate_broker.admin.coordinators.transactions import OpenTransaction, PartitionTransaction
+from quorate_broker.admin.flanking.flanking_registry import (
+    FlankingNode,
+    NodeReport,
+    ProcessorReports,
+)
+from quorate_broker.admin.storage.backups import Backups, RetentionHold, no_restore
+from quorate_broker.admin.storage.tiered_storage import StoreStatus, Usage
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
     BackupReport,
@@ -40,10 +44,11 @@ from quorate_broker.admin.view import (
     SecurityStatus,
     TieredStorageReport,
 )
-from quorate_broker.cluster import commands, store_claim
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image, Topic
-from quorate_broker.cluster.quorum_loss import Findings
+from quorate_broker.cluster.membership.quorum_loss import Findings
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.topics import store_claim
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients.server import Server
 from quorate_broker.node import disk_usage, scan_interval, tiered_usage

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 
 import msgspec
 
-from quorate_broker.cluster.append_rules import AppendRules
+from quorate_broker.cluster.topics.append_rules import AppendRules
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.wire import batch, compression, walker
 from quorate_broker.wire import records as record_codec

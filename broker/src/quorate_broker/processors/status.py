@@ -3,7 +3,7 @@
     processor --status.json--> flanking node --Admin API--> metadata leader
 
 A file needs no port and no credentials in the processor's container. The user's code can write to
-that file, so the node treats it as untrusted input. Read next: `admin.processors`.
+that file, so the node treats it as untrusted input. Read next: `admin.flanking.processors`.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from quorate_broker.api.cluster.context import BrokersContext
 from quorate_broker.client.partitioner import StickyPartitioner
-from quorate_broker.cluster.append_rules import append_rules
+from quorate_broker.cluster.topics.append_rules import append_rules
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.proxy.produce.producers import IdleProducers

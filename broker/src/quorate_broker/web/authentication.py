@@ -4,8 +4,8 @@ The users are the same as for the Kafka API. A client without credentials gets t
 certificate, or ANONYMOUS if it has no certificate. A port rejects ANONYMOUS if `is_required` is
 set. Every request is checked, even a request for an unknown path. Only readiness probes are exempt,
 since the kubelet has no credentials. If the cluster has never had a user and accepts no tokens,
-credentials are ignored, because there is nothing to check them against. Read next: `admin.access`,
-which checks permissions, and `security.passwords`.
+credentials are ignored, because there is nothing to check them against. Read next:
+`admin.http.access`, which checks permissions, and `security.passwords`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """The reference pages about the broker: settings, topic settings, Kafka APIs, feature levels."""
 
 from quorate_broker.api import feature_levels
-from quorate_broker.cluster import features, records
+from quorate_broker.cluster import records
+from quorate_broker.cluster.settings import features
 from quorate_broker.config import document
 from quorate_broker.config.compatibility import accepted
 from quorate_broker.config.definitions.topic_config import TOPIC_ONLY, TOPIC_SETTINGS

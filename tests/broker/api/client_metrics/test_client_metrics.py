@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from quorate_broker.admin import client_metrics
-from quorate_broker.admin.metrics import text_of
+from quorate_broker.admin.metrics import client_metrics
+from quorate_broker.admin.metrics.metrics import text_of
 from quorate_broker.api.client_metrics import collector, otlp
 from quorate_broker.cluster import records
 from quorate_broker.cluster.image import Image

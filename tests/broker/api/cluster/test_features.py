@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from quorate_broker.cluster import records
-from quorate_broker.cluster.features import (
+from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.settings.features import (
     FEATURES,
     GROUP_VERSION,
     KAFKA_4_3,
@@ -20,7 +21,6 @@ from quorate_broker.cluster.features import (
     UPGRADE,
     finalized,
 )
-from quorate_broker.cluster.image import Image
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.wire.messages import (
     api_versions,

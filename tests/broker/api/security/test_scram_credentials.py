@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate_broker.cluster.credentials import Credentials
+from quorate_broker.cluster.security.credentials import Credentials
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.security.users import Users
 from quorate_broker.security.verifiers import ScramMechanism

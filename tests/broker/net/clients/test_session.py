@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from quorate_broker.cluster import commands, records
-from quorate_broker.cluster.credentials import to_record
+from quorate_broker.cluster.security.credentials import to_record
 from quorate_broker.errors import ErrorCode
 from quorate_broker.net.clients.limits import ConnectionLimits
 from quorate_broker.net.clients.server import Server

@@ -6,7 +6,7 @@ import pytest
 from crc32c import crc32c
 
 from quorate_broker.api.grants import Grant, WritableTopic
-from quorate_broker.cluster.append_rules import PRODUCER, AppendRules
+from quorate_broker.cluster.topics.append_rules import PRODUCER, AppendRules
 from quorate_broker.partition import admission
 from quorate_broker.wire import batch, frames
 from quorate_broker.wire.apis import APIS, ApiKey

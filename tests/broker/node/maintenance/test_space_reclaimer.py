@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from quorate_broker.admin import metrics
+from quorate_broker.admin.metrics import metrics
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.commands import CommittedOffset, OffsetCommit
 from quorate_broker.node.replicas.replica_manager import group_name

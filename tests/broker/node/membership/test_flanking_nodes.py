@@ -6,7 +6,7 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any, cast
 
-from quorate_broker.admin.flanking_registry import TIME_TO_LIVE_MS, FlankingNode
+from quorate_broker.admin.flanking.flanking_registry import TIME_TO_LIVE_MS, FlankingNode
 from quorate_broker.net.peers.peers import Peers
 from quorate_broker.node.membership.flanking_nodes import FlankingNodes
 from quorate_broker.node.metadata.controller import Controller

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from quorate_broker import config
-from quorate_broker.cluster.genesis import Genesis, Phase
+from quorate_broker.cluster.membership.genesis import Genesis, Phase
 from quorate_broker.log.datadir import DataDir, NodeFile
 from quorate_broker.log.disk import OsDisk
 from quorate_broker.net.peers.peers import PeerLost, Peers

@@ -12,8 +12,8 @@ import pytest
 from quorate_broker import config
 from quorate_broker.clock import new_uuid
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.genesis import Genesis
 from quorate_broker.cluster.image import Image, Topic
+from quorate_broker.cluster.membership.genesis import Genesis
 from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.state_machine import ClusterStateMachine, Defaults
 from quorate_broker.errors import ErrorCode, KafkaError

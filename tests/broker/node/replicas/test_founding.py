@@ -6,8 +6,12 @@ import pytest
 
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.partition_assignment import PartitionInfo, Settled, TargetChanged
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.replicas.partition_assignment import (
+    PartitionInfo,
+    Settled,
+    TargetChanged,
+)
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.in_process_cluster import running_cluster
 

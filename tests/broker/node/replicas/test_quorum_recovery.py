@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.genesis import Phase, SeedState
-from quorate_broker.cluster.quorum_loss import DiskState, Findings, Recoverability
+from quorate_broker.cluster.membership.genesis import Phase, SeedState
+from quorate_broker.cluster.membership.quorum_loss import DiskState, Findings, Recoverability
 from quorate_broker.cluster.records import FEATURE_LEVEL, Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.components import BrokerComponents

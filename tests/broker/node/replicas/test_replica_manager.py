@@ -15,8 +15,8 @@ import pytest
 from quorate_broker.cluster.records import Member
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.errors import CorruptLogError
-from quorate_broker.log.journal import StateJournal
 from quorate_broker.log.log import Log, LogSettings
+from quorate_broker.log.vote_journal import StateJournal
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.replicas import replica_manager as replica_managers
 from quorate_broker.partition.partition import Partition

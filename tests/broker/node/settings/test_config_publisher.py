@@ -16,7 +16,7 @@ from quorate_broker.admin.view import AppliedSettings
 from quorate_broker.api.cluster import metadata as metadata_api
 from quorate_broker.api.context import Call
 from quorate_broker.cluster import commands, records
-from quorate_broker.cluster.append_rules import append_rules
+from quorate_broker.cluster.topics.append_rules import append_rules
 from quorate_broker.config.settings import RACK_AWARE
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.coordinator import Coordinator

@@ -4,8 +4,9 @@ from unittest import mock
 
 import pytest
 
-from quorate_broker.cluster import commands, store_claim
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.topics import store_claim
 from quorate_broker.errors import KafkaError
 from quorate_broker.object_store.store import StoreError
 from quorate_broker.tiering import keys

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from quorate_broker import config
-from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.client.gateway import Gateway, Partition
 from quorate_broker.node.membership import proxy_addresses
-from quorate_broker.proxy.consumers import registry, shapes
+from quorate_broker.proxy.consumers import shapes
 from quorate_broker.proxy.consumers.calls import Call
-from quorate_broker.proxy.consumers.registry import Key, Registry
+from quorate_broker.proxy.consumers.instances import MAX_INSTANCES_PER_USER, Key, Registry
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access
 from quorate_broker.proxy.reading.service import Reading
@@ -120,7 +120,7 @@ def test_the_instances_and_partitions_of_a_node_are_limited() -> None:
         async with asyncio.TaskGroup() as tasks:
             instances, access = make_registry(tasks)
             for user, refused, reason in (("a", "a", "user has 100"), ("b", "c", "node has 200")):
-                for number in range(registry.MAX_INSTANCES_PER_USER):
+                for number in range(MAX_INSTANCES_PER_USER):
                     instances.add(Key(user, "g", str(number)), DEFAULTS, access)
                 with pytest.raises(Refusal, match=reason):
                     instances.add(Key(refused, "g", "more"), DEFAULTS, access)

@@ -14,7 +14,7 @@ from quorate_broker.clock import SystemClock
 from quorate_broker.proxy.consumers.calls import Call, Reply
 from quorate_broker.proxy.consumers.forwarding import ABSENT, Forwarder, Unreachable
 from quorate_broker.proxy.consumers.http_link import HttpLink
-from quorate_broker.proxy.consumers.registry import Key
+from quorate_broker.proxy.consumers.instances import Key
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.pages import Budget
 from quorate_testkit.broker.certificates import Authority

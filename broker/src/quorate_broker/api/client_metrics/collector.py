@@ -4,7 +4,8 @@ A client first requests its subscription, which specifies the metrics to push an
 The client pushes to one broker at a time. The broker removes a client after three intervals without
 a push. The rules for when a client may request its subscription or push metrics are the same as in
 Kafka.
-Next: `api.client_metrics.telemetry`, which handles the requests, and `admin.client_metrics`.
+Next: `api.client_metrics.telemetry`, which handles the requests, and
+`admin.metrics.client_metrics`.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from quorate_broker.api.cluster.recent_brokers import RecentBrokers
 from quorate_broker.api.context import ControllerContext, PartitionContext
 from quorate_broker.api.groups.context import InternalTopicsContext
 from quorate_broker.api.topics.recent_deletions import RecentDeletions
-from quorate_broker.cluster.quorum_status import QuorumStatus
+from quorate_broker.cluster.membership.quorum_status import QuorumStatus
 
 
 class MetadataCache(NamedTuple):

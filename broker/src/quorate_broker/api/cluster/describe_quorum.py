@@ -15,7 +15,7 @@ from quorate_broker.api.context import Call
 from quorate_broker.api.failures import top_level
 from quorate_broker.api.topics.topic_names import METADATA_LOG
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.quorum_status import QuorumStatus, ReplicaStatus
+from quorate_broker.cluster.membership.quorum_status import QuorumStatus, ReplicaStatus
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.wire.messages import describe_quorum as messages

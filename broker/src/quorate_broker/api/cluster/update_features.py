@@ -1,7 +1,7 @@
 """UpdateFeatures (57): change the finalized levels of Kafka's features (KIP-584, KIP-778).
 
-All updates of a request succeed or fail together. Next: `cluster.features`, which validates the
-updates.
+All updates of a request succeed or fail together. Next: `cluster.settings.features`, which
+validates the updates.
 """
 
 from __future__ import annotations
@@ -11,7 +11,8 @@ import logging
 from quorate_broker.api.audited import Audited
 from quorate_broker.api.context import Call, ControllerContext
 from quorate_broker.api.failures import top_level
-from quorate_broker.cluster import commands, features
+from quorate_broker.cluster import commands
+from quorate_broker.cluster.settings import features
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.wire.messages import update_features as messages

@@ -3,8 +3,8 @@
 These requests change the settings of topics, groups and brokers, as well as log levels and client
 metrics subscriptions. A BROKER resource without a name stands for all brokers. This module
 validates the values for topics and subscriptions; the metadata leader (Kafka's controller) makes
-the checks that depend on the state of the cluster. Next: `cluster.topic_configs`,
-`cluster.group_configs` and `cluster.cluster_settings`.
+the checks that depend on the state of the cluster. Next: `cluster.settings.topic_configs`,
+`cluster.settings.group_configs` and `cluster.settings.cluster_settings`.
 """
 
 from __future__ import annotations
@@ -23,8 +23,9 @@ from quorate_broker.api.configs import broker_loggers, config_entries
 from quorate_broker.api.configs.context import ConfigContext
 from quorate_broker.api.context import Call
 from quorate_broker.api.topics import lookup
-from quorate_broker.cluster import cluster_settings, commands, list_configs, topic_configs
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.commands import ConfigChange
+from quorate_broker.cluster.settings import cluster_settings, list_configs, topic_configs
 from quorate_broker.config import SETTINGS, Scope, topic_settings
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security import audit

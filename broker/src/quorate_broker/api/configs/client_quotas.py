@@ -2,7 +2,7 @@
 
 In the protocol, a quota entity is a list of (type, name) pairs, such as ("user", "alice"). A null
 name means the default entity. In the cluster metadata, an entity is a `quotas.quotas.Entity`.
-Next: `cluster.client_quotas`, which validates changes.
+Next: `cluster.security.client_quotas`, which validates changes.
 """
 
 from __future__ import annotations

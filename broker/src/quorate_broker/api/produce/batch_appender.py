@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from quorate_broker.api.topics import lookup
 from quorate_broker.bounded_map import BoundedMap
-from quorate_broker.cluster.append_rules import AppendRules, append_rules
+from quorate_broker.cluster.topics.append_rules import AppendRules, append_rules
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.partition import admission
 from quorate_broker.partition.admission import Admitted as Admitted

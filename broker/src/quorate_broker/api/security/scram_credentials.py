@@ -2,7 +2,7 @@
 
 `kafka-configs --entity-type users` uses these APIs. The broker that receives a salted password
 derives the SCRAM verifier (the stored key and the server key) from it, and sends only the verifier
-to the metadata leader (Kafka's controller). Next: `cluster.credentials`.
+to the metadata leader (Kafka's controller). Next: `cluster.security.credentials`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from quorate_broker.api import metadata_commands
 from quorate_broker.api.context import Call
 from quorate_broker.api.security.context import CredentialContext
 from quorate_broker.cluster import commands, records
-from quorate_broker.cluster.credentials import to_record
+from quorate_broker.cluster.security.credentials import to_record
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security import audit
 from quorate_broker.security.principal import CLUSTER_NAME, Client, Operation, ResourceType

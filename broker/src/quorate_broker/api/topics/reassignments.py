@@ -3,7 +3,7 @@
 A request sets the target replicas in the metadata; the partition's Raft group then changes its
 members step by step, and ListPartitionReassignments reports the partition until the change is
 complete. A replica that is rebuilt on another disk of the same broker is not listed.
-Next: `cluster.reassignment`, which validates requests.
+Next: `cluster.replicas.reassignment`, which validates requests.
 """
 
 from __future__ import annotations

@@ -15,8 +15,8 @@ from argparse import Namespace
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from quorate_broker.admin import stored_backups
-from quorate_broker.admin.backups import KEEP_UNKNOWN_MS
+from quorate_broker.admin.storage import stored_backups
+from quorate_broker.admin.storage.backups import KEEP_UNKNOWN_MS
 from quorate_broker.api.topics.topic_names import find_name_problem
 from quorate_broker.backup import catalog, formats, reading
 from quorate_broker.cli import output

@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from starlette.exceptions import HTTPException
 
 from quorate_broker.admin.view import CONTROLLER_GROUP_ID
-from quorate_broker.cluster import commands, rebalancing
-from quorate_broker.cluster.topics import eligible_brokers
+from quorate_broker.cluster import commands
+from quorate_broker.cluster.replicas import rebalancing
+from quorate_broker.cluster.topics.topics import eligible_brokers
 from quorate_broker.dashboard.actions.plan import Plan
 from quorate_broker.dashboard.user import Int32, Name, User
 from quorate_broker.security import audit

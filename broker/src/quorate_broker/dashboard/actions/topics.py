@@ -9,7 +9,7 @@ from typing import Annotated
 import msgspec
 from starlette.exceptions import HTTPException
 
-from quorate_broker.admin.group_findings import span
+from quorate_broker.admin.coordinators.group_findings import span
 from quorate_broker.api.audited import Audited
 from quorate_broker.api.topics import topic_names
 from quorate_broker.cluster import commands, records

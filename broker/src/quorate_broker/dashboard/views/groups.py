@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 
 from msgspec.structs import replace
 
-from quorate_broker.admin import group_findings
+from quorate_broker.admin.coordinators import group_findings
 from quorate_broker.admin.view import GroupExplanation
 from quorate_broker.dashboard.pacing import paced
 from quorate_broker.dashboard.questions import Position

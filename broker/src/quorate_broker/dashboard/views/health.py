@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate_broker.admin import replica_limit
+from quorate_broker.admin.brokers import replica_limit
 from quorate_broker.admin.view import BrokerInfo, Overview
 from quorate_broker.dashboard.views.listing import Json
 from quorate_broker.text import counted

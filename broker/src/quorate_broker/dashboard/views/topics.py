@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from quorate_broker.cluster.tiered_topics import is_tiered
+from quorate_broker.cluster.topics.tiered_topics import is_tiered
 from quorate_broker.dashboard.pacing import paced
 from quorate_broker.dashboard.user import User, check
 from quorate_broker.dashboard.views.listing import Json, Listing

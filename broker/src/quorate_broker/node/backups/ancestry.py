@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate_broker.backup.formats import Manifest
-from quorate_broker.cluster.genesis import Ancestor, Genesis
+from quorate_broker.cluster.membership.genesis import Ancestor, Genesis
 from quorate_broker.node.resources import BrokerResources
 
 

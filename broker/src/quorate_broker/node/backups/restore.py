@@ -25,8 +25,8 @@ from typing import TypeVar
 import msgspec
 
 from quorate_broker import config
-from quorate_broker.admin.backups import Candidate, Restore
 from quorate_broker.admin.shapes import format_time
+from quorate_broker.admin.storage.backups import Candidate, Restore
 from quorate_broker.backup import (
     choice,
     formats,
@@ -39,7 +39,7 @@ from quorate_broker.backup import (
 from quorate_broker.backup.cut import OFFSETS_TOPIC
 from quorate_broker.backup.formats import BackupError, Contents, Extent, PartitionContents
 from quorate_broker.cluster import records, snapshot
-from quorate_broker.cluster.genesis import Genesis, RestorePlan
+from quorate_broker.cluster.membership.genesis import Genesis, RestorePlan
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.peers.peers import PeerLost

@@ -22,8 +22,9 @@ from quorate_broker.backup import (
 from quorate_broker.backup.cut import OFFSETS_TOPIC
 from quorate_broker.backup.formats import BackupError
 from quorate_broker.backup.restored_space import InStore, Placed
-from quorate_broker.cluster import records, tiered_topics
-from quorate_broker.cluster.genesis import Ancestor, Genesis, RestorePlan
+from quorate_broker.cluster import records
+from quorate_broker.cluster.membership.genesis import Ancestor, Genesis, RestorePlan
+from quorate_broker.cluster.topics import tiered_topics
 from quorate_broker.node.resources import BrokerResources
 from quorate_broker.object_store.store import ObjectStore, StoreError
 

@@ -11,13 +11,13 @@ import logging
 
 import msgspec
 
-from quorate_broker.admin.backups import Backup, DeletedBackup
 from quorate_broker.admin.shapes import format_time
+from quorate_broker.admin.storage.backups import Backup, DeletedBackup
 from quorate_broker.api.error_messages import message_of
 from quorate_broker.backup import catalog, formats, leases, reading
 from quorate_broker.backup.formats import BackupError, Manifest
 from quorate_broker.bounded_map import BoundedMap
-from quorate_broker.cluster.store_claim import StoreState
+from quorate_broker.cluster.topics.store_claim import StoreState
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import REQUEST_TIMEOUT_MS, PeerLost
 from quorate_broker.node.backups import METHOD, messages
@@ -40,7 +40,7 @@ _requests = msgspec.msgpack.Decoder(messages.Request)
 
 
 class BackupService:
-    """Implements `admin.backups.Backups`. `run` is the background task."""
+    """Implements `admin.storage.backups.Backups`. `run` is the background task."""
 
     def __init__(
         self,

@@ -12,15 +12,17 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from quorate_broker.admin.backups import TopicRestore
 from quorate_broker.admin.shapes import format_time
+from quorate_broker.admin.storage.backups import TopicRestore
 from quorate_broker.backup import reading, restored_metadata, restored_settings
 from quorate_broker.backup.cut import OFFSETS_TOPIC, SCHEMAS_TOPIC
 from quorate_broker.backup.formats import NAME, BackupError, Contents, Manifest
 from quorate_broker.backup.restored_space import InStore, Placed
-from quorate_broker.cluster import commands, placement, records, snapshot, tiered_topics
+from quorate_broker.cluster import commands, records, snapshot
+from quorate_broker.cluster.replicas import placement
 from quorate_broker.cluster.state_machine import require
-from quorate_broker.cluster.topics import eligible_brokers
+from quorate_broker.cluster.topics import tiered_topics
+from quorate_broker.cluster.topics.topics import eligible_brokers
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.backups import ancestry, messages, restore_plan
 from quorate_broker.node.backups.attempt import Send
@@ -37,7 +39,7 @@ MAX_SEARCHED_BACKUPS = 100
 
 
 class TopicRestores:
-    """Implements `admin.backups.TopicRestores`."""
+    """Implements `admin.storage.backups.TopicRestores`."""
 
     def __init__(
         self, resources: BrokerResources, parts: BrokerComponents, store: ObjectStore, send: Send

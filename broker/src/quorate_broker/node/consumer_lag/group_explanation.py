@@ -2,7 +2,7 @@
 
 Any broker accepts the request and forwards it to the group coordinator. The coordinator combines
 the group's state with log offsets that it requests from the partition leaders. Read next:
-`admin.group_findings`, which turns the result into sentences.
+`admin.coordinators.group_findings`, which turns the result into sentences.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ Lag in seconds is the age of the oldest record that a group has not read. It gro
 stalled, even without new records. The monitor queries the partition leaders twice a minute. Between
 two queries, the reported lag in seconds keeps growing, while the lag in records stays constant. The
 number of reported groups is limited, and the groups with the most lag have priority. Next:
-`admin.metrics`.
+`admin.metrics.metrics`.
 """
 
 from __future__ import annotations

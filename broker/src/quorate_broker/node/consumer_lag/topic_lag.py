@@ -1,7 +1,7 @@
 """Counts the records of some topics that a group has not read, for the status of processors.
 
 Unlike `lag_monitor`, this module also counts partitions without a committed offset, so a processor
-that has never run shows its backlog. Read next: `admin.processors`.
+that has never run shows its backlog. Read next: `admin.flanking.processors`.
 """
 
 from __future__ import annotations

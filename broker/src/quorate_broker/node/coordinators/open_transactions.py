@@ -1,7 +1,8 @@
 """Collects open transactions from the coordinators, or from a partition's leader.
 
 A request fails if a coordinator is unavailable, because an incomplete list could hide the
-transaction that blocks consumers. Read next: `admin.transactions`, which has the routes.
+transaction that blocks consumers. Read next: `admin.coordinators.transactions`, which has the
+routes.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from quorate_broker.admin.transactions import (
+from quorate_broker.admin.coordinators.transactions import (
     MAX_PARTITIONS,
     MAX_TRANSACTIONS,
     OpenTransaction,

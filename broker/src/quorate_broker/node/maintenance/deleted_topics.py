@@ -13,7 +13,7 @@ Only the first reason applies to tiered topics, because a purge also deletes the
 A purge is a record in the cluster's metadata. When a broker applies that record, it deletes its
 files of the topic (`replicas.replica_reconciler`). No broker deletes the files without such a
 record, so a deleted topic can be restored either completely or not at all. Read next:
-`cluster.deleted_topics`.
+`cluster.topics.deleted_topics`.
 """
 
 from __future__ import annotations
@@ -24,8 +24,9 @@ import logging
 import uuid
 from collections.abc import Collection, Iterable, Mapping
 
-from quorate_broker.cluster import commands, tiered_topics
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import DeletedTopic
+from quorate_broker.cluster.topics import tiered_topics
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.node.components import BrokerComponents

@@ -6,8 +6,8 @@ read them, or to raise the retention. Read next: `log_maintenance.retention`.
 
 from __future__ import annotations
 
-from quorate_broker.admin.backups import Expiring, RetentionHold
 from quorate_broker.admin.shapes import format_time
+from quorate_broker.admin.storage.backups import Expiring, RetentionHold
 from quorate_broker.cluster.image import Topic
 from quorate_broker.config import Settings
 from quorate_broker.node.components import BrokerComponents

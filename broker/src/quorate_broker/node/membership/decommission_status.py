@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate_broker.admin.view import Decommission, RemainingPartition
-from quorate_broker.cluster import reassignment
 from quorate_broker.cluster.image import PartitionInfo, Topic
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.replicas import reassignment
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.replicas.replica_manager import group_name
 from quorate_broker.partition.replica_state import NO_LEADER

@@ -4,7 +4,7 @@ The metadata leader (Kafka's controller) keeps the registry in memory, with a sh
 entry. The other brokers forward registrations to the leader and keep a copy of the list, which the
 leader broadcasts (gossips). A new leader starts from the last list it received, so that a failover
 loses no entry. A list from the leader of an earlier term is ignored. Read next:
-`admin.flanking_registry`.
+`admin.flanking.flanking_registry`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate_broker.admin.flanking_registry import (
+from quorate_broker.admin.flanking.flanking_registry import (
     TIME_TO_LIVE_MS,
     FlankingNode,
     FlankingRegistry,

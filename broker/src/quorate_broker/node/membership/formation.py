@@ -1,8 +1,9 @@
-"""Makes a broker with an empty disk a member of a cluster, by the rules of `cluster.genesis`.
+"""Makes a broker with an empty disk a member of a cluster, by the rules of `genesis`.
 
-The broker runs a loop. It requests the state of the other seed brokers, lets `cluster.genesis`
-choose the next step, and syncs the result of that step to disk. The rest of the broker starts only
-after this loop has ended. Read next: `joining`, for a cluster that already exists.
+The broker runs a loop. It requests the state of the other seed brokers, lets
+`cluster.membership.genesis` choose the next step, and syncs the result of that step to disk. The
+rest of the broker starts only after this loop has ended. Read next: `joining`, for a cluster that
+already exists.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ import msgspec
 
 from quorate_broker import config
 from quorate_broker.clock import new_uuid
-from quorate_broker.cluster import genesis as rules
-from quorate_broker.cluster.genesis import Genesis, Phase, SeedState
+from quorate_broker.cluster.membership import genesis as rules
+from quorate_broker.cluster.membership.genesis import Genesis, Phase, SeedState
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.datadir import DataDir, NodeFile

@@ -13,7 +13,7 @@ voter when it has caught up. There are two special cases:
   if the disk were empty. The broker keeps the copied data only if some partitions would otherwise
   be unavailable. Each of its replicas is then suspect until it has caught up (`raft.trust`).
 
-Read next: `cluster.members`, which decides on admission.
+Read next: `cluster.membership.members`, which decides on admission.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ import msgspec
 
 from quorate_broker import config
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.genesis import Phase, RequestJoin, SeedState
+from quorate_broker.cluster.membership.genesis import Phase, RequestJoin, SeedState
 from quorate_broker.cluster.records import Member, known
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost, Peers

@@ -1,8 +1,8 @@
 """Maintenance mode: a broker leads no partitions, so that it can restart without disruption.
 
-The metadata records which broker is in maintenance mode (`cluster.members`), so the mode survives
-restarts. A broker in maintenance mode transfers its leaderships to in-sync replicas, and does so
-again if it wins an election later. The other brokers transfer no leaderships back to it
+The metadata records which broker is in maintenance mode (`cluster.membership.members`), so the mode
+survives restarts. A broker in maintenance mode transfers its leaderships to in-sync replicas, and
+does so again if it wins an election later. The other brokers transfer no leaderships back to it
 (`replicas.leader_balancer`). Replicas are not moved. Every broker can report the progress, since
 all brokers know the leaders. A broker whose disk hangs gives up its leaderships in the same way.
 Read next: `replicas.leadership_transfer`.

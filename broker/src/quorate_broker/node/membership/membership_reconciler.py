@@ -26,9 +26,11 @@ import logging
 import uuid
 from collections.abc import Callable, Iterable
 
-from quorate_broker.cluster import commands, members, reassignment, rebalancing
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image, PartitionInfo
+from quorate_broker.cluster.membership import members
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.replicas import reassignment, rebalancing
 from quorate_broker.errors import KafkaError
 from quorate_broker.node import scan_interval
 from quorate_broker.node.components import BrokerComponents

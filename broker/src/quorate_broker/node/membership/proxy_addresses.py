@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Iterable
 
 from quorate_broker import config
-from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents

@@ -1,7 +1,7 @@
 """Registers this broker's addresses, rack and version with the cluster at each start, and again
 when the pod's information changes.
 
-Read next: `pod_info`, `cluster.members`.
+Read next: `pod_info`, `cluster.membership.members`.
 """
 
 from __future__ import annotations

@@ -23,12 +23,14 @@ import msgspec
 
 from quorate_broker import config
 from quorate_broker.clock import Clock, new_uuid
-from quorate_broker.cluster import acls, commands, members, records
-from quorate_broker.cluster.genesis import Genesis
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.membership import members
+from quorate_broker.cluster.membership.genesis import Genesis
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.security import acls
 from quorate_broker.cluster.state_machine import ClusterStateMachine, Defaults, require
-from quorate_broker.cluster.topics import always_up
+from quorate_broker.cluster.topics.topics import always_up
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost, Peers
 from quorate_broker.node.metadata import metadata_propagation

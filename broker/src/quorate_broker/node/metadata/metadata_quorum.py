@@ -1,14 +1,14 @@
 """Describes the replicas of the metadata log.
 
 Only the metadata leader (Kafka's controller) knows the progress of the replicas, so other brokers
-forward the request to it. Read next: `cluster.quorum_status`.
+forward the request to it. Read next: `cluster.membership.quorum_status`.
 """
 
 from __future__ import annotations
 
 import msgspec
 
-from quorate_broker.cluster.quorum_status import QuorumStatus, ReplicaStatus
+from quorate_broker.cluster.membership.quorum_status import QuorumStatus, ReplicaStatus
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from quorate_broker.admin.flanking_registry import FlankingNode
+from quorate_broker.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.admin.view import AppliedSettings
 from quorate_broker.api.context import Leadership
 from quorate_broker.bounded_map import BoundedMap

@@ -15,8 +15,8 @@ Brokers with new disks join automatically and receive replicas (`membership.join
 `membership.membership_reconciler`). A broker that returns with a retired disk is rejected by all
 other brokers, moves its files to retired/, and joins again. Evaluating the survey is slow with
 thousands of partitions, so it runs in a thread while heartbeats continue. Read next:
-`cluster.quorum_loss`, which evaluates the survey, and `raft.quorum_recovery`, which changes the
-voters.
+`cluster.membership.quorum_loss`, which evaluates the survey, and `raft.quorum_recovery`, which
+changes the voters.
 """
 
 from __future__ import annotations
@@ -29,10 +29,11 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
-from quorate_broker.cluster import commands, quorum_loss
-from quorate_broker.cluster.genesis import Phase
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.quorum_loss import (
+from quorate_broker.cluster.membership import quorum_loss
+from quorate_broker.cluster.membership.genesis import Phase
+from quorate_broker.cluster.membership.quorum_loss import (
     Findings,
     Partition,
     Recoverability,

@@ -13,7 +13,7 @@ import msgspec
 from quorate_broker.api.error_messages import message_of
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Topic
-from quorate_broker.cluster.topic_names import SCHEMAS_TOPIC
+from quorate_broker.cluster.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.components import BrokerComponents

@@ -13,7 +13,7 @@ import asyncio
 
 import msgspec
 
-from quorate_broker.cluster.topic_names import SCHEMAS_TOPIC
+from quorate_broker.cluster.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.partition.partition import Partition

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Protocol
 
 from quorate_broker.clock import Clock
-from quorate_broker.cluster.credentials import Credentials
+from quorate_broker.cluster.security.credentials import Credentials
 from quorate_broker.security import oauth, passwords
 from quorate_broker.security.passwords import VerifiedPasswords
 from quorate_broker.security.plain import PlainServer

@@ -2,7 +2,8 @@
 
 The operator changes certificates, the TLS mode and the authorizer's mode in steps, and waits until
 every broker reports that the previous step is in effect. The status therefore shows what the
-listeners actually use, which can lag behind the settings and files. Read next: `admin.security`.
+listeners actually use, which can lag behind the settings and files. Read next:
+`admin.security.security`.
 """
 
 from __future__ import annotations

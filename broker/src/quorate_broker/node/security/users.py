@@ -5,7 +5,7 @@ In a cluster without users, nobody can authenticate to create the first user. Th
 file. The file is used only until the cluster has its first user, regardless of how that user was
 created. A restart therefore does not bring deleted users back. If one line is invalid, none of the
 file's users is created. The cluster then still has no users, so the file takes effect once it is
-corrected. Read next: `cluster.credentials`.
+corrected. Read next: `cluster.security.credentials`.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from quorate_broker.api import metadata_commands
 from quorate_broker.api.security import scram_credentials
 from quorate_broker.api.security.context import CredentialContext
 from quorate_broker.cluster import commands, records
-from quorate_broker.cluster import users as user_changes
-from quorate_broker.cluster.credentials import find_problem, to_record
+from quorate_broker.cluster.security import users as user_changes
+from quorate_broker.cluster.security.credentials import find_problem, to_record
 from quorate_broker.config.loading import users_file
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.quotas.quotas import Entity

@@ -25,8 +25,9 @@ from collections.abc import Callable
 
 from quorate_broker import config
 from quorate_broker.admin.view import AppliedSettings
-from quorate_broker.cluster import commands, records, tiered_topics
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.topics import tiered_topics
 from quorate_broker.config import dynamic_config
 from quorate_broker.config.compatibility import kafka_settings
 from quorate_broker.errors import KafkaError

@@ -19,9 +19,9 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import NamedTuple, TypeVar
 
-from quorate_broker.cluster import tiered_topics
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.store_claim import StoreState
+from quorate_broker.cluster.topics import tiered_topics
+from quorate_broker.cluster.topics.store_claim import StoreState
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.remote_log import UNUSED
 from quorate_broker.log_rate_limit import LogRateLimit

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable
 
 from quorate_broker.admin.view import TieredStorageReport
-from quorate_broker.cluster.tiered_topics import is_tiered
+from quorate_broker.cluster.topics.tiered_topics import is_tiered
 from quorate_broker.node import tiered_usage
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.tiering.cleaner import StoreCleaner

@@ -2,7 +2,7 @@
 
 Every broker reads the store's marker regularly, and gossips the result. The metadata leader also
 creates and renews the marker. A request that fails proves nothing, so it leaves the last result
-unchanged. The rules are in `cluster.store_claim`. Read next: `service`.
+unchanged. The rules are in `cluster.topics.store_claim`. Read next: `service`.
 """
 
 from __future__ import annotations
@@ -14,9 +14,10 @@ import logging
 
 from msgspec.structs import replace
 
-from quorate_broker.cluster import commands, records, store_claim
+from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.store_claim import Marker, StoreState
+from quorate_broker.cluster.topics import store_claim
+from quorate_broker.cluster.topics.store_claim import Marker, StoreState
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.node.environment import OpenStore

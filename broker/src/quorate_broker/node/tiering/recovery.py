@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
 from quorate_broker.backup import restored_objects
-from quorate_broker.cluster.store_claim import StoreState
+from quorate_broker.cluster.topics.store_claim import StoreState
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.remote_log import UNUSED, RemoteLog, Span
 from quorate_broker.node.tiering.ownership import StoreOwner

@@ -16,7 +16,7 @@ from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.clock import Clock
 from quorate_broker.proxy.consumers import calls
 from quorate_broker.proxy.consumers.calls import Call, Reply
-from quorate_broker.proxy.consumers.registry import Key
+from quorate_broker.proxy.consumers.instances import Key
 from quorate_broker.proxy.payload import Refusal
 
 MAX_LOCATIONS = 5_000

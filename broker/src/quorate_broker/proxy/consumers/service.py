@@ -1,6 +1,6 @@
 """Turns HTTP requests into calls, runs them here or on another node, and sends the replies.
 
-Read next: `registry`, `forwarding`.
+Read next: `instances`, `forwarding`.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ from starlette.responses import JSONResponse, Response
 from starlette.types import Scope
 
 from quorate_broker.proxy import payload
-from quorate_broker.proxy.consumers import calls, owners, registry, shapes
+from quorate_broker.proxy.consumers import calls, instances, owners, shapes
 from quorate_broker.proxy.consumers.calls import Call, Reply
 from quorate_broker.proxy.consumers.forwarding import Cluster, Forwarder, Unreachable
-from quorate_broker.proxy.consumers.registry import Key, Registry
+from quorate_broker.proxy.consumers.instances import Key, Registry
 from quorate_broker.proxy.payload import Refusal
 from quorate_broker.proxy.reading.fetching import Access
 from quorate_broker.proxy.reading.sending import Output, Streamed
@@ -105,7 +105,7 @@ class Consumers:
         try:
             with contextlib.suppress(Unreachable):  # a failed node must not prevent new instances
                 if await self._forwarder.find(key, request.scope) is not None:
-                    raise registry.exists(key)
+                    raise instances.exists(key)
         except BaseException:
             self.registry.remove(key)
             raise

@@ -17,11 +17,15 @@ import httpx
 
 from quorate_broker import config
 from quorate_broker.admin import app
-from quorate_broker.admin.backups import Backups, RetentionHold, no_restore
-from quorate_broker.admin.controller_status import ControllerStatus
-from quorate_broker.admin.flanking_registry import FlankingNode, NodeReport, ProcessorReports
-from quorate_broker.admin.tiered_storage import StoreStatus, Usage
-from quorate_broker.admin.transactions import OpenTransaction, PartitionTransaction
+from quorate_broker.admin.brokers.controller_status import ControllerStatus
+from quorate_broker.admin.coordinators.transactions import OpenTransaction, PartitionTransaction
+from quorate_broker.admin.flanking.flanking_registry import (
+    FlankingNode,
+    NodeReport,
+    ProcessorReports,
+)
+from quorate_broker.admin.storage.backups import Backups, RetentionHold, no_restore
+from quorate_broker.admin.storage.tiered_storage import StoreStatus, Usage
 from quorate_broker.admin.view import (
     AppliedSettings,
     BrokerInfo,
@@ -37,7 +41,7 @@ from quorate_broker.admin.view import (
 )
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image, PartitionInfo, Topic
-from quorate_broker.cluster.quorum_loss import Findings, GroupAssessment, Recoverability
+from quorate_broker.cluster.membership.quorum_loss import Findings, GroupAssessment, Recoverability
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.security.users import Users

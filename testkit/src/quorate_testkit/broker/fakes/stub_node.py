@@ -42,7 +42,7 @@ from quorate_broker.api.transactions.producer_connections import ProducerConnect
 from quorate_broker.clock import new_uuid
 from quorate_broker.cluster import commands, records, state_machine
 from quorate_broker.cluster.image import Image, Topic
-from quorate_broker.cluster.quorum_status import QuorumStatus, ReplicaStatus
+from quorate_broker.cluster.membership.quorum_status import QuorumStatus, ReplicaStatus
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.share.commands import OpenShareState, ShareState, StateCommand
 from quorate_broker.log.remote_log import RemoteLog

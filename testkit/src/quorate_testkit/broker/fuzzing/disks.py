@@ -17,7 +17,7 @@ from crc32c import crc32c
 
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log import datadir, statefile
-from quorate_broker.log import journal as journals
+from quorate_broker.log import vote_journal as journals
 from quorate_broker.log.compaction import cleaner
 from quorate_broker.log.errors import (
     BelowLogStartError,

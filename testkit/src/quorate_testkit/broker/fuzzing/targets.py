@@ -17,7 +17,7 @@ from crc32c import crc32c
 from quorate_broker.api.client_metrics import otlp
 from quorate_broker.cluster import image
 from quorate_broker.cluster import records as metadata_records
-from quorate_broker.cluster.append_rules import AppendRules
+from quorate_broker.cluster.topics.append_rules import AppendRules
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.peers import rpc
 from quorate_broker.partition import admission

@@ -9,7 +9,7 @@ from typing import Any
 
 import httpx
 
-from quorate_broker.cluster.topic_names import SCHEMAS_TOPIC
+from quorate_broker.cluster.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.node.broker import Broker
 from quorate_broker.wire import batch
 from quorate_testkit.broker.fakes import virtual_time

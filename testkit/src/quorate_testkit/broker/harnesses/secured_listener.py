@@ -6,7 +6,8 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import Any
 
-from quorate_broker.cluster import commands, credentials, records
+from quorate_broker.cluster import commands, records
+from quorate_broker.cluster.security import credentials
 from quorate_broker.net.clients import server
 from quorate_broker.security.acls import Acl, PatternType, Permission
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate_broker.admin.backups import Backup, Backups, TopicRestore
+from quorate_broker.admin.storage.backups import Backup, Backups, TopicRestore
 from quorate_broker.backup import cut, extents
 from quorate_broker.cluster import commands
 from quorate_broker.node.backups.attempt import Attempt

@@ -15,11 +15,11 @@ from quorate_broker.log.append_journal.journal import AppendJournal
 from quorate_broker.log.batched_sync import run_steps
 from quorate_broker.log.disk import Disk
 from quorate_broker.log.errors import CorruptLogError, JournalError
-from quorate_broker.log.journal import StateJournal
 from quorate_broker.log.log import LogSettings
 from quorate_broker.log.recovery.quarantine import quarantine_log
 from quorate_broker.log.recovery.recovery import Group
 from quorate_broker.log.segments.layout import segment_name
+from quorate_broker.log.vote_journal import StateJournal
 from quorate_broker.raft import membership
 from quorate_broker.raft.messages import Message, Peer
 from quorate_testkit.broker.fakes.simdisk import PowerCutError, SimDisk

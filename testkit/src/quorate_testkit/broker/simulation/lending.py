@@ -28,11 +28,11 @@ import msgspec
 
 from quorate_broker import native
 from quorate_broker.api.grants import Grant, WritableTopic
-from quorate_broker.cluster.append_rules import PRODUCER, AppendRules
+from quorate_broker.cluster.topics.append_rules import PRODUCER, AppendRules
 from quorate_broker.errors import ErrorCode
 from quorate_broker.log.append_journal.journal import AppendJournal
 from quorate_broker.log.disk import FULL, Disk, reserve
-from quorate_broker.log.journal import StateJournal
+from quorate_broker.log.vote_journal import StateJournal
 from quorate_broker.net.peers import raft_frames, rpc
 from quorate_broker.node.data_path import data_path
 from quorate_broker.partition import loan_spec

@@ -1,16 +1,17 @@
 """The last phase of some runs: clients write, a majority of the disks is lost, and the group
 recovers.
 
-The product assesses the loss (`cluster.quorum_loss`) and recovers (`Replica.recover_quorum`). The
-invariants: everything that a surviving replica had committed stays, in the same order; no term has
-two leaders; no lost entry is ever committed again (`Checkers`, with the shortened history); new
-disks are filled, and a client writes. Next: `run`, which calls this module.
+The product assesses the loss (`cluster.membership.quorum_loss`) and recovers
+(`Replica.recover_quorum`). The invariants: everything that a surviving replica had committed stays,
+in the same order; no term has two leaders; no lost entry is ever committed again (`Checkers`, with
+the shortened history); new disks are filled, and a client writes. Next: `run`, which calls this
+module.
 """
 
 from __future__ import annotations
 
-from quorate_broker.cluster import quorum_loss
-from quorate_broker.cluster.quorum_loss import Recoverability, ReplicaState
+from quorate_broker.cluster.membership import quorum_loss
+from quorate_broker.cluster.membership.quorum_loss import Recoverability, ReplicaState
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.controller import Controller
 from quorate_testkit.broker.simulation.host import Host

@@ -16,7 +16,7 @@ from typing import Protocol
 
 import msgspec
 
-from quorate_broker.cluster import quorum_loss
+from quorate_broker.cluster.membership import quorum_loss
 from quorate_broker.log.log import Log
 from quorate_broker.log.recovery import scan
 from quorate_broker.log.segments.reader import SegmentReader

@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.jobs import Job
-from quorate_broker.log.journal import JournalJob, StateJournal, Vote
 from quorate_broker.log.recovery.scrub import Scrub
 from quorate_broker.log.segments.prefetch import Prefetch
+from quorate_broker.log.vote_journal import JournalJob, StateJournal, Vote
 from quorate_broker.partition.effects import Effects, ProposeResult
 from quorate_broker.partition.replica import CorruptReplica, GroupMember, Replica
 from quorate_broker.partition.write_caching import WriteCaching

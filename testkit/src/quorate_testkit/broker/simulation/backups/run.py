@@ -14,7 +14,7 @@ from collections.abc import Coroutine, Iterator
 from typing import Any
 from unittest import mock
 
-from quorate_broker.admin.backups import KEEP_UNKNOWN_MS
+from quorate_broker.admin.storage.backups import KEEP_UNKNOWN_MS
 from quorate_broker.backup import catalog, extents, formats, leases
 from quorate_broker.backup.cut import SCHEMAS_TOPIC, Step, Subject
 from quorate_broker.backup.leases import StoreBusyError

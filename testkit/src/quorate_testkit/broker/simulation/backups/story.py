@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate_broker.admin.backups import KEEP_UNKNOWN_MS
+from quorate_broker.admin.storage.backups import KEEP_UNKNOWN_MS
 from quorate_broker.backup import formats
 from quorate_broker.errors import KafkaError
 from quorate_testkit.broker.harnesses.single_node import consume

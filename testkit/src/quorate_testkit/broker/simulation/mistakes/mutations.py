@@ -7,7 +7,7 @@ from unittest import mock
 
 from msgspec.structs import replace
 
-from quorate_broker.cluster import store_claim
+from quorate_broker.cluster.topics import store_claim
 from quorate_broker.log.remote_log import UNUSED
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.maintenance import deleted_topics, dropped_records

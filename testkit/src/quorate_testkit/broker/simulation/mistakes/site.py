@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable
 
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.quorum_loss import Recoverability
+from quorate_broker.cluster.membership.quorum_loss import Recoverability
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.replicas import quorum_recovery

@@ -13,8 +13,9 @@ import dataclasses
 import uuid
 from unittest import mock
 
-from quorate_broker.cluster import commands, tiered_topics
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Topic
+from quorate_broker.cluster.topics import tiered_topics
 from quorate_broker.errors import KafkaError
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.tiering import cleaner

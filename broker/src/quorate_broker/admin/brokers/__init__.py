@@ -1,0 +1,1 @@
+"""The routes that list, restart, decommission and recover brokers."""

@@ -1,0 +1,1 @@
+"""The routes that explain consumer groups and list open transactions."""

@@ -1,0 +1,1 @@
+"""What all routes share: declaration, authorization, auditing, and parsing of requests."""

@@ -1,0 +1,1 @@
+"""The routes for users, and the report of a broker's security settings."""

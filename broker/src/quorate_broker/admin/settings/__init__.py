@@ -1,0 +1,1 @@
+"""The routes that read and change settings and log levels."""

@@ -1,0 +1,1 @@
+"""The routes for topics, their partitions, and partition reassignments."""

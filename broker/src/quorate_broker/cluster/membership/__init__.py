@@ -1,0 +1,1 @@
+"""Forms the cluster, admits and removes brokers, and assesses the loss of a quorum."""

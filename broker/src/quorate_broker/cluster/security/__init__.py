@@ -1,0 +1,1 @@
+"""Validates and stores the users' credentials, ACLs and quotas."""

@@ -1,0 +1,1 @@
+"""Validates changes to settings and features, and creates their metadata records."""
