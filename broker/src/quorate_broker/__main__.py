@@ -21,7 +21,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import contextlib
 import enum
 import faulthandler
 import functools
@@ -30,14 +29,13 @@ import inspect
 import os
 import pathlib
 import random
-import resource
 import signal
 import socket
 import sys
 from collections.abc import Callable, Coroutine, Sequence
 from typing import NoReturn, TypeAlias
 
-from quorate_broker import config, logging_setup
+from quorate_broker import config, logging_setup, portability
 from quorate_broker.cli.printing import Version, prepare_output, printing
 from quorate_broker.clock import SystemClock
 from quorate_broker.config.compatibility import kafka_settings
@@ -145,7 +143,7 @@ async def _node(dynamic_config: config.DynamicConfig) -> int:
         from quorate_broker import flanking
 
         return await flanking.run(dynamic_config.file, clock, source, stop)
-    _raise_open_files()
+    portability.raise_open_file_limit()  # each partition keeps a file open
     # Collect rarely, because a broker creates few reference cycles. The imports create a megabyte
     # of them, so the collector must not be disabled meanwhile.
     gc.set_threshold(10_000, 100)
@@ -154,16 +152,6 @@ async def _node(dynamic_config: config.DynamicConfig) -> int:
     gc.freeze()  # later collections skip the objects of the imported modules
     gc.set_threshold(10_000, 10)
     return await node.run(dynamic_config, clock, source, stop)
-
-
-def _raise_open_files() -> None:
-    """Raise the soft limit of open files to the hard limit. Each partition keeps a file open, and
-    some container runtimes start with a soft limit of 1,024."""
-    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    with contextlib.suppress(
-        ValueError, OSError
-    ):  # macOS may report an unlimited hard limit, but refuse it as the soft limit
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
 def dev(chosen: argparse.Namespace) -> NoReturn:

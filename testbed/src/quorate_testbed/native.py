@@ -24,7 +24,8 @@ HOW_TO_GET = (
     "it needs a C compiler and Rust 1.85 or newer: https://rustup.rs, or Debian's package cargo "
     "(Debian 12: cargo-web)"
 )
-MACHINE = platform.machine()
+MACHINE = platform.machine().replace("arm64", "aarch64")
+"""Linux's name of this processor. macOS calls `aarch64` `arm64`."""
 TOOLS = {"cargo": "cargo", "rustfmt": "cargo-fmt", "rust-clippy": "cargo-clippy"}
 TOOLS_OF_DEBIAN_12 = dict(
     zip(("cargo-web", "rustfmt-web", "rust-web-clippy"), TOOLS.values(), strict=True)
@@ -62,6 +63,8 @@ def _locate(machine: str, sources: Path) -> Path:
 
 
 def _compile(machine: str, sources: Path) -> Path:
+    if platform.system() != "Linux":
+        raise BedError("it can be built only on Linux")
     if shutil.which("cargo") is None:
         raise BedError(f"cargo is missing; {HOW_TO_GET}")
     _say(f"the native extension for {machine}, with cargo (once)")

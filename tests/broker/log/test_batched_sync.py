@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from quorate_broker.log import disk as disks
 from quorate_broker.log.batched_sync import Steps, run_all_steps
 from quorate_broker.log.disk import OsDisk, Unsynced, sync_each
 from quorate_broker.log.log import Log, LogSettings
@@ -147,7 +146,7 @@ def test_each_file_is_synced_where_syncfs_does_not_report_failed_writes(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     waits = Waits(monkeypatch, tmp_path)
-    monkeypatch.setattr(disks, "_SYNCFS_REPORTS_ERRORS", False)
+    monkeypatch.setattr("quorate_broker.portability.SYNCFS_REPORTS_ERRORS", False)
     OsDisk().sync_all(waits.unsynced)
     assert (waits.whole, waits.each) == ([], waits.handles)
 

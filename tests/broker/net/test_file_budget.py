@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from quorate_broker import portability
 from quorate_broker.net import file_budget
 from quorate_broker.net.file_budget import FileBudget
 
@@ -43,8 +44,8 @@ def test_a_process_that_cannot_count_its_files_has_none_left():
 
 def test_open_files_are_counted():
     handles = [os.open(os.devnull, os.O_RDONLY) for _ in range(50)]
-    count = file_budget.count_open()
+    count = portability.count_open_files()
     for handle in handles:
         os.close(handle)
     assert 50 < count < file_budget.read_limit()
-    assert file_budget.count_open() <= count - 40
+    assert portability.count_open_files() <= count - 40

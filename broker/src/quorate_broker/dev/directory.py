@@ -18,8 +18,8 @@ import socket
 import time
 from collections.abc import Iterator, Sequence
 
-from quorate_broker import config
-from quorate_broker.dev import plan, processes
+from quorate_broker import config, portability
+from quorate_broker.dev import plan
 
 STOP_SECONDS = 10.0
 POLL_INTERVAL_S = 0.05
@@ -56,8 +56,15 @@ def lock(base: pathlib.Path) -> Iterator[None]:
 
 
 def _describe_lock_holder(base: pathlib.Path, holder: int) -> str:
-    who = processes.describe(holder) if holder else "another process"
+    who = _describe_process(holder) if holder else "another process"
     return f"{base} is in use by {who}: stop it, or choose another directory with --data"
+
+
+def _describe_process(pid: int) -> str:
+    process = portability.find_process(pid)
+    if process is None:
+        return f"process {pid}"
+    return f"process {pid} ({process.command[:80]}{'…' if len(process.command) > 80 else ''})"
 
 
 def check_size(base: pathlib.Path, nodes: int) -> None:
@@ -103,8 +110,11 @@ def _leftover(node: plan.Node) -> int:
         pid = int(node.pid_file.read_text(encoding="ascii"))
     except (OSError, ValueError):
         return 0
-    is_node = str(node.config_file) in processes.command(pid)
-    return pid if is_node and "dev" not in processes.command(processes.parent(pid)) else 0
+    process = portability.find_process(pid)
+    if process is None or f" {node.config_file} " not in f"{process.command} ":
+        return 0
+    parent = portability.find_process(process.parent)
+    return 0 if parent and "dev" in parent.command.split() else pid
 
 
 def _end(pid: int) -> None:
@@ -113,7 +123,7 @@ def _end(pid: int) -> None:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, number)
         for _ in range(int(STOP_SECONDS / POLL_INTERVAL_S)):
-            if not processes.command(pid):
+            if portability.find_process(pid) is None:
                 return
             time.sleep(POLL_INTERVAL_S)
 
@@ -147,6 +157,6 @@ def find_bind_error(host: str, port: int) -> str:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             probe.bind(address)
     except OSError as error:
-        user = processes.listening_on(port) if error.errno == errno.EADDRINUSE else ""
-        return f"it is in use by {user}" if user else str(error.strerror)
+        user = portability.find_listener(port) if error.errno == errno.EADDRINUSE else None
+        return f"it is in use by {_describe_process(user)}" if user else str(error.strerror)
     return ""

@@ -1,8 +1,7 @@
 """Reserves free ports, so that parallel test runs on one machine do not collide.
 
-A port is reserved by a socket that is bound but does not listen. The node can bind the same port,
-since both sockets have SO_REUSEADDR. Another test run tries to bind the port without SO_REUSEADDR,
-fails, and chooses a different port. A port therefore stays reserved even while its node is down.
+A node can listen on a reserved port, but another test run cannot reserve it, and chooses a
+different port. A port stays reserved even while its node is down.
 """
 
 from __future__ import annotations
@@ -11,9 +10,9 @@ import contextlib
 import itertools
 import os
 import random
-import socket
 from collections.abc import Container, Iterator
 
+from quorate_broker import portability
 from quorate_broker.dev import plan
 
 FIRST_PORT, LAST_PORT = 20_000, 31_000
@@ -79,10 +78,8 @@ def free_port() -> int:
 
 def _reserve(port: int, reserved: contextlib.ExitStack) -> bool:
     """Try to reserve a port until `reserved` is closed; return whether the port was free."""
-    holder = reserved.enter_context(socket.socket())
     try:
-        holder.bind((plan.HOST, port))
+        reserved.enter_context(portability.reserved_port(plan.HOST, port))
     except OSError:
         return False
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     return True

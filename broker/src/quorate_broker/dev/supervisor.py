@@ -25,9 +25,9 @@ from collections.abc import Sequence
 from typing import TextIO
 
 from quorate_broker import config
-from quorate_broker.child_processes import die_with
 from quorate_broker.clock import Clock
 from quorate_broker.dev import plan, probe
+from quorate_broker.portability import die_with
 from quorate_broker.processors import options as processor_options
 from quorate_broker.processors import status
 

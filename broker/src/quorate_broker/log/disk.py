@@ -10,17 +10,16 @@ the node's identity.
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import errno
 import fcntl
 import glob
-import mmap
 import os
 import shutil
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from quorate_broker import portability
 from quorate_broker.log import bulk_read
 
 Buffer = bytes | bytearray | memoryview
@@ -37,8 +36,6 @@ _PREALLOCATION_ERRORS = FULL | {errno.EFBIG, errno.EOPNOTSUPP, errno.EINVAL, err
 _MAX_SEPARATE_SYNCS = 4
 """Up to this many files are synced one by one. For more files, a single syncfs is faster, although
 it also syncs unrelated files."""
-_SYNCFS_REPORTS_ERRORS = tuple(map(int, os.uname().release.split(".")[:2])) >= (5, 8)
-"""Whether syncfs reports failed writes, as fdatasync does."""
 _OVERWRITING = frozenset({0xEF53, 0x58465342})
 """The file systems that overwrite blocks in place: ext4 and xfs."""
 _JOURNALLED = _OVERWRITING | {0x9123683E}
@@ -48,9 +45,6 @@ _STABLE_INODES = _JOURNALLED | {0x01021994}
 """The file systems with stable, unique inode numbers: ext4, xfs, btrfs and tmpfs."""
 _HUGE_PAGE_BYTES = 2 << 20
 """The page cache holds a file in aligned units of up to this size, and evicts only whole units."""
-_LIBC = ctypes.CDLL(None, use_errno=True)
-_GET_GENERATION = 0x80087601
-"""`FS_IOC_GETVERSION` reads the generation, which changes whenever an inode number is reused."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +175,7 @@ class Disk(Protocol):
 
 
 class OsDisk:
-    """The Linux file system. Reads and writes pass their position, so threads need no lock."""
+    """The real file system. Reads and writes pass their position, so threads need no lock."""
 
     def open(self, path: str, create: bool = False) -> int:
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
@@ -202,7 +196,7 @@ class OsDisk:
         return b"".join(parts)
 
     def read_bulk(self, handle: int, size: int, at: int) -> Buffer:
-        is_worthwhile = size >= bulk_read.STEP_BYTES and hasattr(os, "RWF_NOWAIT")
+        is_worthwhile = size >= bulk_read.STEP_BYTES and portability.HAS_DIRECT_READS
         return (bulk_read.read if is_worthwhile else self.pread)(handle, size, at)
 
     def pwrite(self, handle: int, buffers: Sequence[Buffer], at: int) -> None:
@@ -212,7 +206,7 @@ class OsDisk:
     def _pwrite_some(self, handle: int, buffers: Sequence[Buffer], at: int) -> int:
         left = sum(map(len, buffers))
         while left:
-            written = os.pwritev(handle, buffers, at)
+            written = portability.write_at(handle, buffers, at)
             at += written
             left -= written
             if left:
@@ -220,10 +214,10 @@ class OsDisk:
         return at
 
     def sync(self, handle: int) -> None:
-        os.fdatasync(handle)
+        portability.sync_data(handle)
 
     def preallocate(self, handle: int, at: int, size: int) -> None:
-        os.posix_fallocate(handle, at, size)
+        portability.preallocate(handle, at, size)
 
     def truncate(self, handle: int, size: int) -> None:
         os.ftruncate(handle, size)
@@ -240,12 +234,7 @@ class OsDisk:
     def next_data(self, handle: int, at: int) -> int | None:
         # Preallocated, never written blocks count as holes, so a zero tail of megabytes costs one
         # system call. File systems without holes return `at` itself.
-        try:
-            return os.lseek(handle, at, os.SEEK_DATA)
-        except OSError as error:
-            if error.errno == errno.ENXIO:
-                return None
-            raise
+        return portability.find_data(handle, at)
 
     def rename(self, source: str, target: str) -> None:
         os.replace(source, target)
@@ -271,7 +260,7 @@ class OsDisk:
     def sync_dir(self, path: str) -> None:
         handle = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            os.fsync(handle)
+            portability.sync(handle)
         finally:
             os.close(handle)
 
@@ -283,16 +272,13 @@ class OsDisk:
             sync_each(self, unsynced)
 
     def sync_file_system(self, handle: int) -> None:
-        _call("syncfs", handle)
+        portability.sync_file_system(handle)
 
     def drop_pages(self, handle: int, at: int = 0) -> bool:
-        if not hasattr(os, "posix_fadvise"):
-            return False
         at -= at % _HUGE_PAGE_BYTES
-        os.posix_fadvise(handle, at, 0, os.POSIX_FADV_DONTNEED)
-        # Read-ahead would fill the cache with the zeros of preallocated space.
-        os.posix_fadvise(handle, 0, 0, os.POSIX_FADV_RANDOM)
-        return _kind(handle) in _OVERWRITING and not _may_be_cached(handle, at)
+        portability.evict_pages(handle, at)
+        overwrites = portability.file_system_type(handle) in _OVERWRITING
+        return overwrites and not portability.may_be_cached(handle, at)
 
     def exists(self, path: str) -> bool:
         return os.path.lexists(path)
@@ -300,13 +286,10 @@ class OsDisk:
     def file_identity(self, path: str) -> str:
         handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
-            if _kind(handle) not in _STABLE_INODES:
+            if portability.file_system_type(handle) not in _STABLE_INODES:
                 return ""
-            generation = bytes(8)
-            # This fails on tmpfs, which needs no generation because it never reuses inode numbers.
-            with contextlib.suppress(OSError):
-                generation = fcntl.ioctl(handle, _GET_GENERATION, generation)
-            return f"{os.fstat(handle).st_ino}.{int.from_bytes(generation, 'little')}"
+            # tmpfs has no generations, and needs none because it never reuses inode numbers.
+            return f"{os.fstat(handle).st_ino}.{portability.inode_generation(handle)}"
         finally:
             os.close(handle)
 
@@ -370,38 +353,13 @@ class ReadOnlyDisk(OsDisk):
     def holder(self, path: str) -> int | None:
         """Returns the id of the process that holds a file's lock, if that process is visible.
 
-        This method reads /proc/locks. Taking the lock to test it could make a starting broker fail.
+        This method does not take the lock, because that could make a starting broker fail.
         """
-        try:
-            inode = str(os.stat(path).st_ino)
-            with open("/proc/locks") as locks:
-                held = [line.split() for line in locks]
-        except OSError:
-            return None
-        for fields in held:
-            if fields[1] == "FLOCK" and fields[5].rpartition(":")[2] == inode:
-                pid = int(fields[4])
-                if _has_open(pid, os.path.realpath(path)):
-                    return pid
-        return None
+        return portability.find_lock_holder(path)
 
 
 def _read_only(path: str = "") -> OSError:
     return OSError(errno.EROFS, os.strerror(errno.EROFS), path)
-
-
-def _has_open(pid: int, path: str) -> bool:
-    """Whether the process has this file open.
-
-    A match in /proc/locks is not sufficient, because files on different file systems can have the
-    same inode number.
-    """
-    folder = f"/proc/{pid}/fd"
-    try:
-        return any(os.path.realpath(f"{folder}/{name}") == path for name in os.listdir(folder))
-    except OSError:
-        # The process may belong to another user, so check only that it exists.
-        return os.path.exists(f"/proc/{pid}")
 
 
 def _after(buffers: Sequence[Buffer], written: int) -> list[Buffer]:
@@ -413,29 +371,13 @@ def _after(buffers: Sequence[Buffer], written: int) -> list[Buffer]:
     return []
 
 
-def _kind(handle: int) -> int:
-    """Returns the `statfs(2)` type number of the file system that holds this file."""
-    answer = ctypes.create_string_buffer(512)
-    _call("fstatfs", handle, answer)
-    return ctypes.c_long.from_buffer(answer).value
-
-
-def _may_be_cached(handle: int, at: int) -> bool:
-    """Whether any page from `at` on may be cached. The kernel does not evict pages in use."""
-    try:
-        with mmap.mmap(handle, 0, access=mmap.ACCESS_COPY, offset=at) as mapped:
-            address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapped)))
-            resident = ctypes.create_string_buffer(-(-len(mapped) // mmap.PAGESIZE))
-            _call("mincore", address, ctypes.c_size_t(len(mapped)), resident)
-    except (OSError, ValueError):
-        return True
-    return resident.raw != bytes(len(resident))
-
-
 def _syncfs_covers(handle: int, unsynced: Sequence[Unsynced]) -> bool:
     """Whether a syncfs of `handle` makes all these changes durable. A link or a mount can put any
     folder on another file system."""
-    if not _SYNCFS_REPORTS_ERRORS or _kind(handle) not in _JOURNALLED:
+    if (
+        not portability.SYNCFS_REPORTS_ERRORS
+        or portability.file_system_type(handle) not in _JOURNALLED
+    ):
         return False
     places: list[int | str] = [handle]
     for each in unsynced:
@@ -459,16 +401,12 @@ def supports_append_journal(path: str) -> bool:
         return False
     handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        return _SYNCFS_REPORTS_ERRORS and _kind(handle) in _OVERWRITING
+        return (
+            portability.SYNCFS_REPORTS_ERRORS
+            and portability.file_system_type(handle) in _OVERWRITING
+        )
     finally:
         os.close(handle)
-
-
-def _call(name: str, *arguments: object) -> None:
-    """Calls a function of the C library that Python does not provide."""
-    if getattr(_LIBC, name)(*arguments):
-        number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number))
 
 
 def find_syncfs_handle(unsynced: Sequence[Unsynced]) -> int | None:

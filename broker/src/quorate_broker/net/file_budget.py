@@ -14,7 +14,6 @@ consumers. In the table, "quiet" means little traffic and "idle" means none:
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 
 from quorate_broker.tcp.descriptors import read_limit as read_limit
@@ -24,11 +23,6 @@ SEGMENTS_PART = 1 / 16
 COUNT_INTERVAL_MS = 2_000
 """The interval at which the open files are counted. Between counts, the files that the data path
 opens are added to the last count."""
-
-
-def count_open() -> int:
-    """Count the open files. Since Linux 6.2, the size of /proc/self/fd is their number."""
-    return os.stat("/proc/self/fd").st_size or len(os.listdir("/proc/self/fd"))
 
 
 class FileBudget:

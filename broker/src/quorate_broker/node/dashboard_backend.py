@@ -10,6 +10,7 @@ import uuid
 import weakref
 from collections.abc import Collection, Sequence
 
+from quorate_broker import portability
 from quorate_broker.admin.view import Overview
 from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.dashboard.questions import Counters, Log, Position
@@ -54,7 +55,7 @@ class DiskProbe:
                 weakref.finalize(self, os.close, self._handle)
             began_s = self._now()
             os.pwrite(self._handle, b"\0", 0)
-            os.fdatasync(self._handle)
+            portability.sync_data(self._handle)
         except OSError:  # a full or failed disk is reported elsewhere
             return None
         return round((self._now() - began_s) * 1000, 2)

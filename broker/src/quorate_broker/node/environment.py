@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate_broker import config, native
+from quorate_broker import config, native, portability
 from quorate_broker.clock import Clock, SystemClock
 from quorate_broker.config.store_location import StoreLocation
 from quorate_broker.log.disk import Disk, OsDisk, supports_append_journal
@@ -101,7 +101,7 @@ def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | No
 
     def make_file_budget() -> file_budget.FileBudget:
         limit = file_budget.read_limit()
-        return file_budget.FileBudget(limit, file_budget.count_open, clock.monotonic_ms)
+        return file_budget.FileBudget(limit, portability.count_open_files, clock.monotonic_ms)
 
     return NativeEnvironment(
         native.extension.DataPath, make_file_budget, supports_append_journal, MAX_JOURNAL_FILE_BYTES

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
 from dataclasses import dataclass
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
+from quorate_broker import portability
 from quorate_broker.config import Settings
 
 BASE_BYTES = 96 << 20
@@ -56,21 +56,7 @@ class MemoryBudget:
 def read_limit(root: Path = Path("/")) -> int:
     """Return the lowest memory limit of this process's cgroup and its parents, or 0."""
     limits = []
-    for path in _limit_files(root):
+    for path in portability.memory_limit_files(root):
         with contextlib.suppress(OSError, ValueError):  # a file without a limit contains "max"
             limits.append(int(path.read_text()))
     return min(limits, default=0)
-
-
-def _limit_files(root: Path) -> Iterator[Path]:
-    try:
-        lines = (root / "proc/self/cgroup").read_text(errors="replace").splitlines()
-    except OSError:
-        return
-    for line in lines:
-        controllers, _, group = line.partition(":")[2].partition(":")
-        if not controllers or "memory" in controllers.split(","):
-            name = "memory.limit_in_bytes" if controllers else "memory.max"
-            own = PurePosixPath(group.lstrip("/"))
-            for folder in (own, *own.parents):
-                yield root / "sys/fs/cgroup" / controllers / folder / name

@@ -10,13 +10,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
-import os
 import resource
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TypeVar
 
-from quorate_broker import config
+from quorate_broker import config, portability
 from quorate_broker.admin.brokers import replica_limit
 from quorate_broker.admin.brokers.controller_status import ControllerStatus
 from quorate_broker.admin.coordinators.transactions import OpenTransaction, PartitionTransaction
@@ -212,7 +211,7 @@ class NodeView:
             connections=sum(server.connections for server in self.servers),
             uptime_seconds=(now_ms - self._started_ms) / 1000,
             cpu_seconds=usage.ru_utime + usage.ru_stime,
-            resident_bytes=_resident_bytes(),
+            resident_bytes=portability.resident_bytes(),
             disk_free_bytes=disk.free,
             disk_total_bytes=disk.total,
             drops_oldest=parts is not None and parts.settings.storage_full_policy == DROP_OLDEST,
@@ -550,8 +549,3 @@ def _report_data_path(manager: ReplicaManager) -> DataPathReport | None:
     produced_bytes, fetched_bytes = traffic.native_produced_bytes, traffic.native_fetched_bytes
     sharing = lending.count_sharing()
     return DataPathReport(logs, sharing, connections, produced_bytes, fetched_bytes)
-
-
-def _resident_bytes() -> int:
-    with open("/proc/self/statm", encoding="ascii") as statm:
-        return int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import ParamSpec, TypeVar
 
+from quorate_broker import portability
 from quorate_broker.object_store import store
 from quorate_broker.object_store.detached_threads import DetachedThreads
 from quorate_broker.object_store.store import Piece, StoredObject
@@ -90,7 +91,7 @@ class DirectoryStore:
                 for piece in pieces:
                     file.write(piece)
                 file.flush()
-                os.fsync(descriptor)
+                portability.sync(descriptor)
             path.parent.mkdir(parents=True, exist_ok=True)
             os.replace(temporary, path)
         except OSError:
@@ -159,6 +160,6 @@ def _remove_older(folder: Path, limit_s: float) -> None:
 def _sync(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        os.fsync(descriptor)
+        portability.sync(descriptor)
     finally:
         os.close(descriptor)

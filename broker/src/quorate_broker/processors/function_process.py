@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from quorate_broker.child_processes import die_with
+from quorate_broker.portability import die_with
 from quorate_broker.processors import function_host, results, variables
 from quorate_broker.processors.options import Options
 from quorate_broker.processors.records import Record

@@ -13,7 +13,7 @@ import sys
 
 import msgspec
 
-from quorate_broker.child_processes import die_with
+from quorate_broker.portability import die_with, limit_memory
 from quorate_broker.schemas import requests
 from quorate_broker.schemas.executor import Executor
 
@@ -23,8 +23,8 @@ RECURSION_LIMIT = 5000
 
 def main(parent: int, cpu_s: float, memory_bytes: int) -> None:
     die_with(parent)()
-    _lower_limit(resource.RLIMIT_DATA, memory_bytes)
-    _lower_limit(resource.RLIMIT_CORE, 0)
+    limit_memory(memory_bytes)
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     sys.setrecursionlimit(RECURSION_LIMIT)
     signal.signal(signal.SIGPROF, signal.SIG_DFL)  # ends the process
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
@@ -42,12 +42,6 @@ def _serve(connection: socket.socket, cpu_s: float) -> None:
             signal.setitimer(signal.ITIMER_PROF, cpu_s)
             reply = executor.execute(decoder.decode(stream.read(length)))
             connection.sendall(requests.frame(reply))
-
-
-def _lower_limit(kind: int, limit: int) -> None:
-    current, _ = resource.getrlimit(kind)
-    if current == resource.RLIM_INFINITY or limit < current:
-        resource.setrlimit(kind, (limit, limit))
 
 
 if __name__ == "__main__":

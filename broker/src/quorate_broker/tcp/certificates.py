@@ -13,11 +13,11 @@ from __future__ import annotations
 import base64
 import binascii
 import logging
-import os
 import re
 import ssl
 from collections.abc import Callable
 
+from quorate_broker import portability
 from quorate_broker.config.loading import text_file
 from quorate_broker.config.tls_files import TlsFiles
 from quorate_broker.tcp import openssl, x509
@@ -140,7 +140,7 @@ def _load_identity(context: ssl.SSLContext, files: TlsFiles, read: Read) -> None
     for own in _leaf_candidates(chain):
         pem = key + "".join(map(ssl.DER_cert_to_PEM_cert, order_chain(own, chain)))
         try:
-            _load_from_memory(context, pem)
+            _load_key_and_chain(context, pem)
         except ssl.SSLError as error:
             if error.reason != "KEY_VALUES_MISMATCH":
                 reason = (error.reason or str(error)).replace("_", " ").lower()
@@ -172,18 +172,10 @@ def order_chain(own: bytes, certificates: list[bytes]) -> list[bytes]:
     return chain
 
 
-def _load_from_memory(context: ssl.SSLContext, pem: str) -> None:
-    """Load a key and its chain through an in-memory file.
-
-    `load_cert_chain` accepts only paths, and a key must not be written to disk.
-    """
-    descriptor = os.memfd_create("tls", os.MFD_CLOEXEC)
-    try:
-        with open(descriptor, "w", encoding="ascii", closefd=False) as file:
-            file.write(pem)
-        context.load_cert_chain(f"/proc/self/fd/{descriptor}", password=lambda: "")
-    finally:
-        os.close(descriptor)
+def _load_key_and_chain(context: ssl.SSLContext, pem: str) -> None:
+    """Load a key and its chain through a private file, because `load_cert_chain` needs a path."""
+    with portability.private_file(pem.encode("ascii")) as file:
+        context.load_cert_chain(file.path, password=lambda: "")
 
 
 def read_certificates(path: str, read: Read = read_file) -> list[bytes]:

@@ -15,7 +15,7 @@ import ssl
 import weakref
 from typing import TYPE_CHECKING
 
-from quorate_broker import native
+from quorate_broker import native, portability
 from quorate_broker.tcp.writing import Buffer
 
 if TYPE_CHECKING:
@@ -37,9 +37,10 @@ def allow_native_records(context: ssl.SSLContext) -> ssl.SSLContext:
 
     All handshakes of the context must run in one thread, in `OpenSslRecords`. Raises OSError.
     """
-    descriptor = _key_logs[context] = os.memfd_create("tls", os.MFD_CLOEXEC)
+    descriptor, path = portability.open_memory_file()
+    _key_logs[context] = descriptor
     weakref.finalize(context, os.close, descriptor)
-    context.keylog_filename = f"/proc/self/fd/{descriptor}"
+    context.keylog_filename = path
     return context
 
 

@@ -21,7 +21,6 @@ loop share a BEATS frame, whichever Raft group they belong to. Read next: `peer_
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import enum
 import socket
 import struct
@@ -31,6 +30,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import crc32c
 import msgspec
 
+from quorate_broker import portability
 from quorate_broker.net.lent_sockets import LentSocket, LentSockets
 from quorate_broker.tcp import writing
 
@@ -339,8 +339,4 @@ def _detect_dead_peer(sock: socket.socket | None) -> None:
     if sock is None:
         return
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    with contextlib.suppress(AttributeError):  # not every system has these options, but Linux does
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 2)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, DEAD_PEER_TIMEOUT_MS)
+    portability.set_keepalive_times(sock, DEAD_PEER_TIMEOUT_MS)

@@ -1,6 +1,6 @@
-"""Calls Protobuf's compiler in this process, on files that exist only in memory.
+"""Calls Protobuf's compiler in this process, on private files.
 
-The compiler gets a mapping from each import name to one anonymous file, and no directory.
+The compiler gets a mapping from each import name to one such file, and no directory.
 """
 
 from __future__ import annotations
@@ -8,13 +8,13 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import tempfile
 from collections.abc import Iterator, Mapping
 from typing import IO
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
 from grpc_tools import _protoc_compiler
 
+from quorate_broker.portability import private_file
 from quorate_broker.schemas.model import InvalidSchemaError
 
 REPORTED_ERRORS = 3
@@ -25,20 +25,20 @@ _ERROR_LINE = re.compile(r"^(?!WARNING:)([^:\n]+):(?:(\d+):\d+:)? (?!warning)(.*
 def run(texts: Mapping[str, str], root: str) -> list[FileDescriptorProto]:
     """Compile the file `root`. Each file in the result comes after its imports."""
     with contextlib.ExitStack() as stack:
-        inputs = {name: stack.enter_context(_anonymous_file(text)) for name, text in texts.items()}
-        output, log = (stack.enter_context(_anonymous_file("")) for _ in range(2))
-        arguments = ["protoc", "--include_imports", "--retain_options", f"-o{_path(output)}"]
-        arguments += [f"--proto_path={name}={_path(file)}" for name, file in inputs.items()]
-        with _standard_error_to(log):
-            code = _protoc_compiler.run_main(
-                [x.encode() for x in (*arguments, _path(inputs[root]))]
-            )
-        log.seek(0)
-        output.seek(0)
+        inputs = {
+            name: stack.enter_context(private_file(text.encode())) for name, text in texts.items()
+        }
+        output, log = (stack.enter_context(private_file()) for _ in range(2))
+        arguments = ["protoc", "--include_imports", "--retain_options", f"-o{output.path}"]
+        arguments += [f"--proto_path={name}={file.path}" for name, file in inputs.items()]
+        with _standard_error_to(log.file):
+            code = _protoc_compiler.run_main([x.encode() for x in (*arguments, inputs[root].path)])
+        log.file.seek(0)
+        output.file.seek(0)
         if code:
-            names = {_path(file): name for name, file in inputs.items()}
-            raise _error(log.read(1 << 20).decode(errors="replace"), names, root)
-        return list(FileDescriptorSet.FromString(output.read()).file)
+            names = {file.path: name for name, file in inputs.items()}
+            raise _error(log.file.read(1 << 20).decode(errors="replace"), names, root)
+        return list(FileDescriptorSet.FromString(output.file.read()).file)
 
 
 def _error(log: str, names: Mapping[str, str], root: str) -> InvalidSchemaError:
@@ -49,20 +49,6 @@ def _error(log: str, names: Mapping[str, str], root: str) -> InvalidSchemaError:
         errors.append(f"{place}: {text}" if place else text)
     reasons = " ".join(errors[:REPORTED_ERRORS]) or log
     return InvalidSchemaError(f"the Protobuf schema is invalid: {reasons}")
-
-
-def _path(file: IO[bytes]) -> str:
-    return f"/dev/fd/{file.fileno()}"
-
-
-@contextlib.contextmanager
-def _anonymous_file(text: str) -> Iterator[IO[bytes]]:
-    in_memory = hasattr(os, "memfd_create")  # needs no writable directory
-    with open(os.memfd_create("proto"), "w+b") if in_memory else tempfile.TemporaryFile() as file:
-        file.write(text.encode())
-        file.flush()
-        file.seek(0)
-        yield file
 
 
 @contextlib.contextmanager

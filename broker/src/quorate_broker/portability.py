@@ -1,0 +1,337 @@
+"""Holds every difference between Linux and other Unix systems, such as macOS.
+
+Each function uses Linux's own call where it exists. Elsewhere, it uses a substitute or reports that
+the answer is unknown. A substitute may be slower, but it never weakens a sync.
+docs/reference/platforms.md lists the differences that users can notice.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import errno
+import fcntl
+import mmap
+import os
+import resource
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path, PurePosixPath
+from typing import IO, NamedTuple
+
+IS_LINUX = sys.platform == "linux"
+SYNCFS_REPORTS_ERRORS = IS_LINUX and tuple(map(int, os.uname().release.split(".")[:2])) >= (5, 8)
+"""Whether syncfs exists and reports failed writes, as fdatasync does."""
+HAS_DIRECT_READS = hasattr(os, "RWF_NOWAIT") and hasattr(os, "O_DIRECT")
+"""Whether `log.bulk_read` may be used."""
+
+_LIBC = ctypes.CDLL(None, use_errno=True)
+_UNSUPPORTED = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY})
+_FS_IOC_GETVERSION = 0x80087601
+_PR_SET_PDEATHSIG = 1
+_MACOS_OPEN_MAX = 10_240
+_PROC = Path("/proc")
+_LISTEN = "0A"
+"""The state of a listening socket in /proc/net/tcp."""
+
+
+# -- files
+
+
+def sync(handle: int) -> None:
+    """Make a file or a folder durable, with all its metadata.
+
+    On macOS, fsync leaves the data in the drive's cache, and only F_FULLFSYNC flushes that cache.
+    """
+    if (full_sync := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
+        try:
+            fcntl.fcntl(handle, full_sync)
+        except OSError as error:
+            # After an I/O error, a second sync could succeed although the data is lost.
+            if error.errno not in _UNSUPPORTED:
+                raise
+        else:
+            return
+    os.fsync(handle)
+
+
+def sync_data(handle: int) -> None:
+    """Make a file's content and size durable."""
+    if hasattr(os, "fdatasync") and not hasattr(fcntl, "F_FULLFSYNC"):
+        os.fdatasync(handle)
+    else:
+        sync(handle)
+
+
+def sync_file_system(handle: int) -> None:
+    """Sync the file system that holds this file. Requires `SYNCFS_REPORTS_ERRORS`."""
+    _call("syncfs", handle)
+
+
+def write_at(handle: int, buffers: Sequence[bytes | bytearray | memoryview], at: int) -> int:
+    """Write with one system call, and return how many bytes it has written."""
+    if hasattr(os, "pwritev"):
+        return os.pwritev(handle, buffers, at)
+    return os.pwrite(handle, b"".join(buffers), at)
+
+
+def preallocate(handle: int, at: int, size: int) -> None:
+    """Reserve disk space. A system that cannot do so fails like a file system that cannot."""
+    if not hasattr(os, "posix_fallocate"):
+        raise OSError(errno.EOPNOTSUPP, os.strerror(errno.EOPNOTSUPP))
+    os.posix_fallocate(handle, at, size)
+
+
+def find_data(handle: int, at: int) -> int | None:
+    """Return the first position from `at` on that may hold data, or None if there is none."""
+    if not IS_LINUX:
+        return at if at < os.fstat(handle).st_size else None
+    try:
+        return os.lseek(handle, at, os.SEEK_DATA)
+    except OSError as error:
+        if error.errno == errno.ENXIO:
+            return None
+        raise
+
+
+def evict_pages(handle: int, at: int) -> None:
+    """Ask the kernel to evict a file's cached pages from `at` on, and not to read ahead."""
+    if hasattr(os, "posix_fadvise"):
+        os.posix_fadvise(handle, at, 0, os.POSIX_FADV_DONTNEED)
+        # Read-ahead would fill the cache with the zeros of preallocated space.
+        os.posix_fadvise(handle, 0, 0, os.POSIX_FADV_RANDOM)
+
+
+def may_be_cached(handle: int, at: int) -> bool:
+    """Whether any page from `at` on may be cached. The kernel does not evict pages in use."""
+    try:
+        with mmap.mmap(handle, 0, access=mmap.ACCESS_COPY, offset=at) as mapped:
+            address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapped)))
+            resident = ctypes.create_string_buffer(-(-len(mapped) // mmap.PAGESIZE))
+            _call("mincore", address, ctypes.c_size_t(len(mapped)), resident)
+    except (OSError, ValueError):
+        return True
+    return resident.raw != bytes(len(resident))
+
+
+def file_system_type(handle: int) -> int:
+    """Return Linux's `statfs(2)` type of the file system that holds this file, or 0 elsewhere."""
+    if not IS_LINUX:
+        return 0
+    answer = ctypes.create_string_buffer(512)
+    _call("fstatfs", handle, answer)
+    return ctypes.c_long.from_buffer(answer).value
+
+
+def inode_generation(handle: int) -> int:
+    """Return a number that changes whenever an inode number is reused, or 0 if it is unknown."""
+    if IS_LINUX:
+        with contextlib.suppress(OSError):
+            return int.from_bytes(fcntl.ioctl(handle, _FS_IOC_GETVERSION, bytes(8)), "little")
+    return 0
+
+
+def _call(name: str, *arguments: object) -> None:
+    """Call a function of Linux's C library that Python does not provide."""
+    if not IS_LINUX:
+        raise OSError(errno.ENOSYS, f"{name} needs Linux")
+    if getattr(_LIBC, name)(*arguments):
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+
+
+class PrivateFile(NamedTuple):
+    """An open file, and the path by which libraries in this process can open it again."""
+
+    file: IO[bytes]
+    path: str
+
+
+@contextlib.contextmanager
+def private_file(content: bytes = b"") -> Iterator[PrivateFile]:
+    """Create a file for a library that accepts only paths, and remove it afterwards.
+
+    On Linux, the file is in memory. Elsewhere, it is a temporary file that only this user can read.
+    It needs a name there, because all who open /dev/fd/N on macOS share one file position.
+    """
+    in_memory = hasattr(os, "memfd_create")
+    with (
+        open(os.memfd_create("quorate"), "w+b") if in_memory else tempfile.NamedTemporaryFile()
+    ) as file:
+        file.write(content)
+        file.flush()
+        yield PrivateFile(file, f"/proc/self/fd/{file.fileno()}" if in_memory else file.name)
+
+
+def open_memory_file() -> tuple[int, str]:
+    """Return the handle and the path of a new file that never reaches a disk. Needs Linux."""
+    handle = os.memfd_create("quorate")
+    return handle, f"/proc/self/fd/{handle}"
+
+
+# -- sockets
+
+
+def set_keepalive_times(connection: socket.socket, timeout_ms: int) -> None:
+    """Probe an idle connection after 2 s, and give up on unacknowledged data after `timeout_ms`."""
+    idle = "TCP_KEEPIDLE" if hasattr(socket, "TCP_KEEPIDLE") else "TCP_KEEPALIVE"
+    options = {idle: 2, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 3, "TCP_USER_TIMEOUT": timeout_ms}
+    for name, value in options.items():
+        if hasattr(socket, name):
+            connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+@contextlib.contextmanager
+def reserved_port(host: str, port: int) -> Iterator[None]:
+    """Keep other callers from reserving a free TCP port, while a server may still listen on it.
+
+    On Linux, a server with SO_REUSEADDR can share the port with a socket that does not listen. BSD
+    sockets do not allow that, so the UDP port with the same number marks the reservation. Raises
+    OSError if the port is in use or reserved.
+    """
+    with socket.socket(type=socket.SOCK_STREAM if IS_LINUX else socket.SOCK_DGRAM) as holder:
+        holder.bind((host, port))
+        if IS_LINUX:
+            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        else:
+            with socket.socket() as probe:
+                probe.bind((host, port))
+        yield
+
+
+# -- this process
+
+
+def count_open_files() -> int:
+    """Count the open files. Since Linux 6.2, the size of /proc/self/fd is their number."""
+    if not IS_LINUX:
+        return len(os.listdir("/dev/fd"))
+    return os.stat("/proc/self/fd").st_size or len(os.listdir("/proc/self/fd"))
+
+
+def raise_open_file_limit() -> None:
+    """Raise the soft limit of open files, which starts at 256 on macOS and often at 1,024 on Linux.
+
+    macOS reports an unlimited hard limit, but may refuse it as the soft limit.
+    """
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = max(soft, _MACOS_OPEN_MAX) if hard == resource.RLIM_INFINITY else hard
+    with contextlib.suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def limit_memory(size: int) -> None:
+    """Let allocations beyond `size` bytes fail. macOS refuses such a limit, so none is set."""
+    current, _ = resource.getrlimit(resource.RLIMIT_DATA)
+    if IS_LINUX and (current == resource.RLIM_INFINITY or size < current):
+        resource.setrlimit(resource.RLIMIT_DATA, (size, size))
+
+
+def resident_bytes() -> int:
+    """Return the resident memory. Without /proc, only its highest value so far is known."""
+    if not IS_LINUX:
+        unit = 1 if sys.platform == "darwin" else 1024
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * unit
+    return int((_PROC / "self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
+
+
+def memory_limit_files(root: Path) -> Iterator[Path]:
+    """Yield the files with the memory limits of this process's cgroup and its parents, if any."""
+    try:
+        lines = (root / "proc/self/cgroup").read_text(errors="replace").splitlines()
+    except OSError:
+        return
+    for line in lines:
+        controllers, _, group = line.partition(":")[2].partition(":")
+        if not controllers or "memory" in controllers.split(","):
+            name = "memory.limit_in_bytes" if controllers else "memory.max"
+            own = PurePosixPath(group.lstrip("/"))
+            for folder in (own, *own.parents):
+                yield root / "sys/fs/cgroup" / controllers / folder / name
+
+
+# -- other processes
+
+
+def die_with(parent: int) -> Callable[[], None]:
+    """Return a function with which a child asks Linux for SIGKILL when `parent` exits.
+
+    The child calls the function between fork and exec. On other systems, workers end when their
+    socket to the parent closes, and the next `dev` stops the nodes of a killed one.
+    """
+
+    def arm() -> None:
+        if IS_LINUX:
+            _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+        if os.getppid() != parent:  # the parent exited before the call of prctl
+            os._exit(1)
+
+    return arm
+
+
+class Process(NamedTuple):
+    """A running process."""
+
+    parent: int
+    command: str
+    """The arguments, separated by spaces."""
+
+
+def find_process(pid: int) -> Process | None:
+    """Return None if the process has ended, or if this user cannot see it."""
+    try:
+        if IS_LINUX:
+            # The fields follow the process name, which may contain spaces and parentheses.
+            state, parent, *_ = (_PROC / f"{pid}/stat").read_bytes().rpartition(b")")[2].split()
+            command = (_PROC / f"{pid}/cmdline").read_bytes().replace(b"\0", b" ")
+        else:
+            ps = ["ps", "-ww", "-o", "stat=", "-o", "ppid=", "-o", "args=", "-p", str(pid)]
+            row = subprocess.run(ps, capture_output=True, check=False).stdout
+            state, parent, command = row.split(maxsplit=2)
+    except (OSError, ValueError):
+        return None
+    if state.startswith(b"Z"):
+        return None
+    return Process(int(parent), command.decode(errors="replace").strip())
+
+
+def find_listener(port: int) -> int | None:
+    """Return the id of the process that listens on a TCP port, if /proc shows it."""
+    sockets = set()
+    for table in ("tcp", "tcp6"):
+        with contextlib.suppress(OSError):
+            for fields in map(str.split, (_PROC / "net" / table).read_text().splitlines()[1:]):
+                if fields[3] == _LISTEN and int(fields[1].rpartition(":")[2], 16) == port:
+                    sockets.add(f"socket:[{fields[9]}]")
+    for folder in _PROC.glob("[0-9]*") if sockets else ():
+        with contextlib.suppress(OSError):
+            if any(os.readlink(link) in sockets for link in (folder / "fd").iterdir()):
+                return int(folder.name)
+    return None
+
+
+def find_lock_holder(path: str) -> int | None:
+    """Return the id of the process that holds a file's flock, if /proc shows it."""
+    try:
+        inode = str(os.stat(path).st_ino)
+        locks = (_PROC / "locks").read_text().splitlines()
+    except OSError:
+        return None
+    for fields in map(str.split, locks):
+        # Files on different file systems can have the same inode number.
+        may_match = fields[1] == "FLOCK" and fields[5].rpartition(":")[2] == inode
+        if may_match and _has_open(int(fields[4]), os.path.realpath(path)):
+            return int(fields[4])
+    return None
+
+
+def _has_open(pid: int, path: str) -> bool:
+    try:
+        return any(os.path.realpath(link) == path for link in (_PROC / f"{pid}/fd").iterdir())
+    except OSError:
+        # The process may belong to another user, so check only that it exists.
+        return os.path.exists(_PROC / str(pid))

@@ -1,0 +1,85 @@
+"""The substitutes for Linux's own calls. `dev/test_without_linux.py` runs brokers with them."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import pathlib
+import re
+import resource
+import socket
+
+import pytest
+
+from quorate_broker import portability
+from quorate_broker.dev import free_ports
+from quorate_broker.log.disk import OsDisk
+from quorate_testkit.broker import without_linux
+
+ROOT = pathlib.Path(__file__).parents[2]
+
+
+def record_syncs(monkeypatch: pytest.MonkeyPatch, error: int = 0) -> list[str]:
+    """Adds an F_FULLFSYNC that fails with `error`, and returns the list of all syncs."""
+    calls: list[str] = []
+
+    def full_sync(handle: int, command: int) -> None:
+        assert command == without_linux.F_FULLFSYNC
+        calls.append("full")
+        if error:
+            raise OSError(error, os.strerror(error))
+
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", without_linux.F_FULLFSYNC, raising=False)
+    monkeypatch.setattr(fcntl, "fcntl", full_sync)
+    monkeypatch.setattr(os, "fsync", lambda _: calls.append("fsync"))
+    return calls
+
+
+def test_files_and_folders_get_a_full_sync_where_it_exists(monkeypatch, tmp_path) -> None:
+    calls = record_syncs(monkeypatch)
+    OsDisk().sync(0)
+    OsDisk().sync_dir(str(tmp_path))
+    assert calls == ["full", "full"]
+
+
+def test_a_file_system_without_full_syncs_gets_fsync(monkeypatch) -> None:
+    calls = record_syncs(monkeypatch, errno.ENOTSUP)
+    OsDisk().sync(0)
+    assert calls == ["full", "fsync"]
+
+
+def test_a_failed_full_sync_is_not_hidden_by_a_second_sync(monkeypatch) -> None:
+    calls = record_syncs(monkeypatch, errno.EIO)
+    with pytest.raises(OSError, match="Input/output"):
+        OsDisk().sync(0)
+    assert calls == ["full"]
+
+
+def test_a_reserved_port_needs_no_shared_bind_on_other_systems(monkeypatch) -> None:
+    with free_ports.reserved_range(1) as port:
+        pass
+    monkeypatch.setattr(portability, "IS_LINUX", False)
+    with portability.reserved_port("127.0.0.1", port):
+        with pytest.raises(OSError, match="in use"), portability.reserved_port("127.0.0.1", port):
+            pass
+        with socket.socket() as server:
+            server.bind(("127.0.0.1", port))
+
+
+@pytest.mark.parametrize(("hard", "soft"), [(resource.RLIM_INFINITY, 10_240), (65_536, 65_536)])
+def test_the_limit_of_open_files_is_raised_to_a_finite_number(monkeypatch, hard, soft) -> None:
+    requested = []
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (256, hard))
+    monkeypatch.setattr(resource, "setrlimit", lambda _, limits: requested.append(limits))
+    portability.raise_open_file_limit()
+    assert requested == [(soft, hard)]
+
+
+def test_other_modules_do_not_use_linux_directly() -> None:
+    """`bulk_read` runs only if `portability.HAS_DIRECT_READS` is true."""
+    names = [rf"\b{one}\.({'|'.join(names)})\b" for one, names in without_linux.REMOVED.items()]
+    pattern = re.compile("|".join([*names, r'os\.fsync|sys\.platform|\.prctl|"/?proc[/"]']))
+    files = [*ROOT.glob("broker/src/**/*.py"), *ROOT.glob("pytest-quorate/src/**/*.py")]
+    users = {file.name for file in files if pattern.search(file.read_text(encoding="utf-8"))}
+    assert users == {"portability.py", "bulk_read.py"}
