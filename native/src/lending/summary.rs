@@ -92,8 +92,12 @@ impl Summary {
             (self.boundaries).insert(entry.last_index, Bytes::copy_from_slice(&entry.data));
             return;
         }
-        if producer.transaction != before {
+        let is_numbered = entry.header.sequence.is_some();
+        if producer.transaction != before || !is_numbered {
             (self.boundaries).insert(entry.last_index, Bytes::copy_from_slice(header));
+        }
+        if !is_numbered {
+            return;
         }
         if producer.last_batches.len() == WINDOW {
             producer.last_batches.pop_front();

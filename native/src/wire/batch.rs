@@ -13,6 +13,8 @@ const TRANSACTIONAL: i16 = 0x10;
 /// A control batch of a transaction.
 const MARKER: i16 = 0x30;
 pub const NO_TIME: i64 = -1;
+/// The sequence number of the offsets that a group coordinator writes in a transaction.
+const NO_SEQUENCE: i32 = -1;
 /// After this many decompressed bytes, a request with further batches is left to Python.
 const MAX_UNPACKED_BYTES: usize = 16 << 20;
 
@@ -89,7 +91,8 @@ impl Header {
             _ => return None,
         };
         let is_marker = kind == Kind::Marker;
-        let is_numbered = has_producer && !is_marker;
+        let is_of_coordinator = kind == Kind::Transactional && sequence.number == NO_SEQUENCE;
+        let is_numbered = has_producer && !is_marker && !is_of_coordinator;
         let is_whole = magic == MAGIC
             && LENGTH_END + length == batch.len()
             && count > 0
@@ -166,6 +169,7 @@ pub fn admit(batch: &[u8], rules: &Rules, wall_ms: i64, unpacked: &mut usize) ->
     let is_admitted = newest_ms == header.max_timestamp
         && oldest_ms >= wall_ms.saturating_sub(rules.max_behind_ms)
         && newest_ms <= wall_ms.saturating_add(rules.max_ahead_ms)
+        && (header.producer_id < 0 || header.sequence.is_some())
         && !(rules.needs_keys && seen.has_keyless);
     is_admitted.then_some(header)
 }

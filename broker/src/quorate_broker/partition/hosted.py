@@ -275,10 +275,10 @@ class Host:
         still open. Raises the errors of `submit` and of `Partition.end_transaction`.
         """
         future: asyncio.Future[None] = self._loop.create_future()
-        self._partition.recall_loan()
         ticket = self._issue_ticket(future)
         if ticket is None:
             return future
+        self._partition.kick()  # the check of the marker may recall the loan
         reply = None
         try:
             is_repeated = self._partition.replica.check_marker(marker, version) is not None
@@ -451,8 +451,6 @@ class Host:
     def _append(self, outcome: Outcome) -> None:
         machine, producer = self._machine, outcome.producer
         assert machine is not None
-        if producer is not None:  # the extension refuses transactions without sequence numbers
-            self._partition.recall_loan()
         raw = batches.build(
             outcome.records,
             timestamp_ms=self._clock.wall_ms(),

@@ -69,6 +69,21 @@ class Pair:
             self.compare(propose, data)
         self.sequences[producer] += self.plain.replica.log.next_offset - before
 
+    def write_offsets(self):
+        """A group coordinator's batch has no sequence numbers, and no client may send one."""
+        producer = self.choose_producer(fenced_share=0)
+        data = batch.build(
+            [batch.Record(b"key", b"offset")],
+            timestamp_ms=1_500,
+            producer_id=producer.producer_id,
+            producer_epoch=producer.epoch,
+            attributes=batch.TRANSACTIONAL,
+        )
+        assert not self.produce_natively(data, "id")
+        self.ask(producer)
+        self.compare(propose, data)
+        self.seen["lent offsets"] += self.lent.replica.state.loan is not None
+
     def produce_natively(self, data, transactional_id):
         request, simulation = produce_request(TOPIC, data), self.lent.simulation
         request.transactional_id = transactional_id
@@ -125,3 +140,13 @@ def test_both_give_the_same_answers_and_have_the_same_tables(seed):
         step()
     pair.report()
     assert (pair.seen["native batch"] > 300, pair.seen["lent marker"] > 20) == (True, True)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_transactional_offsets_stay_in_the_loan_and_give_the_same_tables(seed):
+    pair = Pair(seed)
+    steps = {pair.write_offsets: 8, pair.write: 1, pair.end: 6, pair.sync: 6, pair.report: 3}
+    for step in pair.dice.choices([*steps], [*steps.values()], k=400):
+        step()
+    pair.report()
+    assert min(pair.seen["lent offsets"], pair.seen["lent marker"]) > 20

@@ -44,6 +44,7 @@ from quorate_broker.node.data_path.small_writes import SmallWrites
 from quorate_broker.node.disks import Done
 from quorate_broker.node.environment import NativeEnvironment
 from quorate_broker.node.maintenance.disk_space import SCARCE_RESERVES, DiskSpaceMonitor
+from quorate_broker.node.replicas.group_names import METADATA_GROUP
 from quorate_broker.node.settings.component_settings import topic_raft
 from quorate_broker.partition import lending, loan_spec
 from quorate_broker.partition.partition import Partition
@@ -164,7 +165,7 @@ class DataPath:
         replica, manager = partition.replica, self._parts.replica_manager
         spec = manager.spec_of(partition)
         is_stopping = self._mesh.me.node_id in self._parts.leaders.stopping
-        if spec is None or manager.is_internal(partition) or is_stopping:
+        if spec is None or partition.group == METADATA_GROUP or is_stopping:
             replica.end_loan(pause_ms=FOREVER_MS)
             return
         if not self._has_ample_space:
