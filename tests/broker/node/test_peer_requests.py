@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node import peer_requests
@@ -128,11 +127,11 @@ def test_a_broker_gets_all_markers_of_a_transaction_by_one_request(
     asked = []
     serve = marker_requests.serve
 
-    async def count(context: BrokerContext, body: bytes) -> bytes:
-        asked.append(context.me)
-        return await serve(context, body)
+    async def count(call: peer_requests.Call) -> bytes:
+        asked.append(call.broker.context.me)
+        return await serve(call.broker.context, call.body)
 
-    monkeypatch.setitem(peer_requests.SERVED_WITH_CONTEXT, marker_requests.METHOD, count)
+    monkeypatch.setitem(peer_requests.HANDLERS, marker_requests.METHOD, count)
 
     async def test(cluster: InProcessCluster) -> None:
         context = cluster.nodes[1].context

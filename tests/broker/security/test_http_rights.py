@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import types
 from collections.abc import Sequence
 from typing import Any
 
@@ -191,7 +192,7 @@ OWN_NAME = {
 
 def test_every_method_between_brokers_has_its_row() -> None:
     for_clients = {peer_requests.PRODUCE, "dashboard", "kafka-request", "proxy-consumer"}
-    assert OWN_NAME | for_clients == peer_requests.SERVED
+    assert OWN_NAME | for_clients == set(peer_requests.HANDLERS)
 
 
 def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
@@ -202,8 +203,7 @@ def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
         topic_id = str(node.image.topics[NAME].id)
         sender = peer_requests.Sender("User", "alice", ALICE.host)
         asked = peer_requests.Produce(topic_id, 0, 1000, sender)
-        serving = peer_requests.PeerRequests(None, None)  # type: ignore[arg-type]  # only `produce`
-        serving.attach(node, node, node, node)  # type: ignore[arg-type]
+        serving = peer_requests.PeerRequests(lambda: types.SimpleNamespace(context=node))
         records = memoryview(batch.build([batch.Record(None, b"x")], timestamp_ms=1))
         await serving.serve(peer_requests.PRODUCE, msgspec.msgpack.encode(asked), records)
 

@@ -150,7 +150,7 @@ def _make_consumers(
         return await proxy_consumers.serve(consumers.get(), broker.registry, body)
 
     consumers = consumer_entry.Loader(reading, load_cluster)
-    requests.serve_consumers = serve
+    requests.register(consumer_entry.PEER_METHOD, serve)
     return consumers
 
 

@@ -24,6 +24,7 @@ from quorate_broker.admin.metrics import metrics_port
 from quorate_broker.clock import Clock, new_uuid
 from quorate_broker.cluster.membership.genesis import Genesis, Phase
 from quorate_broker.cluster.records import Member
+from quorate_broker.dashboard import entry as dashboard_entry
 from quorate_broker.log import vote_journal
 from quorate_broker.log.append_journal.journal import AppendJournal
 from quorate_broker.log.datadir import JOURNAL, DataDir, NodeFile
@@ -33,7 +34,7 @@ from quorate_broker.log.disk_layers.sync_timer import SyncTimer
 from quorate_broker.log.errors import DataDirError, JournalError
 from quorate_broker.log.vote_journal import StateJournal
 from quorate_broker.net.tls_ports import make_https
-from quorate_broker.node import listeners
+from quorate_broker.node import backups, listeners
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.context import NodeContext
@@ -41,7 +42,7 @@ from quorate_broker.node.dashboard_loader import DashboardLoader
 from quorate_broker.node.data_path.native_appends import NativeAppends
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.environment import Environment, system_environment
-from quorate_broker.node.membership import registration
+from quorate_broker.node.membership import formation, registration
 from quorate_broker.node.membership.formation import Formation
 from quorate_broker.node.peer_requests import PeerRequests
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP
@@ -202,7 +203,8 @@ class Node:
         if self.dynamic_config.cluster.version:
             self._disks.resize(self.dynamic_config.current.disk_threads)
         self._forming = Formation(settings, self._datadir, self._save_node, self._random)
-        self._requests = PeerRequests(self._forming, self._dashboard.serve)
+        self._requests = PeerRequests(lambda: self.broker)
+        self._requests.register(formation.METHOD, self._forming.serve)
         me = Peer(self._datadir.node.node_id, self._datadir.node.incarnation)
         self._peers = self._security.peers = self._environment.peers(me, self)
         if self._forming.state.phase in (Phase.FORMED, Phase.COPIED):
@@ -335,9 +337,9 @@ class Node:
     def _load_restorer(self) -> Restorer:
         from quorate_broker.node.backups.restore import Restorer  # most brokers never need it
 
-        self._restorer = Restorer(self._collect_resources())
-        self._requests.serve_restore = self._restorer.serve
-        return self._restorer
+        restorer = self._restorer = Restorer(self._collect_resources())
+        self._requests.register(backups.RESTORE_METHOD, lambda _: restorer.serve())
+        return restorer
 
     def _start_data_path(self, member: Broker, stack: contextlib.AsyncExitStack) -> None:
         """Start the native data path if possible, and make `stack` close the logs at shutdown."""
@@ -457,9 +459,7 @@ class Node:
 
     async def _open_broker(self, founders: tuple[Member, ...] | None) -> Broker:
         member = await Broker.open(self._collect_resources(), founders)
-        self._requests.backups = member.backups
-        self._requests.schema_topic = member.schema_topic
-        self._requests.attach(member.parts, member.context, member.flanking_nodes, member.transfers)
+        self._requests.register(dashboard_entry.PEER_METHOD, self._dashboard.serve)
         self.broker = member
         member.parts.controller.follow()
         for early in self._early:

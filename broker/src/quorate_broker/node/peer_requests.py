@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import uuid
 from collections.abc import Awaitable, Callable
+from typing import NoReturn
 
 import msgspec
 
@@ -18,7 +19,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node import backups, disk_usage, schema_registry, tiered_usage
-from quorate_broker.node.backups.loader import BackupLoader
+from quorate_broker.node.broker import Broker
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, unread_records
 from quorate_broker.node.coordinators import (
@@ -38,61 +39,14 @@ from quorate_broker.node.membership import (
 from quorate_broker.node.metadata import controller, metadata_propagation, metadata_quorum
 from quorate_broker.node.replicas import leadership_transfer, quorum_recovery, replica_removal
 from quorate_broker.node.replicas.replica_manager import group_name
-from quorate_broker.node.schema_registry.loader import SchemaTopic
 from quorate_broker.proxy.consumers import entry as consumers
 from quorate_broker.security.principal import Client, Operation, Principal, ResourceType
 from quorate_broker.wire.schema import Buffer
 
 PRODUCE = "produce"
-PRODUCE_TIMEOUT_MS = 10_000
-SYNCHRONOUS_HANDLERS = {
-    replica_removal.METHOD: replica_removal.serve,
-    reassignment_progress.METHOD: reassignment_progress.serve,
-    metadata_quorum.METHOD: metadata_quorum.serve,
-    dropped_records.METHOD: dropped_records.serve,
-    proxy_addresses.METHOD: proxy_addresses.serve,
-    quorum_recovery.SURVEY: quorum_recovery.serve_survey,
-    tiered_usage.METHOD: tiered_usage.serve,
-    disk_usage.METHOD: disk_usage.serve,
-}
-SERVED_WITH_CONTEXT = {
-    marker_requests.METHOD: marker_requests.serve,
-    transactions.METHOD: transactions.serve,
-    open_transactions.METHOD: open_transactions.serve,
-    read_offsets.METHOD: read_offsets.serve,
-    share_states.METHOD: share_states.serve,
-    on_behalf.METHOD: on_behalf.serve,
-}
 
-SERVED = frozenset(
-    {
-        formation.METHOD,
-        controller.METHOD,
-        metadata_propagation.METHOD,
-        joining.METHOD,
-        quorum_recovery.RECOVER,
-        backups.METHOD,
-        backups.RESTORE_METHOD,
-        *SYNCHRONOUS_HANDLERS,
-        *flanking_nodes.METHODS,
-        leadership_transfer.METHOD,
-        leadership_transfer.MANUAL_TRANSFER,
-        PRODUCE,
-        unread_records.METHOD,
-        group_explanation.METHOD,
-        dashboard.PEER_METHOD,
-        consumers.PEER_METHOD,
-        schema_registry.METHOD,
-        *SERVED_WITH_CONTEXT,
-    }
-)
-"""The names of all methods that other brokers may call.
-
-These requests need no ACL check, because the sending broker is identified when it connects. If a
-broker acts for a client, it authorizes the client before it sends the request. Only `PRODUCE` is
-authorized a second time by the receiver. The Kafka requests of the dashboard and of the HTTP Proxy
-name their user, and the receiver authorizes them.
-"""
+Answer = bytes | Awaitable[bytes]
+"""The body of a response. A handler that never waits returns it directly."""
 
 
 class Sender(msgspec.Struct, frozen=True, array_like=True):
@@ -122,96 +76,122 @@ class Produced(msgspec.Struct, frozen=True):
     base_offset: int
 
 
-async def _refuse_restore() -> bytes:
+@dataclasses.dataclass(frozen=True, slots=True)
+class Call:
+    """A request from another broker, and the broker that serves it."""
+
+    method: str
+    body: bytes
+    bulk: memoryview
+    _broker: Broker | None
+
+    @property
+    def broker(self) -> Broker:
+        """Raises KafkaError until this broker has joined a cluster."""
+        if self._broker is None:
+            _refuse_while_starting(self)
+        return self._broker
+
+
+Handler = Callable[[Call], Answer]
+
+
+def _with_parts(serve: Callable[[BrokerComponents, bytes], Answer]) -> Handler:
+    return lambda call: serve(call.broker.parts, call.body)
+
+
+def _with_context(serve: Callable[[BrokerContext, bytes], Answer]) -> Handler:
+    return lambda call: serve(call.broker.context, call.body)
+
+
+def _refuse_while_starting(call: Call) -> NoReturn:
+    raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
+
+
+def _refuse_restore(call: Call) -> NoReturn:
     raise KafkaError(ErrorCode.INVALID_REQUEST, "restore.store.url is not set: set it on all seeds")
 
 
+async def _produce(call: Call) -> bytes:
+    context = call.broker.context
+    asked = msgspec.msgpack.decode(call.body, type=Produce)
+    _check_sender(context, asked)
+    return msgspec.msgpack.encode(Produced(await append_here(context, asked, call.bulk)))
+
+
+HANDLERS: dict[str, Handler] = {
+    disk_usage.METHOD: _with_parts(disk_usage.serve),
+    dropped_records.METHOD: _with_parts(dropped_records.serve),
+    joining.METHOD: _with_parts(joining.serve),
+    metadata_quorum.METHOD: _with_parts(metadata_quorum.serve),
+    proxy_addresses.METHOD: _with_parts(proxy_addresses.serve),
+    quorum_recovery.RECOVER: _with_parts(quorum_recovery.serve_recover),
+    quorum_recovery.SURVEY: _with_parts(quorum_recovery.serve_survey),
+    reassignment_progress.METHOD: _with_parts(reassignment_progress.serve),
+    replica_removal.METHOD: _with_parts(replica_removal.serve),
+    tiered_usage.METHOD: _with_parts(tiered_usage.serve),
+    unread_records.METHOD: _with_parts(unread_records.serve),
+    marker_requests.METHOD: _with_context(marker_requests.serve),
+    on_behalf.METHOD: _with_context(on_behalf.serve),
+    open_transactions.METHOD: _with_context(open_transactions.serve),
+    read_offsets.METHOD: _with_context(read_offsets.serve),
+    share_states.METHOD: _with_context(share_states.serve),
+    transactions.METHOD: _with_context(transactions.serve),
+    PRODUCE: _produce,
+    backups.METHOD: lambda call: call.broker.backups.load().serve(call.body),
+    controller.METHOD: _with_parts(lambda parts, body: parts.controller.serve(body, parts.peers)),
+    group_explanation.METHOD: lambda call: group_explanation.serve(
+        call.broker.parts, call.broker.context, call.body
+    ),
+    metadata_propagation.METHOD: _with_parts(
+        lambda parts, body: parts.controller.applied_offset.serve(body)
+    ),
+    schema_registry.METHOD: lambda call: call.broker.schema_topic.leader.serve(call.body),
+    **dict.fromkeys(
+        flanking_nodes.METHODS,
+        lambda call: call.broker.flanking_nodes.serve(call.method, call.body),
+    ),
+    **dict.fromkeys(
+        (leadership_transfer.METHOD, leadership_transfer.MANUAL_TRANSFER),
+        lambda call: call.broker.transfers.serve(call.method, call.body),
+    ),
+    # These methods are refused until their component starts and calls `PeerRequests.register`.
+    backups.RESTORE_METHOD: _refuse_restore,
+    consumers.PEER_METHOD: _refuse_while_starting,
+    dashboard.PEER_METHOD: _refuse_while_starting,
+    formation.METHOD: _refuse_while_starting,
+}
+"""All methods that other brokers may call.
+
+These requests need no ACL check, because the sending broker is identified when it connects. If a
+broker acts for a client, it authorizes the client before it sends the request. Only `PRODUCE` is
+authorized a second time by the receiver. The Kafka requests of the dashboard and of the HTTP Proxy
+name their user, and the receiver authorizes them.
+"""
+
+
 class PeerRequests:
-    """Dispatches requests. `attach` supplies the components once the node has joined a cluster."""
+    """Dispatches requests. `broker` returns None until the node has joined a cluster."""
 
-    def __init__(
-        self, forming: formation.Formation, serve_dashboard: Callable[[bytes], Awaitable[bytes]]
-    ) -> None:
-        self._serve_dashboard = serve_dashboard
-        self.serve_consumers: Callable[[bytes], Awaitable[bytes]] = _refuse_while_starting
-        """`listeners` replaces this function when it opens the HTTP Proxy."""
-        self._formation = forming
-        self.backups: BackupLoader | None = None
-        self.schema_topic: SchemaTopic | None = None
-        self.serve_restore: Callable[[], Awaitable[bytes]] = _refuse_restore
-        self._parts: BrokerComponents | None = None
-        self._context: BrokerContext | None = None
-        self._flanking_nodes: flanking_nodes.FlankingNodes | None = None
-        self._transfers: leadership_transfer.Transfers | None = None
+    def __init__(self, broker: Callable[[], Broker | None]) -> None:
+        self._broker = broker
+        self._handlers = dict(HANDLERS)
 
-    def attach(
-        self,
-        parts: BrokerComponents,
-        context: BrokerContext,
-        flanking: flanking_nodes.FlankingNodes,
-        transfers: leadership_transfer.Transfers,
-    ) -> None:
-        self._parts, self._context = parts, context
-        self._flanking_nodes, self._transfers = flanking, transfers
+    def register(self, method: str, serve: Callable[[bytes], Answer]) -> None:
+        """Pass the body of each request for `method` to `serve` from now on."""
+        assert method in self._handlers, f"add the method {method} to HANDLERS"
+        self._handlers[method] = lambda call: serve(call.body)
 
     async def serve(self, method: str, body: bytes, bulk: memoryview) -> bytes:
         """Serve a request and return the response body. Raises KafkaError."""
-        if method not in SERVED:
+        handler = self._handlers.get(method)
+        if handler is None:
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, f"unknown RPC method {method!r}")
-        if method == formation.METHOD:
-            return msgspec.msgpack.encode(self._formation.state)
-        if method == backups.RESTORE_METHOD:
-            return await self.serve_restore()
-        return await self._serve_as_member(method, body, bulk)
-
-    async def _serve_as_member(self, method: str, body: bytes, bulk: memoryview) -> bytes:
-        if self._parts is None or self._flanking_nodes is None or self._transfers is None:
-            raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
         try:
-            match method:
-                case controller.METHOD:
-                    return await self._parts.controller.serve(body, self._parts.peers)
-                case backups.METHOD if self.backups is not None:
-                    return await self.backups.load().serve(body)
-                case quorum_recovery.RECOVER:
-                    return await quorum_recovery.serve_recover(self._parts, body)
-                case joining.METHOD:
-                    return await joining.serve(self._parts, body)
-                case _ if method in SYNCHRONOUS_HANDLERS:
-                    return SYNCHRONOUS_HANDLERS[method](self._parts, body)
-                case _ if method in flanking_nodes.METHODS:
-                    return await self._flanking_nodes.serve(method, body)
-                case leadership_transfer.METHOD | leadership_transfer.MANUAL_TRANSFER:
-                    return await self._transfers.serve(method, body)
-            return await self._serve_with_context(method, body, bulk)
+            answer = handler(Call(method, body, bulk, self._broker()))
+            return answer if isinstance(answer, bytes) else await answer
         except (msgspec.MsgspecError, ValueError) as error:  # an invalid UUID raises ValueError
             raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
-
-    async def _serve_with_context(self, method: str, body: bytes, bulk: memoryview) -> bytes:
-        assert self._context is not None
-        assert self._parts is not None
-        if method == metadata_propagation.METHOD:
-            return await self._parts.controller.applied_offset.serve(body)
-        if method == schema_registry.METHOD and self.schema_topic is not None:
-            return await self.schema_topic.leader.serve(body)
-        if method == unread_records.METHOD:
-            return await unread_records.serve(self._parts, body)
-        if method == group_explanation.METHOD:
-            return await group_explanation.serve(self._parts, self._context, body)
-        if method in (dashboard.PEER_METHOD, consumers.PEER_METHOD):
-            is_dashboard = method == dashboard.PEER_METHOD
-            return await (self._serve_dashboard if is_dashboard else self.serve_consumers)(body)
-        if method in SERVED_WITH_CONTEXT:
-            return await SERVED_WITH_CONTEXT[method](self._context, body)
-        assert method == PRODUCE, f"no handler for the method {method}"
-        asked = msgspec.msgpack.decode(body, type=Produce)
-        _check_sender(self._context, asked)
-        offset = await append_here(self._context, asked, bulk)
-        return msgspec.msgpack.encode(Produced(offset))
-
-
-async def _refuse_while_starting(body: bytes) -> bytes:
-    raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
 
 
 def _check_sender(context: BrokerContext, asked: Produce) -> None:

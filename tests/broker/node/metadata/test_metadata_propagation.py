@@ -85,6 +85,5 @@ def test_brokers_of_a_version_without_the_method_do_not_fail_the_change(monkeypa
     async def test(cluster):
         assert await measure_change(cluster, 1, CREATE) < 0.05
 
-    older = peer_requests.SERVED - {metadata_propagation.METHOD}
-    monkeypatch.setattr(peer_requests, "SERVED", older)
+    monkeypatch.delitem(peer_requests.HANDLERS, metadata_propagation.METHOD)
     run_with_topic(3, test, ())

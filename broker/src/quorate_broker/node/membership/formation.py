@@ -75,6 +75,10 @@ class Formation:
         node, found = self._datadir.node, self.genesis
         return found is not None and Member(node.node_id, node.incarnation) in found.voters
 
+    def serve(self, body: bytes) -> bytes:
+        """Answer another seed broker's request for `state`."""
+        return msgspec.msgpack.encode(self.state)
+
     async def run(self, peers: Peers, add_plan: AddPlan | None = None) -> Genesis:
         """Run until this node is a member. Returns the genesis, which holds the cluster id and the
         first voters."""
