@@ -5,10 +5,14 @@ import logging
 import pkgutil
 import sys
 
+import pytest
+
 import quorate_broker
 from quorate_broker import config
+from quorate_broker.api.configs import broker_loggers
 from quorate_broker.logger_names import MOVED
 from quorate_broker.logging_setup import Logs
+from quorate_broker.net.peers import dialer
 
 LISTENER = 'listeners=[{name="in", port=1, authentication="none", advertised="h:1"}]'
 
@@ -17,25 +21,28 @@ def settings(*more: str) -> config.Settings:
     return config.load(None, {"QUORATE_POD_NAME": "a-0"}, [LISTENER, *more])
 
 
-# Released names of loggers whose modules are now in other packages.
-KEPT = {
-    "api": "produce scram_credentials update_features",
-    "net": "acceptor connection dialer mesh orphaned_requests peer_tls rpc_requests",
-    "node": "config_cache config_publisher controller event_log partition_events tokens users",
-}
-
-
-def test_every_released_name_of_a_logger_reaches_a_logger() -> None:
+def test_loggers_are_named_after_their_modules_and_every_former_name_reaches_one() -> None:
     for module in pkgutil.walk_packages(quorate_broker.__path__, "quorate_broker."):
         importlib.import_module(module.name)
     used = {
-        module.log.name
+        name: module.log.name
         for name, module in sys.modules.items()
         if name.startswith("quorate_broker.")
         and isinstance(getattr(module, "log", None), logging.Logger)
     }
-    kept = {f"quorate_broker.{part}.{name}" for part in KEPT for name in KEPT[part].split()}
-    assert (kept | set(MOVED.values())) - used == set()
+    assert list(used.values()) == list(used)
+    assert set(MOVED.values()) - set(used) == set()
+
+
+@pytest.mark.parametrize("name", ["net.dialling", "net.dialer", "net.peers", "net.peers.dialer"])
+def test_the_kafka_api_sets_a_level_by_former_name_package_or_module(name: str) -> None:
+    levels = {f"quorate_broker.{name}": "FATAL"}
+    broker_loggers.check(levels, ())
+    try:
+        broker_loggers.change(levels, ())
+        assert dialer.log.getEffectiveLevel() == logging.CRITICAL
+    finally:
+        broker_loggers.change({}, levels)
 
 
 def test_the_former_name_sets_the_level_of_the_logger() -> None:

@@ -1,8 +1,7 @@
 """Former names of loggers, which `log.loggers` still accepts.
 
-A new logger is named after its module. Settings and log queries depend on logger names, so a module
-that is moved keeps its old logger name. It does so by passing the old name to `logging.getLogger`
-as a literal.
+Every logger is named after its module, so that the level of a package applies to all its modules.
+When a module moves, add its former name here, because users' settings may contain that name.
 """
 
 from __future__ import annotations
@@ -10,29 +9,50 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-_NODE: Final = "quorate_broker.node"
-_NET: Final = "quorate_broker.net"
-
+_MOVES: Final = {
+    "admin.log_levels": "admin.settings.log_levels",
+    "api.scram_credentials": "api.security.scram_credentials",
+    "api.update_features": "api.cluster.update_features",
+    "config.kafka_settings": "config.compatibility.kafka_settings",
+    "config.unused_security": "config.loading.unused_security",
+    "config.watched_file": "config.loading.watched_file",
+    "net.accepting": "net.peers.acceptor",
+    "net.acceptor": "net.peers.acceptor",
+    "net.complaints": "net.rate_limited_log",
+    "net.connection": "net.clients.connection",
+    "net.dialer": "net.peers.dialer",
+    "net.dialling": "net.peers.dialer",
+    "net.exchange": "net.peers.rpc_requests",
+    "net.leftovers": "net.clients.orphaned_requests",
+    "net.mesh": "net.peers.mesh",
+    "net.orphaned_requests": "net.clients.orphaned_requests",
+    "net.peer_tls": "net.peers.peer_tls",
+    "net.rpc_requests": "net.peers.rpc_requests",
+    "node.config_cache": "node.settings.config_cache",
+    "node.config_publisher": "node.settings.config_publisher",
+    "node.controller": "node.metadata.controller",
+    "node.event_log": "node.events.event_log",
+    "node.events": "node.events.partition_events",
+    "node.formation": "node.membership.formation",
+    "node.housekeeping": "node.maintenance.log_maintenance",
+    "node.listening": "node.settings.config_publisher",
+    "node.member": "node.broker",
+    "node.partition_events": "node.events.partition_events",
+    "node.recovery": "node.replicas.quorum_recovery",
+    "node.registration": "node.membership.registration",
+    "node.remembered": "node.settings.config_cache",
+    "node.reports": "node.events.event_log",
+    "node.room": "node.maintenance.disk_space",
+    "node.shelf": "node.replicas.replica_manager",
+    "node.slow_disk": "node.maintenance.slow_disk",
+    "node.steering": "node.membership.membership_reconciler",
+    "node.tokens": "node.security.tokens",
+    "node.told": "node.pod_info",
+    "node.users": "node.security.users",
+    "proxy.consumers.registry": "proxy.consumers.instances",
+}
 MOVED: Final[Mapping[str, str]] = {
-    f"{_NET}.accepting": f"{_NET}.acceptor",
-    f"{_NET}.complaints": f"{_NET}.rate_limited_log",
-    f"{_NET}.dialling": f"{_NET}.dialer",
-    f"{_NET}.exchange": f"{_NET}.rpc_requests",
-    f"{_NET}.leftovers": f"{_NET}.orphaned_requests",
-    f"{_NODE}.events": f"{_NODE}.partition_events",
-    f"{_NODE}.formation": f"{_NODE}.membership.formation",
-    f"{_NODE}.housekeeping": f"{_NODE}.maintenance.log_maintenance",
-    f"{_NODE}.listening": f"{_NODE}.config_publisher",
-    f"{_NODE}.member": f"{_NODE}.broker",
-    f"{_NODE}.recovery": f"{_NODE}.replicas.quorum_recovery",
-    f"{_NODE}.registration": f"{_NODE}.membership.registration",
-    f"{_NODE}.remembered": f"{_NODE}.config_cache",
-    f"{_NODE}.reports": f"{_NODE}.event_log",
-    f"{_NODE}.room": f"{_NODE}.maintenance.disk_space",
-    f"{_NODE}.shelf": f"{_NODE}.replicas.replica_manager",
-    f"{_NODE}.slow_disk": f"{_NODE}.maintenance.slow_disk",
-    f"{_NODE}.steering": f"{_NODE}.membership.membership_reconciler",
-    f"{_NODE}.told": f"{_NODE}.pod_info",
+    f"quorate_broker.{old}": f"quorate_broker.{new}" for old, new in _MOVES.items()
 }
 
 

@@ -17,7 +17,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.wire.messages import update_features as messages
 
-log = logging.getLogger("quorate_broker.api.update_features")
+log = logging.getLogger(__name__)
 
 _TYPES_SINCE_VERSION = 1
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 
 from quorate_broker.api.configs import config_entries
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.logger_names import current_name
 
 ROOT = "root"
 LEVELS: Mapping[str, int] = {
@@ -45,7 +46,7 @@ def check(put: Mapping[str, str], drop: Iterable[str]) -> None:
     """Raise KafkaError if `change` cannot apply these arguments."""
     known = frozenset(_names())
     for name in (*put, *drop):
-        if name not in known:
+        if current_name(name) not in known:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Logger {name} does not exist!")
     for name, level in put.items():
         if level not in LEVELS:
@@ -69,13 +70,14 @@ def change(put: Mapping[str, str], drop: Iterable[str]) -> None:
 
 
 def _names() -> list[str]:
-    """List the names of all loggers, without the placeholders in Python's table of loggers."""
+    """List the names of all loggers, and of the broker's packages that contain loggers."""
     table = logging.root.manager.loggerDict
-    return sorted([ROOT, *(name for name, one in table.items() if isinstance(one, logging.Logger))])
+    loggers = {name for name, one in table.items() if isinstance(one, logging.Logger)}
+    return sorted({ROOT, *loggers, *(name for name in table if name.startswith("quorate_broker"))})
 
 
 def _logger(name: str) -> logging.Logger:
-    return logging.getLogger(None if name == ROOT else name)
+    return logging.getLogger(None if name == ROOT else current_name(name))
 
 
 def _name_of(level: int) -> str:

@@ -28,7 +28,7 @@ from quorate_broker.wire.messages import produce
 if TYPE_CHECKING:
     from quorate_broker.cluster.image import Topic
 
-log = logging.getLogger("quorate_broker.api.produce")
+log = logging.getLogger(__name__)
 
 _ZSTD_SINCE_VERSION = 7
 _LEADERS_SINCE_VERSION = 10

@@ -22,7 +22,7 @@ from quorate_broker.security.principal import CLUSTER_NAME, Client, Operation, R
 from quorate_broker.security.verifiers import ScramMechanism, from_salted_password
 from quorate_broker.wire.messages import scram_credentials as wire
 
-log = logging.getLogger("quorate_broker.api.scram_credentials")
+log = logging.getLogger(__name__)
 
 _TIMEOUT_MS = 10_000
 _DUPLICATE_MESSAGE = "A user credential cannot be altered twice in the same request"

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Mapping
 from quorate_broker.config.compatibility import accepted
 from quorate_broker.config.settings import SETTINGS
 
-log = logging.getLogger("quorate_broker.config.kafka_settings")
+log = logging.getLogger(__name__)
 
 WITHOUT_EFFECT: Mapping[str, str] = {
     "Quorate has its own threading model. See disk.threads and native.threads": """

@@ -26,7 +26,7 @@ from quorate_broker.config.definitions.security_settings import HTTP_AND_HTTPS
 from quorate_broker.config.settings import SETTINGS, Settings
 from quorate_broker.config.tls_files import TlsFiles
 
-log = logging.getLogger("quorate_broker.config.unused_security")
+log = logging.getLogger(__name__)
 
 _AUTHORIZER = ("authorizer.", "super.users", "allow.everyone.if.no.acl.found")
 _BROKER_ONLY = (

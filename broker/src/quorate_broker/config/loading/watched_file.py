@@ -16,7 +16,7 @@ from collections.abc import Callable
 from quorate_broker.config.setting import ConfigError
 from quorate_broker.config.settings import Settings
 
-log = logging.getLogger("quorate_broker.config.watched_file")
+log = logging.getLogger(__name__)
 
 CHECK_INTERVAL_S = 1.0
 

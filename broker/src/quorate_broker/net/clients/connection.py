@@ -47,7 +47,7 @@ from quorate_broker.wire.messages.api_versions import ApiVersionsRequest
 if TYPE_CHECKING:
     from quorate_native import Returned
 
-log = logging.getLogger("quorate_broker.net.connection")
+log = logging.getLogger(__name__)
 
 _PRODUCE = int(ApiKey.PRODUCE)
 _MAX_SOFTWARE_LENGTH = 200

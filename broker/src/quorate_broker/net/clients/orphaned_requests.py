@@ -22,7 +22,7 @@ from quorate_broker.net.clients.session import NotAuthenticated, Session
 from quorate_broker.wire import frames
 from quorate_broker.wire.apis import ApiKey
 
-log = logging.getLogger("quorate_broker.net.orphaned_requests")
+log = logging.getLogger(__name__)
 
 MUTATING = frozenset(
     {

@@ -27,7 +27,7 @@ from quorate_broker.net.peers.rpc import Frame, Kind, RpcProtocol
 from quorate_broker.net.peers.rpc_requests import RpcServer
 from quorate_broker.raft.messages import Peer
 
-log = logging.getLogger("quorate_broker.net.acceptor")
+log = logging.getLogger(__name__)
 
 HANDSHAKE_TIMEOUT_MS = 5_000
 MAX_UNIDENTIFIED = 1_000

@@ -35,7 +35,7 @@ from quorate_broker.net.peers.rpc import Frame, Kind, RpcProtocol
 from quorate_broker.net.peers.rpc_requests import RpcClient
 from quorate_broker.raft.messages import Peer
 
-log = logging.getLogger("quorate_broker.net.dialer")
+log = logging.getLogger(__name__)
 
 DIAL_TIMEOUT_S = 3.0
 REDIAL_MIN_S = 0.1

@@ -48,7 +48,7 @@ from quorate_broker.raft import encoding
 from quorate_broker.raft.messages import Message, Peer
 from quorate_broker.tcp import descriptors, listening
 
-log = logging.getLogger("quorate_broker.net.mesh")
+log = logging.getLogger(__name__)
 
 CHECK_INTERVAL_S = 0.5
 _HEARTBEAT = [b"".join(rpc.encode(Kind.BEATS, 0, msgspec.msgpack.encode(())))]

@@ -37,7 +37,7 @@ from quorate_broker.tcp.optional_tls import OptionalTls
 from quorate_broker.tcp.record_layers import allow_native_records
 from quorate_broker.tcp.reloading import FileReloader, LoadedFile
 
-log = logging.getLogger("quorate_broker.net.peer_tls")
+log = logging.getLogger(__name__)
 
 _URI = re.compile(r"quorate://(?P<cluster>[^/]{1,253})/brokers/(?P<id>[0-9]{1,9})")
 FIRST_BYTE_TIMEOUT_S = 5.0

@@ -22,7 +22,7 @@ from quorate_broker.net.peers.peers import Handler, PeerLost
 from quorate_broker.net.peers.rpc import Buffer, Frame, Kind, RpcProtocol
 from quorate_broker.raft.messages import Peer
 
-log = logging.getLogger("quorate_broker.net.rpc_requests")
+log = logging.getLogger(__name__)
 
 MAX_IN_FLIGHT = 512
 

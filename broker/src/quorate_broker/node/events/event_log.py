@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from quorate_broker.clock import Clock
 from quorate_broker.log_rate_limit import LogRateLimit
 
-log = logging.getLogger("quorate_broker.node.event_log")
+log = logging.getLogger(__name__)
 
 LINES = 5
 WINDOW_MS = 10_000

@@ -21,7 +21,7 @@ from quorate_broker.node.events.event_log import LINES, WINDOW_MS, EventLog, Kin
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica_state import NO_LEADER
 
-log = logging.getLogger("quorate_broker.node.partition_events")
+log = logging.getLogger(__name__)
 
 LEADERLESS_MS = 5_000
 """A partition that has no leader for this long is reported as having lost its quorum. A successful

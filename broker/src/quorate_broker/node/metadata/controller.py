@@ -38,7 +38,7 @@ from quorate_broker.node.metadata.metadata_snapshots import MetadataSnapshots
 from quorate_broker.partition.hosted import Follower, Host, replay_all
 from quorate_broker.partition.partition import Partition
 
-log = logging.getLogger("quorate_broker.node.controller")
+log = logging.getLogger(__name__)
 
 METHOD = "controller"
 TIMEOUT_MS = 10_000

@@ -37,7 +37,7 @@ from quorate_broker.security.sasl import (
 )
 from quorate_broker.tcp.certificates import client_context
 
-log = logging.getLogger("quorate_broker.node.tokens")
+log = logging.getLogger(__name__)
 
 RETRY_MS = 10_000
 FETCH_SECONDS = 5.0

@@ -32,7 +32,7 @@ from quorate_broker.security.acls import WILDCARD_PRINCIPAL, Acl
 from quorate_broker.security.principal import Client
 from quorate_broker.security.verifiers import ScramMechanism, Verifier
 
-log = logging.getLogger("quorate_broker.node.users")
+log = logging.getLogger(__name__)
 
 SALT_BYTES = 32
 RETRY_S = 0.2

@@ -16,7 +16,7 @@ from quorate_broker import config
 from quorate_broker.log.batched_sync import replace_file
 from quorate_broker.log.disk import Disk, read_whole
 
-log = logging.getLogger("quorate_broker.node.config_cache")
+log = logging.getLogger(__name__)
 
 NAME = "settings.json"
 

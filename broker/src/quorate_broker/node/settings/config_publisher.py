@@ -44,7 +44,7 @@ from quorate_broker.node.settings.component_settings import (
     topic_write_caching,
 )
 
-log = logging.getLogger("quorate_broker.node.config_publisher")
+log = logging.getLogger(__name__)
 
 RETRY_S = 0.5
 

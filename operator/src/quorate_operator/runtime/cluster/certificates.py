@@ -35,7 +35,7 @@ from quorate_operator.plan.condition_inputs import MESSAGE_LIMIT
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.runtime.cluster import security_statuses
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.certificates")
+LOGGER: Final = logging.getLogger(__name__)
 RETRY_S: Final = 5.0
 RANDOMNESS: Final = Randomness(
     lambda: ec.generate_private_key(ec.SECP256R1()), x509.random_serial_number

@@ -67,7 +67,7 @@ from quorate_operator.plan.status.events import Event
 from quorate_operator.runtime import event_objects
 from quorate_operator.runtime.cluster import reseeding, reverted_writes
 
-LOGGER = logging.getLogger("quorate_operator.runtime.executor")
+LOGGER = logging.getLogger(__name__)
 CLAIM = "PersistentVolumeClaim"
 ClaimAction = (
     GrowVolume

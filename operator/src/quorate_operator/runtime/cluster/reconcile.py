@@ -86,7 +86,7 @@ QUEUE_S: Final = 300.0
 """The interval between passes of a cluster that waits for a rollout slot. Each pass updates the
 status with the cluster that currently holds the slot."""
 T = TypeVar("T")
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.reconcile")
+LOGGER: Final = logging.getLogger(__name__)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -37,7 +37,7 @@ from quorate_operator.names import Key
 from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.cluster.reconcile import Result
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.claims")
+LOGGER: Final = logging.getLogger(__name__)
 MANAGER: Final = "quorate-operator-claim"
 RESPONSE_TIMEOUT_S: Final = 60.0
 """How long a candidate waits for the current operator to respond."""

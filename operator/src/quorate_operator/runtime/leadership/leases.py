@@ -32,7 +32,7 @@ from quorate_operator.clock import Clock
 from quorate_operator.runtime.leadership.lease import SHARED, Lease
 from quorate_operator.settings import LEASE_NAME
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.leases")
+LOGGER: Final = logging.getLogger(__name__)
 TRIES: Final = 3
 """The number of attempts per renewal. Several Helm releases renew the shared lease, so their writes
 may conflict."""

@@ -38,7 +38,7 @@ from quorate_operator.plan.status.events import Event
 from quorate_operator.runtime import event_objects, failures
 from quorate_operator.runtime.cluster.reconcile import ManagedCluster
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.declared_pass")
+LOGGER: Final = logging.getLogger(__name__)
 PART: Final = 100
 CONCURRENT_WRITES: Final = 8
 """The maximum number of concurrent writes to the Kubernetes API."""

@@ -28,7 +28,7 @@ from quorate_operator.runtime.cluster.reconcile import ManagedCluster
 from quorate_operator.runtime.topics_and_users import batches
 from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredReconciler
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.topics")
+LOGGER: Final = logging.getLogger(__name__)
 BATCH_PARTITIONS: Final = 1000
 """The maximum number of partitions in a batch. The brokers' own limit is ten times as high."""
 

@@ -38,7 +38,7 @@ from quorate_operator.runtime.topics_and_users.declared_pass import DeclaredReco
 from quorate_operator.runtime.topics_and_users.user_record import UserRecord
 from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.users")
+LOGGER: Final = logging.getLogger(__name__)
 BATCH_USERS: Final = 1000
 BATCH_ACLS: Final = 5000
 """The maximum number of ACLs in a batch. Brokers accept requests of up to 4 MiB, and a typical ACL

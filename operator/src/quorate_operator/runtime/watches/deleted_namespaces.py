@@ -23,7 +23,7 @@ from quorate_operator.names import Key
 from quorate_operator.runtime.watches import metadata_watch
 from quorate_operator.runtime.watches.metadata_watch import Watcher
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.deleted_namespaces")
+LOGGER: Final = logging.getLogger(__name__)
 RETRY_S: Final = 0.2
 
 

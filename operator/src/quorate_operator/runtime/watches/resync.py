@@ -34,7 +34,7 @@ from quorate_operator.runtime.budget import Budget
 from quorate_operator.runtime.health import HealthMonitor, ObjectRef
 from quorate_operator.runtime.watches import watch_events
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.resync")
+LOGGER: Final = logging.getLogger(__name__)
 RESYNC_S: Final = 120.0
 RETRY_S: Final = 2.0
 FIRST_PASS_DELAY_S: Final = 0.05

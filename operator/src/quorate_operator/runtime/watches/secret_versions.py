@@ -24,7 +24,7 @@ from quorate_operator.names import Key
 from quorate_operator.runtime.watches import metadata_watch
 from quorate_operator.runtime.watches.metadata_watch import Watcher
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.secret_versions")
+LOGGER: Final = logging.getLogger(__name__)
 PAUSE_S: Final = 120.0
 MIN_LIST_INTERVAL_S: Final = 1.0
 """Minimum time between two lists."""

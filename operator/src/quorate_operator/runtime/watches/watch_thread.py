@@ -22,7 +22,7 @@ from quorate_operator.facts import Json
 from quorate_operator.runtime.watches.handlers import FIRST_PAUSE_S, MAX_PAUSE_S
 from quorate_operator.runtime.watches.watch_events import WatchEventFilter
 
-LOGGER: Final = logging.getLogger("quorate_operator.runtime.watch_thread")
+LOGGER: Final = logging.getLogger(__name__)
 BACKOFF_RESET_S: Final = 600.0
 """The time without an error after which the restart delay is reset."""
 Run = Callable[[], Coroutine[Any, Any, None]]
