@@ -4,7 +4,7 @@
     python tests/bench/dashboard.py producer [--rounds 7] [--seconds 20]
 
 `views` loads each view in Chromium with an empty cache, after the broker's figures have expired.
-It then kills the metadata leader, and measures how long the page takes to show the new one.
+It then kills the cluster leader, and measures how long the page takes to show the new one.
 
 `producer` alternates between no open page and ten open pages, and compares the p99 of a producer
 with acks=all. These pages are event streams without a browser, which would take the brokers' CPU.
@@ -96,7 +96,7 @@ def measure_views(cluster: processes.Cluster, options: argparse.Namespace) -> bo
                 print(f"{view:32} {times_ms[-1]:5.0f} ms", flush=True)
         page = chromium.new_page()
         page.goto(f"{cluster.url(server)}/ui/")
-        shown = page.get_by_role("article").filter(has_text="Metadata leader")
+        shown = page.get_by_role("article").filter(has_text="Cluster leader")
         shown.wait_for()
         began_s = time.monotonic()
         cluster.kill(leader)

@@ -187,7 +187,7 @@ class Hosts:
         return machine.node.parts.controller.partition.group
 
     def overview(self):
-        """The overview of the metadata leader; None without a leader."""
+        """The overview of the cluster leader; None without a leader."""
         machine = self._leader()
         return machine.node._view.overview() if machine is not None else None
 

@@ -2,7 +2,7 @@
 
 The node also has a small Admin API. No broker depends on the node, so the node may start and stop
 at any time. Every 3 s the node registers through the Admin API of any broker, which forwards the
-registration to the metadata leader (Kafka's controller). A registration expires after 10 s, and is
+registration to the cluster leader (Kafka's controller). A registration expires after 10 s, and is
 removed immediately on a clean shutdown.
 
 The node runs next to users' containers, so the brokers do not trust it. The node's own principal

@@ -23,7 +23,7 @@ from quorate_broker.admin.settings import sent_values
 from quorate_broker.admin.view import Overview
 from quorate_broker.cluster import commands
 from quorate_broker.web import serve
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 
 HOST = "127.0.0.1"
 JSON = {"Content-Type": "application/json", "Accept": "application/json"}
@@ -32,11 +32,11 @@ UNBOUNDED = "log.cleaner.max.compaction.lag.ms"
 
 
 class View:
-    """The settings of a cluster whose metadata leader is here."""
+    """The settings of a cluster whose cluster leader is here."""
 
     def __init__(self) -> None:
         self.settings = config.Settings(node_id=1)
-        self.leader = MetadataLeader()
+        self.leader = ClusterLeader()
         self.leader.do(commands.FormCluster("c", VOTERS))
         for one in VOTERS:
             self.leader.do(

@@ -158,7 +158,7 @@ class TestCreateTopics:
         of_the_topic = {one.name: one.value for one in answer.configs if one.config_source == 1}
         assert of_the_topic == given
 
-    def test_an_unreachable_metadata_leader_is_an_error_for_every_topic(self) -> None:
+    def test_an_unreachable_cluster_leader_is_an_error_for_every_topic(self) -> None:
         node = StubNode()
         node.unreachable = KafkaError(ErrorCode.NOT_CONTROLLER, "nobody leads")
         answers = create(node, new("a"), new("bad name"), new("b"))

@@ -63,7 +63,7 @@ class TestInitProducerId:
         assert (first.error_code, first.producer_epoch) == (0, 0)
         assert first.producer_id != second.producer_id
 
-    def test_without_a_metadata_leader_the_client_is_to_ask_again(self) -> None:
+    def test_without_a_cluster_leader_the_client_is_to_ask_again(self) -> None:
         node = StubNode()
         node.unreachable = KafkaError(ErrorCode.NOT_CONTROLLER)
         response = asyncio.run(ask(node, init_producer_id.InitProducerIdRequest(), 4))

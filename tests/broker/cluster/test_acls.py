@@ -10,7 +10,7 @@ from quorate_broker.cluster.security import acls
 from quorate_broker.errors import ErrorCode
 from quorate_broker.security.acls import MAX_ACLS, Acl, AclFilter, PatternType, Permission
 from quorate_broker.security.principal import Operation, ResourceType
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 
 
 def acl(name: str = "orders", principal: str = "User:alice") -> Acl:
@@ -25,8 +25,8 @@ def acl(name: str = "orders", principal: str = "User:alice") -> Acl:
     )
 
 
-def form(level: int) -> MetadataLeader:
-    leader = MetadataLeader()
+def form(level: int) -> ClusterLeader:
+    leader = ClusterLeader()
     leader.do(commands.FormCluster("c1", VOTERS))
     for one in VOTERS:
         leader.do(
@@ -38,21 +38,21 @@ def form(level: int) -> MetadataLeader:
 
 
 @pytest.fixture
-def leader() -> MetadataLeader:
+def leader() -> ClusterLeader:
     return form(records.FEATURE_LEVEL)
 
 
-def create(leader: MetadataLeader, *given: Acl) -> None:
+def create(leader: ClusterLeader, *given: Acl) -> None:
     assert leader.do(commands.CreateAcls(given)) == commands.Done()
 
 
-def delete(leader: MetadataLeader, *filters: AclFilter) -> tuple[tuple[Acl, ...], ...]:
+def delete(leader: ClusterLeader, *filters: AclFilter) -> tuple[tuple[Acl, ...], ...]:
     reply = leader.do(commands.DeleteAcls(filters))
     assert isinstance(reply, commands.AclsResult), reply
     return reply.deleted
 
 
-def test_what_exists_already_is_not_written_again(leader: MetadataLeader) -> None:
+def test_what_exists_already_is_not_written_again(leader: ClusterLeader) -> None:
     create(leader, acl(), acl("b"))
     before = len(leader.log)
     create(leader, acl())
@@ -62,7 +62,7 @@ def test_what_exists_already_is_not_written_again(leader: MetadataLeader) -> Non
     assert set(leader.image.acls) == {acl(), acl("b"), acl("c")}
 
 
-def test_each_filter_has_what_it_selected_in_its_result(leader: MetadataLeader) -> None:
+def test_each_filter_has_what_it_selected_in_its_result(leader: ClusterLeader) -> None:
     create(leader, acl("a"), acl("b"), acl("b", "User:bob"), acl("c"))
     found = delete(
         leader, AclFilter(name="b"), AclFilter(principal="User:bob"), AclFilter(name="x")
@@ -80,11 +80,11 @@ def test_a_repeated_deletion_also_reports_what_the_first_try_deleted() -> None:
     assert again.deleted == ((acl("a"),), (acl("b"), acl("c")))
 
 
-def test_one_bad_acl_refuses_all_of_a_command(leader: MetadataLeader) -> None:
+def test_one_bad_acl_refuses_all_of_a_command(leader: ClusterLeader) -> None:
     assert leader.refusal(commands.CreateAcls((acl(), acl("")))).code == ErrorCode.INVALID_REQUEST
 
 
-def test_the_number_of_acls_and_of_filters_is_limited(leader: MetadataLeader) -> None:
+def test_the_number_of_acls_and_of_filters_is_limited(leader: ClusterLeader) -> None:
     create(leader, *(acl(str(number)) for number in range(MAX_ACLS)))
     refused = leader.refusal(commands.CreateAcls((acl("one-more"),)))
     assert "may have 20000 ACLs; it has 20000" in str(refused.message)
@@ -98,14 +98,14 @@ def test_acls_wait_for_the_feature_level() -> None:
     assert refused.code == ErrorCode.UNSUPPORTED_VERSION
 
 
-def test_a_snapshot_has_the_acls(leader: MetadataLeader) -> None:
+def test_a_snapshot_has_the_acls(leader: ClusterLeader) -> None:
     create(leader, acl("b"), acl("a"))
     restored = Image.decode(leader.image.encode())
     assert set(restored.acls) == {acl("a"), acl("b")}
     assert restored.encode() == leader.image.encode()
 
 
-def test_the_stored_form_stays_readable(leader: MetadataLeader) -> None:
+def test_the_stored_form_stays_readable(leader: ClusterLeader) -> None:
     """As version 0.2.0 writes it: a change here loses the rights of running clusters."""
     create(leader, acl())
     stored = (

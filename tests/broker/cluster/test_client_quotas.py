@@ -18,12 +18,12 @@ from quorate_broker.quotas.quotas import (
     REQUEST_PERCENTAGE,
     Entity,
 )
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 
 PRODUCE = PRODUCER_BYTE_RATE
 
 
-class Leader(MetadataLeader):
+class Leader(ClusterLeader):
     def __init__(self, level: int = records.FEATURE_LEVEL) -> None:
         super().__init__()
         self.do(commands.FormCluster("c1", VOTERS))

@@ -8,11 +8,11 @@ from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.state_machine import Defaults
 from quorate_broker.errors import ErrorCode
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 from quorate_testkit.broker.harnesses.replaying import HEADER
 
 
-class Leader(MetadataLeader):
+class Leader(ClusterLeader):
     def __init__(self, knows: int = records.FEATURE_LEVEL) -> None:
         super().__init__(knows=knows)
         self.do(commands.FormCluster("c1", VOTERS))

@@ -11,44 +11,44 @@ from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.topics import deleted_topics
 from quorate_broker.errors import ErrorCode
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 from quorate_testkit.broker.harnesses.replaying import HEADER
 
 NOW_MS = 1_000
 
 
 @pytest.fixture
-def leader() -> MetadataLeader:
-    made = MetadataLeader()
+def leader() -> ClusterLeader:
+    made = ClusterLeader()
     made.do(commands.FormCluster("c1", VOTERS))
     apply(made, records.FeatureLevelRaised(records.STORAGE_CARE))
     return made
 
 
-def apply(leader: MetadataLeader, record: records.MetadataRecord) -> None:
+def apply(leader: ClusterLeader, record: records.MetadataRecord) -> None:
     raw = records.to_batch_record(record)
     leader.machine.replay(HEADER, raw, len(leader.log))
     leader.log.append(raw)
 
 
-def create(leader: MetadataLeader, name: str, internal: bool = False, replicas: int = 3) -> str:
+def create(leader: ClusterLeader, name: str, internal: bool = False, replicas: int = 3) -> str:
     new = commands.NewTopic(name, 2, replicas, config={"retention.ms": "5"}, internal=internal)
     leader.do(commands.CreateTopics((new,)))
     return str(leader.image.topics[name].id)
 
 
-def delete(leader: MetadataLeader, *names: str, deleted_ms: int = NOW_MS) -> None:
+def delete(leader: ClusterLeader, *names: str, deleted_ms: int = NOW_MS) -> None:
     leader.do(commands.DeleteTopics(names, deleted_ms=deleted_ms))
 
 
-def restore(leader: MetadataLeader, topic_id: str, name: str = "") -> str | None:
+def restore(leader: ClusterLeader, topic_id: str, name: str = "") -> str | None:
     reply = leader.do(commands.RestoreTopic(topic_id, name))
     assert isinstance(reply, commands.TopicResults), reply
     assert reply.results[0].topic_id == topic_id
     return reply.results[0].name
 
 
-def test_a_restored_topic_is_the_same_as_before(leader: MetadataLeader) -> None:
+def test_a_restored_topic_is_the_same_as_before(leader: ClusterLeader) -> None:
     topic_id = create(leader, "orders")
     before = leader.image.topics["orders"]
     delete(leader, "orders")
@@ -61,7 +61,7 @@ def test_a_restored_topic_is_the_same_as_before(leader: MetadataLeader) -> None:
     assert len(leader.log) == written
 
 
-def test_a_topic_whose_name_is_taken_comes_back_beside_the_new_one(leader: MetadataLeader) -> None:
+def test_a_topic_whose_name_is_taken_comes_back_beside_the_new_one(leader: ClusterLeader) -> None:
     first, second = create(leader, "orders"), ""
     delete(leader, "orders")
     second = create(leader, "orders")
@@ -73,7 +73,7 @@ def test_a_topic_whose_name_is_taken_comes_back_beside_the_new_one(leader: Metad
     assert names == {"orders": third, "orders-restored": first, "orders-restored-2": second}
 
 
-def test_a_name_can_be_chosen_if_it_is_free(leader: MetadataLeader) -> None:
+def test_a_name_can_be_chosen_if_it_is_free(leader: ClusterLeader) -> None:
     first = create(leader, "old.orders")
     delete(leader, "old.orders")
     create(leader, "orders")
@@ -83,7 +83,7 @@ def test_a_name_can_be_chosen_if_it_is_free(leader: MetadataLeader) -> None:
 
 
 def test_clients_see_no_difference_between_a_topic_that_is_kept_and_one_that_is_gone(
-    leader: MetadataLeader,
+    leader: ClusterLeader,
 ) -> None:
     seen = []
     for name, deleted_ms in (("a", NOW_MS), ("b", 0)):
@@ -105,7 +105,7 @@ def test_clients_see_no_difference_between_a_topic_that_is_kept_and_one_that_is_
 
 
 def test_internal_topics_and_those_without_retention_are_gone_at_once(
-    leader: MetadataLeader,
+    leader: ClusterLeader,
 ) -> None:
     create(leader, "__consumer_offsets", internal=True)
     create(leader, "orders")
@@ -115,7 +115,7 @@ def test_internal_topics_and_those_without_retention_are_gone_at_once(
 
 
 def test_older_brokers_get_no_record_that_they_do_not_know() -> None:
-    leader = MetadataLeader()
+    leader = ClusterLeader()
     leader.do(commands.FormCluster("c1", VOTERS))
     topic_id = create(leader, "orders")
     delete(leader, "orders")
@@ -125,7 +125,7 @@ def test_older_brokers_get_no_record_that_they_do_not_know() -> None:
     assert refused.code == ErrorCode.UNSUPPORTED_VERSION
 
 
-def test_a_purged_topic_cannot_be_restored(leader: MetadataLeader) -> None:
+def test_a_purged_topic_cannot_be_restored(leader: ClusterLeader) -> None:
     topic_id = create(leader, "orders")
     delete(leader, "orders")
     for _ in range(2):
@@ -136,7 +136,7 @@ def test_a_purged_topic_cannot_be_restored(leader: MetadataLeader) -> None:
 
 
 def test_the_oldest_deleted_topics_go_beyond_the_limits(
-    leader: MetadataLeader, monkeypatch: pytest.MonkeyPatch
+    leader: ClusterLeader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(deleted_topics, "MAX_TOPICS", 3)
     monkeypatch.setattr(deleted_topics, "MAX_PARTITIONS", 5)
@@ -146,7 +146,7 @@ def test_the_oldest_deleted_topics_go_beyond_the_limits(
     assert [str(one) for one in leader.image.deleted_topics] == ids[2:], "5 partitions at most"
 
 
-def test_replicas_on_disks_that_are_gone_are_replaced(leader: MetadataLeader) -> None:
+def test_replicas_on_disks_that_are_gone_are_replaced(leader: ClusterLeader) -> None:
     topic_id = create(leader, "orders")
     delete(leader, "orders")
     apply(leader, records.BrokerReplaced(2, "disk-2", "new-2", "h", 1))
@@ -156,7 +156,7 @@ def test_replicas_on_disks_that_are_gone_are_replaced(leader: MetadataLeader) ->
         assert set(info.wanted) == {VOTERS[0], Member(2, "new-2"), VOTERS[2]}
 
 
-def test_a_topic_that_lost_most_of_its_replicas_is_refused(leader: MetadataLeader) -> None:
+def test_a_topic_that_lost_most_of_its_replicas_is_refused(leader: ClusterLeader) -> None:
     topic_id = create(leader, "orders", replicas=1)
     delete(leader, "orders")
     apply(leader, records.BrokerReplaced(2, "disk-2", "new-2", "h", 1))
@@ -165,7 +165,7 @@ def test_a_topic_that_lost_most_of_its_replicas_is_refused(leader: MetadataLeade
     assert "1 of its 2 partitions" in (refused.message or "")
 
 
-def test_a_snapshot_has_deleted_topics_in_their_order(leader: MetadataLeader) -> None:
+def test_a_snapshot_has_deleted_topics_in_their_order(leader: ClusterLeader) -> None:
     ids = [create(leader, name) for name in ("b", "a")]
     delete(leader, "b")
     delete(leader, "a", deleted_ms=NOW_MS + 1)

@@ -8,11 +8,11 @@ from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 
 
-def formed(*voters: Member) -> MetadataLeader:
-    leader = MetadataLeader()
+def formed(*voters: Member) -> ClusterLeader:
+    leader = ClusterLeader()
     leader.do(commands.FormCluster("c", voters or VOTERS))
     return leader
 

@@ -20,14 +20,14 @@ from quorate_broker.cluster.state_machine import ClusterStateMachine, Defaults
 from quorate_broker.cluster.topics import topics
 from quorate_broker.errors import ErrorCode
 from quorate_broker.wire import batch
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 from quorate_testkit.broker.harnesses.replaying import HEADER
 
 NEW_1 = Member(1, "new-disk-1")
 
 
-class Leader(MetadataLeader):
-    """A metadata leader, with one topic of three partitions."""
+class Leader(ClusterLeader):
+    """A cluster leader, with one topic of three partitions."""
 
     def __init__(self, topic: bool = True) -> None:
         super().__init__()

@@ -14,7 +14,7 @@ from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.replicas import reassignment, rebalancing
 from quorate_broker.errors import ErrorCode
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 
 LEVEL = records.FILLING
 
@@ -23,7 +23,7 @@ def everyone(node_id: int) -> bool:
     return True
 
 
-class Leader(MetadataLeader):
+class Leader(ClusterLeader):
     """Three brokers at a level, one of each rack if there are some."""
 
     def __init__(self, level: int = LEVEL, racks: str = "") -> None:

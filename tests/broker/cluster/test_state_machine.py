@@ -15,13 +15,13 @@ from quorate_broker.cluster.records import Endpoint, Member
 from quorate_broker.cluster.replicas import placement
 from quorate_broker.cluster.state_machine import PRODUCER_ID_BLOCK, Defaults
 from quorate_broker.errors import ErrorCode
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 from quorate_testkit.broker.harnesses.replaying import HEADER
 
 DEFAULTS = Defaults(4, -1)
 
 
-class Leader(MetadataLeader):
+class Leader(ClusterLeader):
     def __init__(self, defaults: Defaults = DEFAULTS) -> None:
         super().__init__(defaults)
 

@@ -8,20 +8,20 @@ from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.topics.topics import Defaults
 from quorate_broker.config import Settings
 from quorate_broker.errors import ErrorCode
-from quorate_testkit.broker.harnesses.metadata import MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import ClusterLeader
 
 ENABLED = {"remote.storage.enable": "true"}
 WITH_STORE = Settings(object_store_url="/store")
 
 
-def formed(settings: Settings = WITH_STORE, level: int = records.TIERED_STORAGE) -> MetadataLeader:
-    leader = MetadataLeader(Defaults(1, 1, settings))
+def formed(settings: Settings = WITH_STORE, level: int = records.TIERED_STORAGE) -> ClusterLeader:
+    leader = ClusterLeader(Defaults(1, 1, settings))
     leader.do(commands.FormCluster("cluster", (records.Member(1, "a"),)))
     leader.image.feature_level = level
     return leader
 
 
-def error_of(leader: MetadataLeader, asked: commands.NewTopic | commands.ConfigChange) -> str:
+def error_of(leader: ClusterLeader, asked: commands.NewTopic | commands.ConfigChange) -> str:
     if isinstance(asked, commands.NewTopic):
         reply = leader.do(commands.CreateTopics((asked,)))
     else:

@@ -1,4 +1,4 @@
-"""Checks that depend on the cluster's state are made by the metadata leader."""
+"""Checks that depend on the cluster's state are made by the cluster leader."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ import pytest
 from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.commands import ConfigChange, NewTopic
 from quorate_broker.errors import ErrorCode
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 
 
-class Leader(MetadataLeader):
+class Leader(ClusterLeader):
     def results(self, command: commands.AnyCommand) -> list[tuple[int, str | None]]:
         reply = self.do(command)
         assert isinstance(reply, commands.TopicResults), reply

@@ -662,7 +662,7 @@ def test_leadership_maintenance_and_rebalancing(page: Page, cluster: Cluster) ->
 def test_the_page_shows_the_successor_of_a_killed_leader(page: Page, cluster: Cluster) -> None:
     old = cluster.wait_leader()
     page.goto(f"{cluster.url(old % 3 + 1)}/ui/")
-    leader = page.get_by_role("article").filter(has_text="Metadata leader").locator("h3")
+    leader = page.get_by_role("article").filter(has_text="Cluster leader").locator("h3")
     expect(leader).to_have_text(f"Broker {old}")
     cluster.kill(old)
     new = cluster.wait_leader(among=cluster.running)

@@ -296,7 +296,7 @@ def test_a_new_broker_gets_its_share_of_replicas_and_leaders_while_clients_write
     assert is_full()
 
 
-def test_a_decommissioned_metadata_leader_moves_its_replicas_and_may_rejoin(
+def test_a_decommissioned_cluster_leader_moves_its_replicas_and_may_rejoin(
     growing: Cluster,
 ) -> None:
     growing.start(4)

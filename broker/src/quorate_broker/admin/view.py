@@ -215,10 +215,10 @@ class Overview:
     version: int
     cluster_id: str
     controller_id: int
-    """The node id of the metadata leader (Kafka's controller), or -1 if this broker knows no leader
+    """The node id of the cluster leader (Kafka's controller), or -1 if this broker knows no leader
     with a quorum."""
     term: int
-    """The term of the metadata leader, or -1 if there is none."""
+    """The term of the cluster leader, or -1 if there is none."""
     transitions: int
     """The number of leader changes of the metadata group, which is the number of its committed
     terms minus one."""
@@ -480,7 +480,7 @@ class ClusterView(Protocol):
         ...
 
     async def controller(self, command: Command[R]) -> R:
-        """Run a command on the metadata leader, and return its reply.
+        """Run a command on the cluster leader, and return its reply.
 
         Raises KafkaError with the leader's error code if the leader rejects the command. The code
         is NOT_CONTROLLER while this broker is starting, and REQUEST_TIMED_OUT if there is no

@@ -443,10 +443,10 @@ class ReadContext(PartitionContext, Protocol):
 
 
 class ControllerContext(Context, Protocol):
-    """Extends the context with commands to the metadata leader (Kafka's controller)."""
+    """Extends the context with commands to the cluster leader (Kafka's controller)."""
 
     async def controller(self, command: Command[R]) -> R:
-        """Run a command on the metadata leader, and forward it if the leader is another broker.
+        """Run a command on the cluster leader, and forward it if the leader is another broker.
 
         Raises KafkaError on failure.
         """

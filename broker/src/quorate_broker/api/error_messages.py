@@ -9,7 +9,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 
 _NO_LEADER = "the partition has no leader at the moment: try again"
 DEFAULT_MESSAGES = {
-    ErrorCode.NOT_CONTROLLER: "the cluster has no metadata leader at the moment: try again",
+    ErrorCode.NOT_CONTROLLER: "there is no cluster leader at the moment: try again",
     ErrorCode.NOT_LEADER_OR_FOLLOWER: _NO_LEADER,
     ErrorCode.LEADER_NOT_AVAILABLE: _NO_LEADER,
     ErrorCode.NETWORK_EXCEPTION: "the partition's leader cannot be reached: try again",

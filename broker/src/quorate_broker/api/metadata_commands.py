@@ -1,4 +1,4 @@
-"""Sends commands to the metadata leader (Kafka's controller) for APIs that change metadata.
+"""Sends commands to the cluster leader (Kafka's controller) for APIs that change metadata.
 
 Any broker accepts such a request, and `context.controller` forwards it to the leader. If forwarding
 fails, the response reports the error for each topic. After a topic is created, the response is
@@ -22,7 +22,7 @@ from quorate_broker.security.principal import Client
 
 _MIN_TIMEOUT_MS = 1_000
 """The minimum timeout of a command. Some clients send a timeout of 0 or less to mean "respond
-immediately", but the metadata leader needs time to reply."""
+immediately", but the cluster leader needs time to reply."""
 
 _LEADER_TIMEOUT_MS = 1_000
 _POLL_INTERVAL_S = 0.005
@@ -46,13 +46,13 @@ async def topic_results(
 
 
 async def submit(context: Controller, command: commands.Command[R], timeout_ms: int) -> R:
-    """The metadata leader's reply to `command`. Raises KafkaError."""
+    """The cluster leader's reply to `command`. Raises KafkaError."""
     try:
         async with asyncio.timeout(max(timeout_ms, _MIN_TIMEOUT_MS) / 1000):
             return await context.controller(command)
     except TimeoutError:
         raise KafkaError(
-            ErrorCode.REQUEST_TIMED_OUT, "The metadata leader did not answer in time."
+            ErrorCode.REQUEST_TIMED_OUT, "The cluster leader did not answer in time."
         ) from None
 
 

@@ -1,4 +1,4 @@
-"""The commands that the metadata leader (Kafka's controller) accepts, and their replies.
+"""The commands that the cluster leader (Kafka's controller) accepts, and their replies.
 
 Any broker accepts an admin request and forwards the command to the leader, so commands are
 serializable as tagged msgpack structs. If the leader fails between writing and replying, the broker
@@ -122,11 +122,11 @@ Reply = (
     | Done
     | Refused
 )
-"""The union of all reply types, used to decode the metadata leader's response."""
+"""The union of all reply types, used to decode the cluster leader's response."""
 
 
 class Command(MachineCommand[Reply_co]):
-    """A command to the metadata leader. The type parameter is the type of a successful reply."""
+    """A command to the cluster leader. The type parameter is the type of a successful reply."""
 
     __slots__ = ()
 
@@ -334,7 +334,7 @@ class ConfigChange(msgspec.Struct, frozen=True):
     """Whether every setting that is not in `put` is reset to its default."""
     append: dict[str, str] = {}
     subtract: dict[str, str] = {}
-    """The elements to remove from list settings; `append` has the elements to add. Older metadata
+    """The elements to remove from list settings; `append` has the elements to add. Older cluster
     leaders ignore both fields, so the sender also stores the complete edited list in `put`."""
 
 

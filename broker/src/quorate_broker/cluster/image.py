@@ -1,6 +1,6 @@
 """The metadata image: the cluster's state, built by replaying the metadata log.
 
-Every broker holds an image of the committed log, and answers clients from it. The metadata leader
+Every broker holds an image of the committed log, and answers clients from it. The cluster leader
 (Kafka's controller) holds a second image inside its `state_machine`, which also contains the
 uncommitted records. An image changes only by `replay`, or as a whole by `restore` from a snapshot.
 Read next: `partition_assignment`, for replicas and reassignments, then `state_machine`.

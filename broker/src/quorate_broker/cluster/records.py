@@ -5,7 +5,7 @@ tag names the record type, so a broker can detect a type that it does not know.
 
 Each record type belongs to a feature level, and `FEATURE_LEVEL` is the highest level that this
 version supports. A cluster writes a record only if every broker supports the record's level. Each
-broker registers the level that it supports. When all brokers support the next level, the metadata
+broker registers the level that it supports. When all brokers support the next level, the cluster
 leader (Kafka's controller) writes `FeatureLevelRaised`. The setting `feature.level.raise`
 determines whether the leader does so immediately or on request. A cluster is formed at the level
 `OLDEST`, since no broker is registered at that point.

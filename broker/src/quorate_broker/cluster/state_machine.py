@@ -1,6 +1,6 @@
 """The state machine of the cluster metadata, which turns commands into records and replies.
 
-The state machine runs only on the metadata leader (Kafka's controller). Its copy of the metadata
+The state machine runs only on the cluster leader (Kafka's controller). Its copy of the metadata
 (the image) includes the uncommitted records, so that each command sees the latest state. A reply is
 sent only after its records are committed (`partition.hosted`).
 

@@ -31,7 +31,7 @@ class Backend(Protocol):
     def registry(self) -> Loader: ...
 
     def overview(self) -> Overview:
-        """Return `view.overview()` with the current metadata leader and reachability.
+        """Return `view.overview()` with the current cluster leader and reachability.
 
         `view.overview()` alone can be outdated: a large cluster rebuilds it only every few seconds.
         """

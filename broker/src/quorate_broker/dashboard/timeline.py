@@ -25,7 +25,7 @@ class Event(NamedTuple):
     kind: str
     node_id: int
     number: int = 1
-    """The term of a new metadata leader, or the number of partitions."""
+    """The term of a new cluster leader, or the number of partitions."""
 
 
 class Timeline:

@@ -29,7 +29,7 @@ async def not_ready(nodes: Sequence[Node]) -> list[str]:
 async def _explain_not_ready(node: Node, nodes: Sequence[Node]) -> str:
     """Return why the node is not ready, or "" if it is.
 
-    A broker is ready if it serves clients, knows a metadata leader (Kafka's controller), and
+    A broker is ready if it serves clients, knows a cluster leader (Kafka's controller), and
     reports all brokers as alive.
     """
     try:

@@ -320,7 +320,7 @@ class Broker:
         errors[me] = error
 
     def _became_controller(self) -> None:
-        """Continue the previous metadata leader's work, even if the metadata does not change."""
+        """Continue the previous cluster leader's work, even if the metadata does not change."""
         self._membership_reconciler.trigger()
         self.config_publisher.trigger()
 

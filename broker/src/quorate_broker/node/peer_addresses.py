@@ -5,7 +5,7 @@ metadata, outdated addresses could never be corrected: changing the metadata req
 the brokers to be connected.
 
 Brokers also announce their own addresses in their periodic status messages (gossip). An announced
-address is used if its broker is not in the local metadata yet. This matters when the metadata
+address is used if its broker is not in the local metadata yet. This matters when the cluster
 leader has joined recently. This broker can catch up only if it replies to the leader. Replies use a
 connection that this broker opens, so it needs the leader's address first. Read next:
 `net.peers.peers`.

@@ -1,6 +1,6 @@
 """The status of one processor on one flanking node, and the file through which the node reads it.
 
-    processor --status.json--> flanking node --Admin API--> metadata leader
+    processor --status.json--> flanking node --Admin API--> cluster leader
 
 A file needs no port and no credentials in the processor's container. The user's code can write to
 that file, so the node treats it as untrusted input. Read next: `admin.flanking.processors`.

@@ -97,12 +97,12 @@ class TestBrokers:
         (partition,) = response.topics[0].partitions
         assert (partition.error_code, partition.leader_id) == (ErrorCode.LISTENER_NOT_FOUND, -1)
 
-    def test_the_controller_is_the_metadata_leader(self) -> None:
+    def test_the_controller_is_the_cluster_leader(self) -> None:
         node = StubNode(brokers=3)
         node.controller_id = 3
         assert described(node).controller_id == 3
 
-    def test_this_broker_is_the_controller_when_the_metadata_leader_is_unreachable(self) -> None:
+    def test_this_broker_is_the_controller_when_the_cluster_leader_is_unreachable(self) -> None:
         node = StubNode(brokers=3)
         node.controller_id = 3
         node.live_brokers = frozenset({1, 2})
@@ -279,13 +279,13 @@ class TestAutoCreation:
         assert not node.commands
 
     @pytest.mark.parametrize("code", [ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT])
-    def test_without_a_metadata_leader_the_client_is_to_ask_again(self, code: ErrorCode) -> None:
+    def test_without_a_cluster_leader_the_client_is_to_ask_again(self, code: ErrorCode) -> None:
         node = StubNode()
         node.unreachable = KafkaError(code)
         (answer,) = described(node, "new").topics
         assert answer.error_code == ErrorCode.LEADER_NOT_AVAILABLE
 
-    def test_an_error_of_the_metadata_leader_is_returned_for_the_topic(self) -> None:
+    def test_an_error_of_the_cluster_leader_is_returned_for_the_topic(self) -> None:
         node = StubNode(num_partitions=9999)
         decisions = node._machine._topics
         decisions.defaults = type(decisions.defaults)(1, 5)

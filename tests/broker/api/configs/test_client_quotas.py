@@ -176,7 +176,7 @@ def test_without_the_right_nothing_is_shown_or_changed(node: StubNode) -> None:
     assert result.error_code == refused
 
 
-def test_without_a_metadata_leader_each_entity_has_the_error() -> None:
+def test_without_a_cluster_leader_each_entity_has_the_error() -> None:
     node = StubNode()
     node.unreachable = KafkaError(ErrorCode.REQUEST_TIMED_OUT)
     results = alter(node, (ANN, {PRODUCE: 1.0}), (ANY_USER, {PRODUCE: 1.0})).entries

@@ -196,7 +196,7 @@ class TestFindCoordinator:
         response = node.call(ApiKey.FIND_COORDINATOR, 3, request)
         assert response.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
 
-    def test_without_a_metadata_leader_the_error_is_retriable(self, node: Node) -> None:
+    def test_without_a_cluster_leader_the_error_is_retriable(self, node: Node) -> None:
         node.unreachable = KafkaError(ErrorCode.NOT_CONTROLLER)
         request = find_coordinator.FindCoordinatorRequest(key="g")
         response = node.call(ApiKey.FIND_COORDINATOR, 3, request)

@@ -112,7 +112,7 @@ def test_each_partition_of_a_reassignment_has_its_own_error() -> None:
     ]
 
 
-def test_without_a_metadata_leader_a_reassignment_is_retriable() -> None:
+def test_without_a_cluster_leader_a_reassignment_is_retriable() -> None:
     node = StubNode(brokers=3)
     placed(node, "t", 1)
     node.unreachable = KafkaError(ErrorCode.NOT_CONTROLLER)

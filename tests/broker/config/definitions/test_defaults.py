@@ -9,7 +9,7 @@ from quorate_broker import config
 from quorate_broker.api.configs import config_entries
 from quorate_broker.cluster import commands, records, snapshot
 from quorate_broker.cluster.image import Image
-from quorate_testkit.broker.harnesses.metadata import VOTERS, MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import VOTERS, ClusterLeader
 
 
 def partitions(said: config.ClusterConfig, *overrides: str) -> object:
@@ -61,6 +61,6 @@ def test_metadata_of_the_released_version_without_defaults_means_the_first_ones(
 
 
 def test_a_new_cluster_stores_the_version_of_its_defaults() -> None:
-    leader = MetadataLeader()
+    leader = ClusterLeader()
     leader.do(commands.FormCluster("c1", VOTERS))
     assert Image.decode(leader.image.encode()).defaults == config.ClusterConfig().defaults == 3

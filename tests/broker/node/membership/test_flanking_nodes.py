@@ -1,4 +1,4 @@
-"""The list of flanking nodes over a change of the metadata leader."""
+"""The list of flanking nodes over a change of the cluster leader."""
 
 from __future__ import annotations
 

@@ -189,7 +189,7 @@ def test_nobody_takes_the_place_of_a_broker_that_is_connected(node_id: int) -> N
     assert caught.value.code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
 
 
-def test_any_broker_forwards_a_join_request_once_to_the_metadata_leader() -> None:
+def test_any_broker_forwards_a_join_request_once_to_the_cluster_leader() -> None:
     leader, other = Node(), Node()
     other.leads, other.others = False, {1: leader}
     other.me = Peer(2, "disk-2")
@@ -363,7 +363,7 @@ def test_nine_members_vote_on_metadata_and_the_others_learn() -> None:
     assert {one.node_id for one in learners} == {10, 11}
 
 
-def test_the_metadata_leader_drains_and_then_removes() -> None:
+def test_the_cluster_leader_drains_and_then_removes() -> None:
     node = Node()
     moving(node, 1, 2, 3)
     node.do(commands.DrainBroker(3, True))
@@ -421,7 +421,7 @@ def of_four(node: Node) -> int:
     return sum(4 in one.replicas for one in node.image.topics["t"].partitions)
 
 
-def test_the_metadata_leader_moves_replicas_to_a_new_broker_up_to_its_share() -> None:
+def test_the_cluster_leader_moves_replicas_to_a_new_broker_up_to_its_share() -> None:
     node = newcomer()
     node.connected[4] = "disk-4"
     for _ in range(4):

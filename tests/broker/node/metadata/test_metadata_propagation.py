@@ -21,7 +21,7 @@ CHANGES = {
 
 
 def find_roles(cluster):
-    """The metadata leader and its two followers."""
+    """The cluster leader and its two followers."""
     leader = cluster.nodes[1].context.controller_id
     return leader, *(node_id for node_id in cluster.nodes if node_id != leader)
 

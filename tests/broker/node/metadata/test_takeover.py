@@ -1,4 +1,4 @@
-"""A new metadata leader finishes its predecessor's work, however long it replays the log."""
+"""A new cluster leader finishes its predecessor's work, however long it replays the log."""
 
 import asyncio
 from unittest import mock

@@ -121,7 +121,7 @@ async def test_a_cut_off_leader_spares_objects_that_it_does_not_know(
 
 
 @on_tiered_cluster(3, AT_ONCE)
-async def test_a_cut_off_metadata_leader_spares_topics_that_it_does_not_know(
+async def test_a_cut_off_cluster_leader_spares_topics_that_it_does_not_know(
     cluster: TieredCluster,
 ) -> None:
     broker = cluster.broker(cluster.broker().parts.controller.leader_id)

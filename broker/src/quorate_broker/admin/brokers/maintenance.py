@@ -55,7 +55,7 @@ async def _set_mode(view: View, node_id: int, maintenance: bool) -> None:
         if error.code is ErrorCode.INVALID_REQUEST and "maintain-broker" in str(error):
             raise KafkaError(
                 ErrorCode.UNSUPPORTED_VERSION,
-                "the metadata leader runs an older version, which has no maintenance mode: "
+                "the cluster leader runs an older version, which has no maintenance mode: "
                 "upgrade it first, or transfer the leadership of redpanda/controller/0 to a newer "
                 "broker",
             ) from error

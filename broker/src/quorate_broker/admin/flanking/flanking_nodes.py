@@ -20,7 +20,7 @@ from quorate_broker.admin.http.openapi import Endpoint, NonEmpty, Query
 from quorate_broker.admin.view import ClusterView
 
 Text = Annotated[str, msgspec.Meta(max_length=512)]
-"""A string in a registration. Its length is limited, because the metadata leader sends all
+"""A string in a registration. Its length is limited, because the cluster leader sends all
 registrations to every broker.
 """
 
@@ -50,7 +50,7 @@ class View(ClusterView, Protocol):
     """What these routes need from the broker."""
 
     async def register_flanking(self, node: FlankingNode) -> None:
-        """Register with the metadata leader (Kafka's controller).
+        """Register with the cluster leader (Kafka's controller).
 
         Raises KafkaError NOT_CONTROLLER if there is no leader.
         """

@@ -1,7 +1,7 @@
-"""Keeps the list of flanking nodes in the memory of the metadata leader (Kafka's controller).
+"""Keeps the list of flanking nodes in the memory of the cluster leader (Kafka's controller).
 
 A flanking node only serves the HTTP Proxy, and stores no data. It registers every 3 s, and its
-registration expires after 10 s. Registrations are not persisted: a new metadata leader starts from
+registration expires after 10 s. Registrations are not persisted: a new cluster leader starts from
 the last list that it received from other brokers, and all running nodes register again within 3 s.
 No broker depends on flanking nodes.
 """
@@ -52,7 +52,7 @@ class NodeReport(msgspec.Struct, frozen=True):
 class ProcessorReports(msgspec.Struct, frozen=True):
     nodes: list[NodeReport]
     is_complete: bool
-    """False while some nodes may not have reported to a new metadata leader yet."""
+    """False while some nodes may not have reported to a new cluster leader yet."""
 
 
 class FlankingRegistry:

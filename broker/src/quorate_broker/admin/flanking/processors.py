@@ -1,6 +1,6 @@
 """The routes and metrics that show the state of processors.
 
-Each flanking node sends the status of its processors every 3 s. Only the metadata leader (Kafka's
+Each flanking node sends the status of its processors every 3 s. Only the cluster leader (Kafka's
 controller) keeps these reports. They are not part of a node's registration, because every change of
 a registration is sent to all brokers and wakes the operator. Read next: `processors.status`.
 """
@@ -89,11 +89,11 @@ class View(Protocol):
     """What these routes need from the broker."""
 
     async def report_processors(self, report: NodeReport) -> None:
-        """Pass a report to the metadata leader. Raises KafkaError."""
+        """Pass a report to the cluster leader. Raises KafkaError."""
         ...
 
     async def processor_reports(self) -> ProcessorReports:
-        """Get the reports from the metadata leader. Raises KafkaError."""
+        """Get the reports from the cluster leader. Raises KafkaError."""
         ...
 
     async def count_unread(self, group: str, topics: Collection[str]) -> int | None:

@@ -72,8 +72,8 @@ def is_cut_off(context: BrokersContext, image: Image) -> bool:
 def controller(context: BrokersContext, reachable_ids: frozenset[int]) -> int:
     """Return the broker id to report as the controller. Clients send admin requests there.
 
-    The result is the metadata leader if clients can reach it. Otherwise the result is this broker,
-    because any broker can forward admin requests. While there is no metadata leader, the result is
+    The result is the cluster leader if clients can reach it. Otherwise the result is this broker,
+    because any broker can forward admin requests. While there is no cluster leader, the result is
     -1, which makes clients wait before they create topics.
     """
     if context.controller_id in reachable_ids:

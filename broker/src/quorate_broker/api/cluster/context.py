@@ -24,7 +24,7 @@ class BrokersContext(PartitionContext, Protocol):
 
     @property
     def controller_id(self) -> int:
-        """The node id of the metadata leader (Kafka's controller), or -1 if there is none."""
+        """The node id of the cluster leader (Kafka's controller), or -1 if there is none."""
         ...
 
     @property

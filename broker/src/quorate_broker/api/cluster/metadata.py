@@ -142,7 +142,7 @@ async def _create_first(
         if ours:
             refusals = await _create(Audited(context, call.client), ours)
     except KafkaError as error:
-        # Probably there is no metadata leader at the moment: let the client retry.
+        # Probably there is no cluster leader at the moment: let the client retry.
         code = ErrorCode.LEADER_NOT_AVAILABLE if error.code.retriable else error.code
         refusals = dict.fromkeys(missing, code)
     await metadata_commands.await_leaders(

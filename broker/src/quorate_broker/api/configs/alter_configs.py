@@ -2,7 +2,7 @@
 
 These requests change the settings of topics, groups and brokers, as well as log levels and client
 metrics subscriptions. A BROKER resource without a name stands for all brokers. This module
-validates the values for topics and subscriptions; the metadata leader (Kafka's controller) makes
+validates the values for topics and subscriptions; the cluster leader (Kafka's controller) makes
 the checks that depend on the state of the cluster. Next: `cluster.settings.topic_configs`,
 `cluster.settings.group_configs` and `cluster.settings.cluster_settings`.
 """

@@ -42,7 +42,7 @@ async def handle(
     try:
         producer_id = await context.new_producer_id()
     except KafkaError as error:
-        # Clients treat some transient errors of the metadata leader as fatal. Report every
+        # Clients treat some transient errors of the cluster leader as fatal. Report every
         # transient error as COORDINATOR_NOT_AVAILABLE, which clients retry.
         code = ErrorCode.COORDINATOR_NOT_AVAILABLE if error.code.retriable else error.code
         return failed(call, request, code)

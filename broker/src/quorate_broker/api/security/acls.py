@@ -2,7 +2,7 @@
 
 Without an authorizer the response is SECURITY_DISABLED, as in Kafka; consoles use this error to
 detect whether ACLs are supported. This broker answers DescribeAcls from its own metadata, and sends
-changes to the metadata leader (Kafka's controller). Every change is written to the audit log.
+changes to the cluster leader (Kafka's controller). Every change is written to the audit log.
 Next: `cluster.security.acls`, which validates changes.
 """
 

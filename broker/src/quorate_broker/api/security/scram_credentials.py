@@ -2,7 +2,7 @@
 
 `kafka-configs --entity-type users` uses these APIs. The broker that receives a salted password
 derives the SCRAM verifier (the stored key and the server key) from it, and sends only the verifier
-to the metadata leader (Kafka's controller). Next: `cluster.security.credentials`.
+to the cluster leader (Kafka's controller). Next: `cluster.security.credentials`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """CreateTopics (19): create topics.
 
-Validation is split between this module and the metadata leader (Kafka's controller). This module
-checks names, configurations, version-specific fields and duplicates. The metadata leader checks the
+Validation is split between this module and the cluster leader (Kafka's controller). This module
+checks names, configurations, version-specific fields and duplicates. The cluster leader checks the
 partition count, the replication factor and the replica assignments, and whether a topic with the
 same or a colliding name exists. An invalid topic does not affect the other topics in the request.
 Next: `cluster.state_machine`.
@@ -75,7 +75,7 @@ def failed(
 
 
 def _validate(context: TopicContext, call: Call, topic: create_topics.CreatableTopic) -> NewTopic:
-    """Validate a topic and convert it for the metadata leader. Raises KafkaError."""
+    """Validate a topic and convert it for the cluster leader. Raises KafkaError."""
     if not lookup.may_create(context, call, topic.name):
         raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     problem = topic_names.find_name_problem(topic.name)

@@ -90,7 +90,7 @@ def _check(context: TopicContext, call: Call, one: _TopicRef, times: int) -> Non
     name = one.name if topic is None else topic.name
     if name is None:
         # This broker does not know the topic id, so it has no topic name to check the ACLs for. The
-        # request must not be forwarded either: the metadata leader may know the id, and would
+        # request must not be forwarded either: the cluster leader may know the id, and would
         # delete the topic without a check.
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
     if not lookup.allowed(context, call, Operation.DELETE, name):

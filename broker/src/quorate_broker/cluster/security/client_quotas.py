@@ -1,7 +1,7 @@
 """Client quotas in the cluster's metadata: validates changes, and writes their records.
 
 Each record contains all quotas of one entity, such as a user or a client id. A command that changes
-nothing writes no record. This module runs on the metadata leader (Kafka's controller), and
+nothing writes no record. This module runs on the cluster leader (Kafka's controller), and
 validates the quota values. Read next: `quotas.quotas`, which finds the quota that applies.
 """
 

@@ -1,6 +1,6 @@
 """Validates changes to cluster-wide and per-broker settings. `config.dynamic_config` applies them.
 
-Settings are stored as the strings that users wrote. The metadata leader (Kafka's controller)
+Settings are stored as the strings that users wrote. The cluster leader (Kafka's controller)
 validates all settings of a command together before it writes any of them. If one setting is
 invalid, nothing changes. Read next: `image`.
 """

@@ -1,6 +1,6 @@
 """Appends elements to list settings and removes them (Kafka's APPEND and SUBTRACT).
 
-The metadata leader (Kafka's controller) applies these edits to the current list, so that two
+The cluster leader (Kafka's controller) applies these edits to the current list, so that two
 concurrent edits both take effect. Source: KIP-339. Read next: `topic_configs` and
 `cluster_settings`, which use this module.
 """

@@ -1,7 +1,7 @@
 """Decides whether an object store is the cluster's store, and whether the cluster owns it.
 
 The store has a *marker* with the store's ID and a random token. The metadata has a *claim* with
-the same values. The metadata leader regularly commits a new token, and then writes it to the
+the same values. The cluster leader regularly commits a new token, and then writes it to the
 marker. A copy of the cluster does not know the tokens that the original has chosen since.
 
     the marker                        the store may hold records    it holds none

@@ -1,7 +1,7 @@
 """Detects topic names that would collide in metrics, because they differ only in '.' and '_'.
 
 Like Kafka, Quorate rejects a new topic whose name collides with that of an existing topic. The
-metadata leader (Kafka's controller) makes this check, because two concurrent requests may arrive at
+cluster leader (Kafka's controller) makes this check, because two concurrent requests may arrive at
 different brokers and only the leader sees both. Read next: `topics`.
 """
 

@@ -36,7 +36,7 @@ class Defaults:
     partitions: int
     replication_factor: int
     settings: Settings = field(default_factory=Settings)
-    """The metadata leader's settings, which have the defaults of topic settings."""
+    """The cluster leader's settings, which have the defaults of topic settings."""
 
 
 def always_up(node_id: int) -> bool:

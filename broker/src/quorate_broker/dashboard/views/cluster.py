@@ -14,7 +14,7 @@ SENTENCES = {
     "started": "Broker {id} started.",
     "lost": "Broker {id} became unreachable.",
     "returned": "Broker {id} is reachable again.",
-    "metadata-leader": "Broker {id} was elected metadata leader in term {term}.",
+    "metadata-leader": "Broker {id} was elected cluster leader in term {term}.",
     "elected": "Broker {id} was elected leader of {partitions}.",
     "moved": "Replicas of {partitions} moved to broker {id}.",
     "maintenance": "Broker {id} entered maintenance mode.",

@@ -36,7 +36,7 @@ def _of_partitions(overview: Overview) -> Iterator[Json]:
     if overview.controller_id < 0:
         yield finding(
             "bad",
-            "The cluster has no metadata leader, so topics and users cannot be changed.",
+            "There is no cluster leader, so topics and users cannot be changed.",
             "An election takes a few seconds. If the problem persists, make sure that a "
             "majority of the brokers is running and that they can reach each other.",
         )
@@ -45,7 +45,7 @@ def _of_partitions(overview: Overview) -> Iterator[Json]:
             "bad",
             f"Clients cannot use {counted(number, 'partition')}, because no leader is elected.",
             "If the problem persists, start the brokers that are down. If their disks are "
-            "lost, run quorate-broker recover.",
+            "lost, run quorate recover.",
         )
     if number := len(overview.unwritable_partitions):
         yield finding(

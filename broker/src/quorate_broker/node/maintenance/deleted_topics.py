@@ -2,7 +2,7 @@
 
 A deleted topic can be restored until it is purged. There are three reasons for a purge:
 
-- `topic.delete.retention.ms` has passed. The metadata leader (Kafka's controller) purges the topic.
+- `topic.delete.retention.ms` has passed. The cluster leader (Kafka's controller) purges the topic.
 - Deleted topics take more than 10% of a broker's disk. That broker keeps as many of the most
   recently deleted topics as fit, and purges the others.
 - A broker runs low on disk space. That broker purges the oldest deleted topics before it deletes
@@ -38,7 +38,7 @@ CHECK_INTERVAL_S = 1.0
 DISK_SHARE_DIVISOR = 10
 """The files of deleted topics may take at most a tenth of a disk."""
 PURGE_TIMEOUT_S = 5.0
-"""How long `free` waits for the metadata leader to commit a purge."""
+"""How long `free` waits for the cluster leader to commit a purge."""
 DELETION_TIMEOUT_S = 5.0
 """How long `free` waits after a purge until the local files are deleted."""
 WAIT_S = 0.01
@@ -144,7 +144,7 @@ class DeletedTopicFiles:
                 if not await self._purge(chosen, "disk space is short"):
                     chosen = []
         except TimeoutError:
-            # There is no metadata leader, so the caller must find other data to delete.
+            # There is no cluster leader, so the caller must find other data to delete.
             chosen = []
         going = {*chosen, *self._find_purged()}
         deadline_ms = self._parts.clock.monotonic_ms() + int(DELETION_TIMEOUT_S * 1000)

@@ -1,6 +1,6 @@
 """The registry of flanking nodes, the stateless nodes that serve the HTTP Proxy.
 
-The metadata leader (Kafka's controller) keeps the registry in memory, with a short time to live per
+The cluster leader (Kafka's controller) keeps the registry in memory, with a short time to live per
 entry. The other brokers forward registrations to the leader and keep a copy of the list, which the
 leader broadcasts (gossips). A new leader starts from the last list it received, so that a failover
 loses no entry. A list from the leader of an earlier term is ignored. Read next:
@@ -60,20 +60,20 @@ class FlankingNodes:
 
     @property
     def term(self) -> int:
-        """The Raft term if this broker is the metadata leader, otherwise -1."""
+        """The Raft term if this broker is the cluster leader, otherwise -1."""
         return self._controller.partition.state.term if self._controller.leads else -1
 
     def nodes(self) -> tuple[FlankingNode, ...]:
-        """Return the registered nodes. Only the metadata leader has the registry, so other brokers
+        """Return the registered nodes. Only the cluster leader has the registry, so other brokers
         return the list that they received last."""
         return self._registry.nodes() if self._check_leadership() else self._received
 
     def nodes_to_gossip(self) -> tuple[FlankingNode, ...] | None:
-        """Return the list to gossip, or None unless this broker is the metadata leader."""
+        """Return the list to gossip, or None unless this broker is the cluster leader."""
         return self._registry.nodes() if self._check_leadership() else None
 
     def update_from_leader(self, nodes: tuple[FlankingNode, ...] | None, term: int) -> None:
-        """Apply the list that the metadata leader of `term` sent."""
+        """Apply the list that the cluster leader of `term` sent."""
         if nodes is None or term < self._received_term:
             return
         self._received_term = term
@@ -88,7 +88,7 @@ class FlankingNodes:
             self._changed()
 
     def _check_leadership(self) -> bool:
-        """Return whether this broker is the metadata leader.
+        """Return whether this broker is the cluster leader.
 
         If it has just been elected, fill the registry from the previous leader's list.
         """

@@ -1,6 +1,6 @@
 """Adds a broker to an existing cluster. This module both sends and serves join requests.
 
-A broker with an empty disk sends a `join` request to any member, which forwards it to the metadata
+A broker with an empty disk sends a `join` request to any member, which forwards it to the cluster
 leader (Kafka's controller). The leader checks that no other broker with the same node id is
 connected, and then commits an `AdmitBroker` command.
 
@@ -31,7 +31,7 @@ from quorate_broker.node.components import BrokerComponents
 METHOD = "join"
 TIMEOUT_MS = 12_000
 """The timeout of a join request. It must exceed the time that the receiving member may spend
-forwarding the request to the metadata leader."""
+forwarding the request to the cluster leader."""
 
 
 class JoinRequest(msgspec.Struct, frozen=True):
@@ -77,7 +77,7 @@ async def request_admission(
 
 
 async def serve(parts: BrokerComponents, body: bytes) -> bytes:
-    """Decide on a join request, or forward it to the metadata leader. A request is forwarded at
+    """Decide on a join request, or forward it to the cluster leader. A request is forwarded at
     most once. Raises KafkaError."""
     asked = msgspec.msgpack.decode(body, type=JoinRequest)
     controller = parts.controller

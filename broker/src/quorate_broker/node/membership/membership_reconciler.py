@@ -11,7 +11,7 @@ leader continues where the previous leader stopped. Partitions are reconciled on
 broker's metadata is up to date. Even stale metadata would cause only unnecessary moves, not data
 loss, because a new replica cannot vote until it has caught up.
 
-The metadata leader (Kafka's controller) reconciles the Raft group of the metadata log, and also
+The cluster leader (Kafka's controller) reconciles the Raft group of the metadata log, and also
 plans the automatic reassignments, a few partitions at a time. It moves replicas off brokers that
 are being decommissioned (drained), and removes those brokers once they are empty. It moves replicas
 to new brokers until the cluster is balanced. Read next: `replicas.replica_reconciler`, which opens

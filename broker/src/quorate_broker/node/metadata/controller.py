@@ -1,4 +1,4 @@
-"""Applies the metadata log on this broker, and runs commands on the metadata leader (Kafka's
+"""Applies the metadata log on this broker, and runs commands on the cluster leader (Kafka's
 controller).
 
 Every broker applies the committed metadata log to `image`, the in-memory copy of the cluster's
@@ -111,7 +111,7 @@ class Controller:
         self._snapshots = MetadataSnapshots(partition, lambda: self.image.encode(), every_bytes)
 
     def configure(self, settings: config.Settings) -> None:
-        """Apply new topic defaults, if this broker is the metadata leader."""
+        """Apply new topic defaults, if this broker is the cluster leader."""
         if isinstance(self._host.machine, ClusterStateMachine):
             self._host.machine.configure(defaults(settings))
 
@@ -178,12 +178,12 @@ class Controller:
 
     @property
     def leader_id(self) -> int:
-        """The node id of the metadata leader, or -1 while there is none."""
+        """The node id of the cluster leader, or -1 while there is none."""
         return self.partition.state.leader_id
 
     @property
     def leads(self) -> bool:
-        """Whether this broker is the metadata leader and can run commands."""
+        """Whether this broker is the cluster leader and can run commands."""
         return self._host.machine is not None
 
     @property
@@ -195,7 +195,7 @@ class Controller:
         return max(0, len(committed) - 1)
 
     async def command(self, command: commands.Command[R], peers: Peers) -> R:
-        """Run a command on the metadata leader. Raises KafkaError if the command fails or is
+        """Run a command on the cluster leader. Raises KafkaError if the command fails or is
         refused."""
         # Between brokers, commands and replies are sent as union types. Each command class declares
         # the type of its reply.
@@ -275,7 +275,7 @@ class Controller:
         return forwarded
 
     async def serve(self, body: bytes, peers: Peers) -> bytes:
-        """Run a forwarded command. Raises KafkaError if this broker is not the metadata leader."""
+        """Run a forwarded command. Raises KafkaError if this broker is not the cluster leader."""
         return msgspec.msgpack.encode(await self._decide(_commands.decode(body), peers))
 
     async def _decide(self, command: commands.AnyCommand, peers: Peers) -> commands.Reply:
@@ -299,7 +299,7 @@ class Controller:
                 return
 
     async def new_producer_id(self, peers: Peers) -> int:
-        """Return the next producer id from this broker's block of ids. The metadata leader
+        """Return the next producer id from this broker's block of ids. The cluster leader
         allocates a new block if needed."""
         async with self._producer_lock:
             if not self._producer_ids:

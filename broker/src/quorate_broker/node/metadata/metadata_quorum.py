@@ -1,6 +1,6 @@
 """Describes the replicas of the metadata log.
 
-Only the metadata leader (Kafka's controller) knows the progress of the replicas, so other brokers
+Only the cluster leader (Kafka's controller) knows the progress of the replicas, so other brokers
 forward the request to it. Read next: `cluster.membership.quorum_status`.
 """
 

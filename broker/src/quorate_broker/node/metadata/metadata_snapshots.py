@@ -39,7 +39,7 @@ class MetadataSnapshots:
             self._move_log_start(next_offset)
 
     def _move_log_start(self, offset: int) -> None:
-        """Advance the log start offset, if this broker is the metadata leader.
+        """Advance the log start offset, if this broker is the cluster leader.
 
         After a failover, the new leader moves the log start when it takes its next snapshot.
         """

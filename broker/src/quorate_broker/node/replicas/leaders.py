@@ -40,7 +40,7 @@ class Gossip(msgspec.Struct, frozen=True):
 
     It is sent after a change, periodically, and on each new connection.
 
-    - `flanking`: the stateless HTTP Proxy nodes. Only the metadata leader sends this list, together
+    - `flanking`: the stateless HTTP Proxy nodes. Only the cluster leader sends this list, together
       with its `term`.
     - `full`: whether `leads` lists all groups that the broker leads.
     - `short`: whether the broker's disk is almost full.

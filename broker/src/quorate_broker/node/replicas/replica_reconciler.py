@@ -8,7 +8,7 @@ the old and the new brokers have a replica. The original replicas of a new parti
 the start. A replica that is added later starts empty, and must first copy the leader's log.
 
 A starting broker immediately opens the replicas that it has files for, even if the metadata log has
-no quorum. It creates missing replicas only after it has caught up with the metadata leader (Kafka's
+no quorum. It creates missing replicas only after it has caught up with the cluster leader (Kafka's
 controller). Until then, its metadata could still list a topic whose files and Raft votes this
 broker has already deleted. If the broker recreated such a replica, it could vote twice in one term
 and elect a second leader.

@@ -14,7 +14,7 @@ A setting that needs no restart takes effect in one of two ways. Either the code
 at each use (`READ_AT_USE`), or a callback passes the new value to the component that stores it.
 Most callbacks are in this module. The callbacks for sockets are in `listeners`, and the callbacks
 for logs are in `maintenance.log_maintenance`. A new cluster takes its initial settings from the
-configuration file of its metadata leader (Kafka's controller). Read next: `config.dynamic_config`.
+configuration file of its cluster leader (Kafka's controller). Read next: `config.dynamic_config`.
 """
 
 from __future__ import annotations
@@ -216,7 +216,7 @@ class ConfigPublisher:
         return True
 
     async def _write_initial_settings(self) -> bool:
-        """Initialize a new cluster's settings from the metadata leader's configuration file.
+        """Initialize a new cluster's settings from the cluster leader's configuration file.
 
         Does nothing on other brokers. Returns False if the attempt must be retried.
         """

@@ -3,7 +3,7 @@
 An object is *garbage* if a committed decision has released it, or if it has been unknown for
 `remote.log.unknown.object.retention.ms`. Each round deletes the garbage that the previous round has
 found, so that running reads can finish. A partition's leader finds the partition's garbage, and the
-metadata leader finds that of whole topics. To find garbage, a leader needs a majority to confirm
+cluster leader finds that of whole topics. To find garbage, a leader needs a majority to confirm
 its leadership. To delete it, the cluster must own the store. After a crash, the next leader finds
 the same objects. Read next: `tiering.sweeps` and `tiering.garbage`.
 """
@@ -237,7 +237,7 @@ class StoreCleaner:
     # -- topics
 
     async def _sweep_topics(self) -> None:
-        """List the stored topics every hour, and on the metadata leader after topics change."""
+        """List the stored topics every hour, and on the cluster leader after topics change."""
         controller = self._parts.controller
         image, term = controller.image, controller.partition.state.term
         occasion = (

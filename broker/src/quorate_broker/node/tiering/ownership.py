@@ -1,6 +1,6 @@
 """Verifies that this broker sees the cluster's object store, and that the cluster owns it.
 
-Every broker reads the store's marker regularly, and gossips the result. The metadata leader also
+Every broker reads the store's marker regularly, and gossips the result. The cluster leader also
 creates and renews the marker. A request that fails proves nothing, so it leaves the last result
 unchanged. The rules are in `cluster.topics.store_claim`. Read next: `service`.
 """

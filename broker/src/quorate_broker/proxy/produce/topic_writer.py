@@ -32,7 +32,7 @@ RETRIED = frozenset(
         ErrorCode.LEADER_NOT_AVAILABLE,
         ErrorCode.BROKER_NOT_AVAILABLE,
         ErrorCode.NOT_CONTROLLER,  # the batch was forwarded to a broker that is still starting
-        ErrorCode.COORDINATOR_NOT_AVAILABLE,  # no metadata leader allocates producer ids
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,  # no cluster leader allocates producer ids
         ErrorCode.NETWORK_EXCEPTION,
         # the leader stopped responding, and a new leader may be elected
         ErrorCode.REQUEST_TIMED_OUT,

@@ -145,7 +145,7 @@ class FakeView:
         self.leaving: dict[int, Decommission | None] = {}
         self.moves: list[PartitionMove] = []
         self.commands: list[object] = []
-        """The commands that were sent to the metadata leader."""
+        """The commands that were sent to the cluster leader."""
         self.replies: dict[type, object] = {}
         """Fixed replies by the class of the command. `node` decides all other commands."""
         self.explanations: dict[str, GroupExplanation] = {}

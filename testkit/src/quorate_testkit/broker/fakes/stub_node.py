@@ -367,7 +367,7 @@ class StubNode:
         self.partitions: dict[tuple[uuid.UUID, int], MemoryPartition] = {}
         self.leaders: dict[tuple[uuid.UUID, int], Leadership] = {}
         self.unreachable: KafkaError | None = None
-        """An error that every command to the metadata leader raises."""
+        """An error that every command to the cluster leader raises."""
         self.hold_leaders = False
         """Whether new partitions have no leader until `lead_all` is called."""
         self.commands: list[object] = []

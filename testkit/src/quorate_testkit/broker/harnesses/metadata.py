@@ -21,7 +21,7 @@ DEFAULTS = Defaults(3, 3)
 VOTERS = tuple(Member(i, f"disk-{i}") for i in (1, 2, 3))
 
 
-class MetadataLeader:
+class ClusterLeader:
     """A state machine with its log, before a cluster is formed, at feature level `knows`."""
 
     def __init__(self, defaults: Defaults = DEFAULTS, knows: int = records.FEATURE_LEVEL) -> None:

@@ -50,7 +50,7 @@ const listener = ({ name, protocol, bootstrap }) =>
   );
 
 function drawing(data, session) {
-  const quorum = data.leader < 0 ? "No metadata leader" : `Raft quorum · term ${data.term}`;
+  const quorum = data.leader < 0 ? "No cluster leader" : `Raft quorum · term ${data.term}`;
   return h(
     "section.card.drawing",
     h("div.heading", h("h2", "Nodes"), h("small.muted", `Cluster ${data.cluster_id}`)),
@@ -68,7 +68,7 @@ function drawing(data, session) {
 
 function role(one, leader) {
   if (!one.is_alive) return ["Unreachable", "bad"];
-  if (one.id === leader) return ["Metadata leader", "note"];
+  if (one.id === leader) return ["Cluster leader", "note"];
   if (one.in_maintenance) return ["Maintenance", "warning"];
   return [one.is_voter ? "Follower" : "Learner", ""];
 }
