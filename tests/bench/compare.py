@@ -8,7 +8,9 @@
     compare.py --page FILE            write the page again from results, without measuring
     compare.py --kind restarts [--system NAME] [--partitions N] [--event NAME]
                                       restarts under load, also beside the previous release
-    compare.py --publish FILE         add results of --kind restarts to the page
+    compare.py --kind applications [--system NAME] [--load NAME] [--seconds N]
+                                      commits, transactions, racks, share groups and more
+    compare.py --publish FILE         add results of one of these two kinds to the page
 
 An interrupted run goes on where it was if it is started again on the same commit. Read next:
 `comparison/cases.py`.
@@ -30,6 +32,8 @@ import zlib
 from collections.abc import Sequence
 
 from comparison import cases, charts, load_programs, page, results, runs, systems
+from comparison.applications import bulk, tables
+from comparison.applications import series as applications
 from comparison.cases import Scope
 from comparison.everyday import loads
 from comparison.restarts import events, report, series, timeline
@@ -63,9 +67,13 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--client", choices=cases.FULL.clients, help="this one alone")
     parser.add_argument("--brokers", type=int, choices=cases.PARTITIONS, help="this number alone")
     parser.add_argument(
-        "--kind", choices=(*cases.FULL.kinds, cases.RESTARTS), help="these figures alone"
+        "--kind", choices=(*cases.FULL.kinds, *page.FILES), help="these figures alone"
     )
-    parser.add_argument("--load", choices=loads.LOADS, action="append", help="may be repeated")
+    parser.add_argument("--load", choices=(*loads.LOADS, *bulk.CASES), nargs="+", action="extend")
+    parser.add_argument("--seconds", type=int, help="of each round of a load")
+    parser.add_argument(
+        "--warm-up", type=int, nargs=2, metavar=("FIRST", "OTHER"), help="most seconds for a load"
+    )
     parser.add_argument("--rounds", type=int)
     parser.add_argument("--megabytes", type=int, help="written or read in each round")
     restarts = parser.add_argument_group("restarts")
@@ -74,13 +82,30 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     restarts.add_argument("--limit", type=int, default=series.LIMIT_S, help="seconds to recover")
     restarts.add_argument("--publish", metavar="FILE", type=pathlib.Path, nargs="+")
     chosen = parser.parse_args(arguments)
+    check_kind(parser, chosen)
+    check_versions(parser, chosen)
+    return chosen
+
+
+def check_kind(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> None:
+    if chosen.system == PREVIOUS and chosen.kind not in page.FILES:
+        parser.error("--system previous needs --kind restarts or --kind applications")
+    if chosen.kind != cases.APPLICATIONS and set(chosen.load or ()) & set(bulk.CASES):
+        parser.error(f"the loads {' and '.join(bulk.CASES)} need --kind applications")
+    if chosen.kind == cases.APPLICATIONS and (
+        chosen.pure_python or chosen.client or chosen.brokers
+    ):
+        parser.error("--kind applications takes none of --pure-python, --client and --brokers")
     if chosen.kind != cases.RESTARTS:
-        if chosen.partitions or chosen.event or chosen.system == PREVIOUS:
-            parser.error("--partitions, --event and --system previous need --kind restarts")
+        if chosen.partitions or chosen.event:
+            parser.error("--partitions and --event need --kind restarts")
     elif chosen.pure_python or chosen.quick or chosen.load:
         parser.error("--kind restarts cannot be combined with --pure-python, --quick or --load")
     if any(count <= 0 or count % timeline.TOPICS for count in chosen.partitions or ()):
         parser.error(f"--partitions must be a positive multiple of {timeline.TOPICS}")
+
+
+def check_versions(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> None:
     if chosen.pure_python and native.PROBLEM:
         parser.error(f"--pure-python needs the extension to compare with: {native.PROBLEM}")
     if chosen.head and not chosen.base:
@@ -88,13 +113,24 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     for revision in filter(None, (chosen.base, chosen.head)):
         if not repository.has(revision):
             parser.error(f"this repository has no commit {revision!r}")
-    return chosen
 
 
 def scope_of(chosen: argparse.Namespace) -> Scope:
     scope = cases.COMMITS if chosen.base or chosen.pure_python else cases.FULL
     if chosen.quick:
         scope = dataclasses.replace(cases.QUICK, kinds=scope.kinds, clients=scope.clients)
+    if chosen.kind == cases.APPLICATIONS:
+        quick = dataclasses.replace(scope, loads=applications.LOADS)
+        scope = quick if chosen.quick else applications.SCOPE
+    return narrowed(scope, chosen)
+
+
+def narrowed(scope: Scope, chosen: argparse.Namespace) -> Scope:
+    if chosen.seconds:
+        scope = dataclasses.replace(scope, window_s=chosen.seconds)
+    if chosen.warm_up:
+        first_s, other_s = chosen.warm_up
+        scope = dataclasses.replace(scope, first_warm_up_s=first_s, warm_up_s=other_s)
     if chosen.client:
         scope = dataclasses.replace(scope, clients=(chosen.client,))
     if chosen.load:
@@ -209,21 +245,46 @@ def use_python_of_image() -> None:
         os.environ["QUORATE_TEST_PYTHON"] = str(image_python.of_brokers())
 
 
-def measure_restarts(chosen: argparse.Namespace, file: pathlib.Path | None) -> Results:
+def prepare_with_previous(
+    chosen: argparse.Namespace, parent: pathlib.Path
+) -> tuple[dict[str, str], dict[str, runs.Create]]:
+    """Returns the versions and the factories of Quorate, its previous release and Kafka."""
     debian.install(debian.JAVA)
-    use_python_of_image()
+    if not chosen.quick:
+        use_python_of_image()
     revisions = {QUORATE: chosen.head, PREVIOUS: chosen.base or repository.RELEASED}
     versions: dict[str, str] = {}
     create: dict[str, runs.Create] = {}
+    for name in [chosen.system] if chosen.system else report.SYSTEMS:
+        if name == KAFKA:
+            versions[name], create[name] = kafka_jars.version(), systems.Kafka
+            continue
+        revision, folder = revisions[name], parent / name
+        versions[name] = repository.resolve(revision) if revision else repository.commit()
+        source = prepare_commit(revision, folder) if revision else prepare_working_tree(folder)
+        create[name] = functools.partial(systems.Quorate, source=source)
+    return versions, create
+
+
+def measure_applications(
+    chosen: argparse.Namespace, scope: Scope, file: pathlib.Path | None
+) -> Results:
+    debian.install(debian.C_COMPILER)
     with tempfile.TemporaryDirectory(prefix="quorate-bench-") as made:
-        for name in [chosen.system] if chosen.system else report.SYSTEMS:
-            if name == KAFKA:
-                versions[name], create[name] = kafka_jars.version(), systems.Kafka
-                continue
-            revision, folder = revisions[name], pathlib.Path(made, name)
-            versions[name] = repository.resolve(revision) if revision else repository.commit()
-            source = prepare_commit(revision, folder) if revision else prepare_working_tree(folder)
-            create[name] = functools.partial(systems.Quorate, source=source)
+        versions, create = prepare_with_previous(chosen, pathlib.Path(made))
+        header = Header(versions, scope, describe_machine())
+        file = file or default_file(header)
+        found = results.open_or_create(file, header)
+        print(f"results: {file}, with {len(found.samples)} measurements so far", flush=True)
+        applications.measure_all(found, file, create, pathlib.Path(made))
+    for chart in tables.charts(found):
+        print(f"\n{chart.title}\n{page.table(chart, tables.columns(chart))}")
+    return found
+
+
+def measure_restarts(chosen: argparse.Namespace, file: pathlib.Path | None) -> Results:
+    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as made:
+        versions, create = prepare_with_previous(chosen, pathlib.Path(made))
         scope = Scope(rounds=chosen.rounds or 1, kinds=(cases.RESTARTS,))
         header = Header(versions, scope, describe_machine())
         file = file or default_file(header)
@@ -244,15 +305,16 @@ def print_tables(made: Sequence[charts.Chart], found: Results) -> None:
 
 def compare(chosen: argparse.Namespace) -> None:
     found = results.load(chosen.page) if chosen.page else measure(chosen)
-    if cases.RESTARTS in found.header.scope.kinds:
-        raise ValueError(f"{chosen.page} has only results of restarts; use --publish")
+    if (kind := found.header.scope.kinds[0]) in page.FILES:
+        raise ValueError(f"{chosen.page} has only results of {kind}; use --publish")
     print_tables(charts.charts(found), found)
     any_client = dataclasses.replace(found.header.scope, clients=cases.FULL.clients)
     is_whole = any_client == cases.FULL and set(found.header.versions) == {QUORATE, KAFKA}
     if chosen.page or is_whole:
         print(f"\nwritten: {page.write(found, chosen.docs)}")
     if is_whole and not chosen.page and cases.JAVA in found.header.scope.clients:
-        page.publish_restarts(measure_restarts(chosen, None), chosen.docs)
+        page.publish(measure_applications(chosen, applications.SCOPE, None), chosen.docs)
+        page.publish(measure_restarts(chosen, None), chosen.docs)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -262,7 +324,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
     try:
         if chosen.publish:
             for file in chosen.publish:
-                print(f"written: {page.publish_restarts(results.load(file), chosen.docs)}")
+                print(f"written: {page.publish(results.load(file), chosen.docs)}")
+        elif chosen.kind == cases.APPLICATIONS:
+            measure_applications(chosen, scope_of(chosen), chosen.results)
         elif chosen.kind == cases.RESTARTS:
             measure_restarts(chosen, chosen.results)
         else:

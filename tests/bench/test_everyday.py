@@ -94,7 +94,7 @@ def test_the_disk_counts_holds_and_delays_syncs_and_passes_on_their_errors(
 
 def test_the_published_page_is_the_one_that_its_results_give() -> None:
     generated, _, _ = (compare.DOCS / page.PAGE).read_text().partition(f"\n{page.END}")
-    assert page.page(results.load(PUBLISHED), page.published_restarts(compare.DOCS)) == generated
+    assert page.published_page(results.load(PUBLISHED), compare.DOCS) == generated
 
 
 def test_everyday_loads_come_first_on_the_page(tmp_path: pathlib.Path) -> None:

@@ -57,7 +57,7 @@ def test_restarts_are_published_piece_by_piece_beside_the_other_results(
         values = follow([delay_s] * 40, 1, 1).figures(read=1) | {"behind_before_s": 0}
         sample = Sample(1, system, report.case(1000, event), values)
         new = Results(Header({system: version}, cases.FULL, "2 cores"), [sample])
-        return page.publish_restarts(new, tmp_path).read_text()
+        return page.publish(new, tmp_path).read_text()
 
     publish("kafka", "4", "sigterm", 4)
     publish("quorate", "1", "kill-all", 0.7)

@@ -7,7 +7,8 @@ import textwrap
 from collections.abc import Mapping, Sequence
 
 from comparison import charts, results, svg
-from comparison.cases import JAVA, LIBRDKAFKA, PARTITIONS
+from comparison.applications import tables
+from comparison.cases import APPLICATIONS, JAVA, LIBRDKAFKA, PARTITIONS, RESTARTS
 from comparison.charts import Chart
 from comparison.everyday import loads
 from comparison.restarts import report
@@ -61,12 +62,16 @@ NOTES = {
     "failover": "The leader of a partition is killed with SIGKILL while a producer writes at a"
     " steady rate. The brokers and the client (librdkafka) use their default settings.",
 }
+FILES = {APPLICATIONS: tables.FILE, RESTARTS: report.FILE}
+"""The results files of the kinds that can be published alone."""
 WIDTH = 120
 END = "<!-- make bench rewrites everything above this line and keeps everything below it. -->"
 """Separates the generated part of the page from the results of other programs."""
 
 
-def page(found: Results, restarts: Results | None = None) -> str:
+def page(
+    found: Results, restarts: Results | None = None, applications: Results | None = None
+) -> str:
     """Returns the page as Markdown."""
     header = found.header
     kafka = header.versions.get("kafka")
@@ -93,7 +98,20 @@ def page(found: Results, restarts: Results | None = None) -> str:
             parts += [textwrap.fill(note, WIDTH), ""]
         parts += [f"![{chart.title}]({FOLDER}/{chart.name}.svg)", ""]
         parts += [table(chart, tuple(header.versions)), ""]
+    parts += _applications(applications) if applications else []
     return "\n".join(parts + (_restarts(restarts) if restarts else []))
+
+
+def _applications(found: Results) -> list[str]:
+    header = found.header
+    filled = tables.INTRODUCTION.format(machine=header.machine, scope=header.scope, folder=FOLDER)
+    parts = ["## Applications", "", textwrap.fill(filled, WIDTH), "", *_describe_loads(found), ""]
+    for chart in tables.charts(found):
+        parts += [f"## {chart.title}", ""]
+        if note := tables.NOTES.get(chart.name):
+            parts += [textwrap.fill(note, WIDTH), ""]
+        parts += [table(chart, tables.columns(chart)), ""]
+    return parts
 
 
 def _restarts(found: Results) -> list[str]:
@@ -108,27 +126,38 @@ def _restarts(found: Results) -> list[str]:
     return parts
 
 
-def published_restarts(folder: pathlib.Path) -> Results | None:
-    file = folder / FOLDER / report.FILE
+def published(folder: pathlib.Path, kind: str) -> Results | None:
+    file = folder / FOLDER / FILES[kind]
     return results.load(file) if file.exists() else None
 
 
-def publish_restarts(new: Results, folder: pathlib.Path) -> pathlib.Path:
-    """Adds results of restart cases to the page in `folder`, and keeps its other results."""
-    results.save(folder / FOLDER / report.FILE, report.merge(published_restarts(folder), new))
+def published_page(found: Results, folder: pathlib.Path) -> str:
+    """Returns the page of these results, and of the other kinds that `folder` has results of."""
+    return page(found, published(folder, RESTARTS), published(folder, APPLICATIONS))
+
+
+def publish(new: Results, folder: pathlib.Path) -> pathlib.Path:
+    """Adds results of one kind to the page in `folder`, and keeps its other results."""
+    kinds = {case.kind for case in new.cases()}
+    if len(kinds) != 1 or (kind := kinds.pop()) not in FILES:
+        raise ValueError(f"--publish takes only results of {' or '.join(FILES)}; use --page")
+    results.save(folder / FOLDER / FILES[kind], report.merge(published(folder, kind), new))
     return _write_text(results.load(folder / FOLDER / "results.json"), folder)
 
 
 def _everyday_loads(found: Results) -> list[str]:
     """The lines that describe the everyday loads for which there are results."""
-    names = dict.fromkeys(case.load for case in found.cases() if case.load)
-    if not names:
+    if not any(case.load for case in found.cases()):
         return []
     scope = found.header.scope
     text = EVERYDAY.format(rounds=scope.load_rounds, window_s=scope.window_s)
+    return ["## Everyday loads", "", textwrap.fill(text, WIDTH), "", *_describe_loads(found), ""]
+
+
+def _describe_loads(found: Results) -> list[str]:
+    names = dict.fromkeys(case.load for case in found.cases() if case.load in loads.LOADS)
     rows = [f"| {name} | {loads.describe(loads.LOADS[name])} |" for name in names]
-    head = ["| load | description |", "| --- | --- |"]
-    return ["## Everyday loads", "", textwrap.fill(text, WIDTH), "", *head, *rows, ""]
+    return ["| load | description |", "| --- | --- |", *rows]
 
 
 def table(chart: Chart, systems: Sequence[str]) -> str:
@@ -171,5 +200,5 @@ def write(found: Results, folder: pathlib.Path) -> pathlib.Path:
 def _write_text(found: Results, folder: pathlib.Path) -> pathlib.Path:
     file = folder / PAGE
     _, end, rest = (file.read_text() if file.exists() else "").partition(END)
-    file.write_text(page(found, published_restarts(folder)) + (f"\n{end}{rest}" if end else ""))
+    file.write_text(published_page(found, folder) + (f"\n{end}{rest}" if end else ""))
     return file

@@ -37,6 +37,9 @@ class System(Protocol):
     def set_environment(self, node_id: int, variables: Mapping[str, str]) -> None:
         """Adds environment variables to the broker's next start."""
 
+    def configure(self, node_id: int, settings: Mapping[str, str]) -> None:
+        """Adds settings, by their names in Kafka, before the broker's first start."""
+
     def add_secured_listener(self, server: Identity, user: User) -> str:
         """Adds a listener with TLS and SCRAM before the first start, and returns its addresses."""
 
@@ -85,6 +88,11 @@ class Quorate:
 
     def set_environment(self, node_id: int, variables: Mapping[str, str]) -> None:
         self._cluster.environments[node_id] = dict(variables)
+
+    def configure(self, node_id: int, settings: Mapping[str, str]) -> None:
+        self._cluster.own_settings[node_id] = [
+            f"{name.replace('broker.rack', 'rack')}={value}" for name, value in settings.items()
+        ]
 
     def add_secured_listener(self, server: Identity, user: User) -> str:
         users = self._folder / "users"
@@ -145,6 +153,10 @@ class Kafka:
 
     def set_environment(self, node_id: int, variables: Mapping[str, str]) -> None:
         self._nodes[node_id].environment = dict(variables)
+
+    def configure(self, node_id: int, settings: Mapping[str, str]) -> None:
+        self._nodes[node_id].settings.update(settings)
+        self._nodes[node_id].write_settings()
 
     def add_secured_listener(self, server: Identity, user: User) -> str:
         addresses = []

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import confluent_kafka
@@ -26,9 +26,11 @@ class Topics:
     def create(self, name: str, partitions: int) -> None:
         self.create_all([name], partitions)
 
-    def create_all(self, names: Sequence[str], partitions: int) -> None:
+    def create_all(
+        self, names: Sequence[str], partitions: int, more: Mapping[str, str] | None = None
+    ) -> None:
         """Creates topics, and waits until all replicas are in sync and all leaders respond."""
-        settings = {"min.insync.replicas": str(self._replicas // 2 + 1)}
+        settings = {"min.insync.replicas": str(self._replicas // 2 + 1), **(more or {})}
         eventually(lambda: self._has_brokers(), "all brokers", PATIENCE_S)
         topics = [NewTopic(name, partitions, self._replicas, config=settings) for name in names]
         step = max(1, PARTITIONS_PER_REQUEST // partitions)

@@ -3,7 +3,6 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.Collection;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -11,18 +10,16 @@ import java.util.Properties;
 import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
-import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
-import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.Callback;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.errors.WakeupException;
-import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /** An everyday load from Kafka's own client. It takes the orders of librdkafka.py. */
@@ -31,6 +28,7 @@ class Everyday {
     private static final long PATIENCE_NS = 120 * BILLION;
     private static final long SHORTEST_SLEEP_NS = 1_000_000;
     private static final int PROBE = 0;
+    private static final int SHORT_LIVED_AT_ONCE = 32;
 
     /** The records of one `offer`. A latency of 0 marks a record that was not received. */
     private record Window(int number, long began, int rate, long[] latencies, AtomicInteger received) {
@@ -39,6 +37,12 @@ class Everyday {
         }
     }
 
+    /** How the application uses its clients: `Load.pattern` of loads.py. */
+    final String pattern;
+    private final int connectsEvery;
+    private final Properties settings = new Properties();
+    private final List<Transactions> transactions = new ArrayList<>();
+    private final ExecutorService shortLived = Executors.newFixedThreadPool(SHORT_LIVED_AT_ONCE);
     private final List<String> topics;
     private final int partitions;
     private final boolean hasKeys;
@@ -53,6 +57,8 @@ class Everyday {
     private final Callback delivered = (place, error) -> failure = error == null ? failure : error;
 
     Everyday(Map<String, String> order) {
+        pattern = order.getOrDefault("pattern", "");
+        connectsEvery = Load.optional(order, "connects_every");
         topics = List.of(order.get("topics").split(","));
         partitions = Load.number(order, "partitions");
         hasKeys = Load.number(order, "has_keys") == 1;
@@ -61,20 +67,25 @@ class Everyday {
     }
 
     String open(Map<String, String> order) throws Exception {
-        Properties settings = new Properties();
         try (var file = new FileReader(order.get("settings"))) {
             settings.load(file);
         }
-        for (int i = 0; i < Load.number(order, "producers"); i++) {
-            producers.add(new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer()));
-        }
         for (String topic : topics) {
-            settings.put("group.id", order.get("group") + "-" + topic);
             for (int i = 0; i < Load.number(order, "members"); i++) {
-                members.add(new Member(settings, topic));
+                members.add(new Member(this, with("group.id", order.get("group") + "-" + topic), topic, members.size()));
+            }
+        }
+        for (int i = 0; i < Load.number(order, "producers"); i++) {
+            if (pattern.equals("transactions")) {
+                producers.add(producer(with("transactional.id", order.get("group") + "-" + i)));
+                transactions.add(new Transactions(producers.get(i), members.get(i % members.size()),
+                        Load.optional(order, "aborts_every"), error -> failure = error));
+            } else {
+                producers.add(producer(settings));
             }
         }
         members.forEach(Thread::start);
+        transactions.forEach(Thread::start);
         for (var producer : producers) {
             topics.forEach(producer::partitionsFor);
         }
@@ -88,7 +99,40 @@ class Everyday {
         return "{}";
     }
 
+    private Properties with(String name, String setting) {
+        Properties more = (Properties) settings.clone();
+        more.put(name, setting);
+        return more;
+    }
+
+    private static KafkaProducer<byte[], byte[]> producer(Properties settings) {
+        return new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+    }
+
+    private void send(int producer, ProducerRecord<byte[], byte[]> record) {
+        if (transactions.isEmpty()) {
+            producers.get(producer).send(record, delivered);
+        } else {
+            transactions.get(producer).waiting.add(record);
+        }
+    }
+
+    private void connectAndSend(ProducerRecord<byte[], byte[]> record) {
+        try (var producer = producer(settings)) {
+            producer.send(record).get();
+        } catch (Exception error) {
+            failure = error;
+        }
+    }
+
+    private int endedTransactions() {
+        return transactions.stream().mapToInt(each -> each.ended).sum();
+    }
+
     private boolean isAssigned() {
+        if (pattern.equals("share")) {
+            return true; // A share consumer does not reveal its partitions.
+        }
         return members.stream().allMatch(member -> member.assigned > 0)
                 && members.stream().mapToInt(member -> member.assigned).sum() == topics.size() * partitions;
     }
@@ -100,7 +144,7 @@ class Everyday {
             for (int partition = 0; partition < partitions; partition++) {
                 if (!probed.contains(new TopicPartition(topic, partition))) {
                     var record = new ProducerRecord<byte[], byte[]>(topic, partition, null, new byte[8]);
-                    producers.get(sent++ % producers.size()).send(record, delivered);
+                    send(sent++ % producers.size(), record);
                 }
             }
         }
@@ -114,12 +158,17 @@ class Everyday {
         Window now = new Window(window.number + 1, System.nanoTime(), rate, latencies, new AtomicInteger());
         window = now;
         failure = null;
+        int endedBefore = endedTransactions();
         for (int i = 0; i < latencies.length; i++) {
             for (long left; (left = now.due(i) - System.nanoTime()) > 0; ) {
                 LockSupport.parkNanos(Math.max(left, SHORTEST_SLEEP_NS));
             }
             var record = numbered(now.number, i);
-            producers.get(random.nextInt(producers.size())).send(record, delivered);
+            if (connectsEvery > 0 && i % connectsEvery == 0) {
+                shortLived.execute(() -> connectAndSend(record));
+            } else {
+                send(random.nextInt(producers.size()), record);
+            }
         }
         long deadline = System.nanoTime() + PATIENCE_NS;
         while (now.received.get() < latencies.length) {
@@ -131,8 +180,8 @@ class Everyday {
         }
         long[] sorted = latencies.clone();
         Arrays.sort(sorted);
-        return String.format(
-                Locale.ROOT, "{\"p50_ms\": %.3f, \"p99_ms\": %.3f}", percentile(sorted, 0.5), percentile(sorted, 0.99));
+        return String.format(Locale.ROOT, "{\"p50_ms\": %.3f, \"p99_ms\": %.3f, \"transactions\": %d}",
+                percentile(sorted, 0.5), percentile(sorted, 0.99), endedTransactions() - endedBefore);
     }
 
     ProducerRecord<byte[], byte[]> numbered(int windowNumber, int index) {
@@ -146,62 +195,37 @@ class Everyday {
     }
 
     String close() throws InterruptedException {
+        shortLived.shutdownNow();
+        transactions.forEach(each -> each.isClosed = true);
+        for (Transactions each : transactions) {
+            each.join();
+        }
         producers.forEach(producer -> producer.close(Duration.ZERO));
-        members.forEach(member -> member.consumer.wakeup());
+        members.forEach(Member::wakeup);
         for (Member member : members) {
             member.join();
         }
         return "{}";
     }
 
-    private class Member extends Thread implements ConsumerRebalanceListener {
-        final KafkaConsumer<byte[], byte[]> consumer;
-        volatile int assigned;
-
-        Member(Properties settings, String topic) {
-            consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
-            consumer.subscribe(List.of(topic), this);
-            setDaemon(true);
+    void consumerFailed(Exception error) {
+        failure = error;
+        if (continuous != null) {
+            continuous.consumerFailed(error);
         }
+    }
 
-        @Override
-        public void run() {
-            try (consumer) {
-                while (true) {
-                    consumer.poll(Duration.ofSeconds(1)).forEach(this::receive);
-                }
-            } catch (WakeupException closed) {
-                // `close` has ended the load.
-            } catch (RuntimeException error) {
-                failure = error;
-                if (continuous != null) {
-                    continuous.consumerFailed(error);
-                }
-            }
-        }
-
-        private void receive(ConsumerRecord<byte[], byte[]> record) {
-            ByteBuffer numbers = ByteBuffer.wrap(record.value());
-            int number = numbers.getInt(), index = numbers.getInt();
-            Window now = window;
-            if (number == PROBE) {
-                probed.add(new TopicPartition(record.topic(), record.partition()));
-            } else if (number == Continuous.WINDOW) {
-                continuous.received(index);
-            } else if (number == now.number && now.latencies[index] == 0) {
-                now.latencies[index] = Math.max(1, System.nanoTime() - now.due(index));
-                now.received.incrementAndGet();
-            }
-        }
-
-        @Override
-        public void onPartitionsAssigned(Collection<TopicPartition> added) {
-            assigned = consumer.assignment().size();
-        }
-
-        @Override
-        public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
-            assigned = 0;
+    void receive(ConsumerRecord<byte[], byte[]> record) {
+        ByteBuffer numbers = ByteBuffer.wrap(record.value());
+        int number = numbers.getInt(), index = numbers.getInt();
+        Window now = window;
+        if (number == PROBE) {
+            probed.add(new TopicPartition(record.topic(), record.partition()));
+        } else if (number == Continuous.WINDOW) {
+            continuous.received(index);
+        } else if (number == now.number && now.latencies[index] == 0) {
+            now.latencies[index] = Math.max(1, System.nanoTime() - now.due(index));
+            now.received.incrementAndGet();
         }
     }
 }

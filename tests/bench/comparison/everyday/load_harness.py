@@ -22,6 +22,7 @@ from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.clients import secure_clients
 
 USER = secure_clients.User("bench", "bench-password")
+RACK_AWARE = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 WARM_UP_WINDOW_S = 5
 FAULT_S = 15
 """The time under load between a fault and the measurement; Kafka's failover takes about 10 s."""
@@ -36,28 +37,35 @@ class LoadHarness:
         self.disks = [disks.Disk(library, folder / f"disk-{n}") for n in range(1, brokers + 1)]
         for node_id, disk in enumerate(self.disks, start=1):
             system.set_environment(node_id, disk.environment)
+            rack = {"broker.rack": f"rack-{node_id}", "replica.selector.class": RACK_AWARE}
+            system.configure(node_id, rack)
         self._authority = Authority(folder / "ca")
         self._secured = system.add_secured_listener(self._authority.issue("broker"), USER)
         system.start()
         self._topics = Topics(system.bootstrap, brokers)
         self._numbers = itertools.count(1)
         self._names: list[str] = []
-        self._shape = (0, 0)
+        self._shape: tuple[int, int, Mapping[str, str]] = (0, 0, {})
 
     def create_topics(self, load: Load) -> None:
         """Replaces the topics of the previous load, unless this load needs the same topics."""
-        if self._shape == (load.topics, load.partitions):
+        settings = dict(load.topic_settings)
+        if isinstance(self.system, systems.Kafka):
+            settings.pop("write.caching", None)  # Kafka always caches writes
+        if self._shape == (load.topics, load.partitions, settings):
             return
         for name in self._names:
             self._topics.delete(name)
         prefix = f"load-{next(self._numbers)}"
         self._names = [f"{prefix}-{number}" for number in range(load.topics)]
-        self._topics.create_all(self._names, load.partitions)
-        self._shape = (load.topics, load.partitions)
+        self._topics.create_all(self._names, load.partitions, settings)
+        self._shape = (load.topics, load.partitions, settings)
 
     @contextlib.contextmanager
     def connected(self, load: Load, client: str, program: LoadProgram) -> Iterator[Session]:
         """Opens the clients of a load, and applies the load's disk speed and fault to brokers."""
+        if load.pattern and client != JAVA:
+            raise ValueError(f"{client} cannot run the pattern {load.pattern}; use --client java")
         self.create_topics(load)
         # Flush the page cache, so that another system's data is not written during this load.
         os.sync()
@@ -73,6 +81,9 @@ class LoadHarness:
                 record_bytes=load.record_bytes,
                 has_keys=int(load.has_keys),
                 is_crowd=int(load.is_crowd),
+                pattern=load.pattern,
+                aborts_every=load.aborts_every,
+                connects_every=load.connects_every,
             )
             session = Session(self, load, program)
             with self._impaired(load):
@@ -154,6 +165,9 @@ class Session:
         used.subtract(before)
         took_s, written = used.pop("seconds"), used.pop("written_bytes")
         values |= {name: cpu_s / took_s for name, cpu_s in used.items()}
+        if transactions := values.pop("transactions", 0):
+            values["transactions_per_s"] = transactions / took_s
+            values["transaction_cpu_ms"] = 1000 * used["cores"] / transactions
         values["syncs_per_s"] = max(syncs) / took_s
         payload = load.records_per_s * seconds * load.record_bytes * len(system.pids())
         values["disk_mb_per_s"] = written / took_s / 1e6

@@ -29,8 +29,40 @@ class Load:
     """What happens to the last broker before the measurement."""
     is_crowd: bool = False
     """Whether the producers are plain sockets on a single broker, without any consumer."""
+    pattern: str = ""
+    """How the application uses its clients: a key of `PATTERNS`. Only the Java program has them."""
+    aborts_every: int = 0
+    """One in this many transactions is aborted."""
+    connects_every: int = 0
+    """One in this many records is sent by a new producer, which then disconnects."""
+    topic_settings: tuple[tuple[str, str], ...] = ()
 
 
+PATTERNS = {
+    "commit": "consumers call `commitSync()` after each poll, as Spring Kafka does",
+    "rack": "consumers set `client.rack`, and read from the replica in their rack",
+    "kip-848": "consumers set `group.protocol=consumer`",
+    "one-record": "some producers connect, send one record and disconnect",
+    "share": "the groups are share groups",
+    "transactions": "producers commit a transaction with offsets every 100 ms, as Kafka Streams"
+    " does, and consumers use `read_committed`",
+}
+PLAIN = Load(topics=5, partitions=12, producers=5, members=1, records_per_s=300)
+APPLICATIONS = {
+    "plain": PLAIN,
+    "commit": dataclasses.replace(PLAIN, pattern="commit"),
+    "rack": dataclasses.replace(PLAIN, pattern="rack"),
+    "kip-848": dataclasses.replace(PLAIN, pattern="kip-848"),
+    "one-record": dataclasses.replace(PLAIN, pattern="one-record", connects_every=10),
+    "share": dataclasses.replace(PLAIN, pattern="share"),
+    "transactions": dataclasses.replace(PLAIN, pattern="transactions"),
+    "aborts": dataclasses.replace(PLAIN, pattern="transactions", aborts_every=5),
+    "append-time": dataclasses.replace(
+        PLAIN, topic_settings=(("message.timestamp.type", "LogAppendTime"),)
+    ),
+    "write-caching": dataclasses.replace(PLAIN, topic_settings=(("write.caching", "true"),)),
+}
+"""The plain load, and its variants with one common setting of a client or a topic."""
 SERVICES = Load(topics=20, partitions=12, producers=10, members=1, records_per_s=1_000)
 _ON_LOCAL_DISK = {
     "services": SERVICES,
@@ -50,6 +82,7 @@ _ON_LOCAL_DISK = {
     ),
 }
 LOADS = {
+    **APPLICATIONS,
     **_ON_LOCAL_DISK,
     **{
         f"{name}-cloud-disk": dataclasses.replace(load, has_cloud_disk=True)
@@ -71,6 +104,8 @@ def tiny(load: Load) -> Load:
 
 def describe(load: Load) -> str:
     """Describes the load in one sentence for the report."""
+    if load.pattern or load.topic_settings:
+        return f"As `plain`, but {_difference(load)}."
     topics = "1 topic" if load.topics == 1 else f"{load.topics} topics"
     groups = "1 group" if load.topics == 1 else f"{load.topics} groups"
     consumers = "1 consumer" if load.members == 1 else f"{load.members} consumers"
@@ -88,3 +123,13 @@ def describe(load: Load) -> str:
     if load.fault:
         parts.append("one dead broker" if load.fault == DEAD_BROKER else "one hung disk")
     return f"{', '.join(parts)}."
+
+
+def _difference(load: Load) -> str:
+    parts = [PATTERNS[load.pattern]] if load.pattern else []
+    parts += [f"topics have `{name}={value}`" for name, value in load.topic_settings]
+    if load.aborts_every:
+        parts.append(f"one in {load.aborts_every} transactions is aborted and repeated")
+    if load.connects_every:
+        parts.append(f"they send {load.records_per_s // load.connects_every} of the records/s")
+    return "; ".join(parts)

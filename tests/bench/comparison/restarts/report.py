@@ -42,8 +42,6 @@ def case(partitions: int, event: str) -> Case:
 def merge(published: Results | None, new: Results) -> Results:
     """Replaces the cases that were measured again. Results of another version of a system, or from
     another machine, are dropped."""
-    if any(one.kind != cases.RESTARTS for one in new.cases()):
-        raise ValueError("only results of --kind restarts can be published alone; use --page")
     if published is None or published.header.machine != new.header.machine:
         return new
     versions = {**published.header.versions, **new.header.versions}

@@ -95,8 +95,7 @@ class ApacheKafka:
             self.settings[f"listener.name.{name}.{field.replace('_', '.')}"] = value
         return f"localhost:{self._ports[upper]}"
 
-    def format(self) -> None:
-        """Write the settings, and prepare the empty data directory."""
+    def write_settings(self) -> None:
         listeners = [f"{name}://localhost:{port}" for name, port in self._ports.items()]
         mapped = [f"{name}:{protocol}" for name, protocol in self._protocols.items()]
         self.settings |= {
@@ -104,6 +103,10 @@ class ApacheKafka:
             "listener.security.protocol.map": ",".join(mapped),
         }
         self._file.write_text("".join(f"{key}={value}\n" for key, value in self.settings.items()))
+
+    def format(self) -> None:
+        """Write the settings, and prepare the empty data directory."""
+        self.write_settings()
         command = ["format", "--cluster-id", self.cluster_id, "--config", str(self._file)]
         for user, password in self.users.items():
             command += ["--add-scram", f"{MECHANISM}=[name={user},password={password}]"]
