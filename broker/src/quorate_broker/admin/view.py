@@ -376,6 +376,8 @@ class DataPathReport:
     lent_connections: int
     produced_bytes: int
     fetched_bytes: int
+    python_requests: Mapping[tuple[str, str], int]
+    """The number of requests that Python has served instead, by API name and reason."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -547,5 +547,5 @@ def _report_data_path(manager: ReplicaManager) -> DataPathReport | None:
         return None
     logs, connections = lending.count_lent()
     produced_bytes, fetched_bytes = traffic.native_produced_bytes, traffic.native_fetched_bytes
-    sharing = lending.count_sharing()
-    return DataPathReport(logs, sharing, connections, produced_bytes, fetched_bytes)
+    sharing, requests = lending.count_sharing(), lending.count_python_requests()
+    return DataPathReport(logs, sharing, connections, produced_bytes, fetched_bytes, requests)

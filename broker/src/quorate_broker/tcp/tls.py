@@ -435,6 +435,11 @@ class TlsConnection(asyncio.Transport, asyncio.BufferedProtocol):
 
     # ------------------------------------------------------------- called for the native data path
 
+    @property
+    def is_native(self) -> bool:
+        """Whether the native extension encrypts this connection, instead of OpenSSL."""
+        return isinstance(self._records, NativeRecords)
+
     def offer(self) -> tuple[TlsSession, bytes] | None:
         """Returns the session and unread plaintext, or None if the connection cannot be lent.
 

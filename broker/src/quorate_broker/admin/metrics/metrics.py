@@ -365,6 +365,11 @@ def _data_path(report: DataPathReport) -> Iterator[Metric]:
     yield counter("quorate_native_produced_bytes", doc, report.produced_bytes)
     doc = "Bytes of records that the native data path has sent to consumers"
     yield counter("quorate_native_fetched_bytes", doc, report.fetched_bytes)
+    doc = "Kafka requests that Python has served instead of the native data path"
+    requests = CounterMetricFamily("quorate_python_requests", doc, labels=("api", "reason"))
+    for labels, count in sorted(report.python_requests.items()):
+        requests.add_metric(labels, count)
+    yield requests
 
 
 def _backup(report: BackupReport) -> Iterator[Metric]:

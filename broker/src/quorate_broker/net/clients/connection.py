@@ -424,8 +424,10 @@ class Connection(asyncio.BufferedProtocol):
             connection=self._number,
             port=self._peer_port,
         )
-        if handle is None and self._loan.count(call, request, len(frame)) and self._lend(request):
-            return
+        if handle is None and (lending := self._server.lending) is not None:
+            if self._loan.count(call, request, len(frame)) and self._lend(request):
+                return
+            lending.count_python_request(self._loan, header.api_key, request, self._transport)
         if self._quotas.is_active and handle is None and self._session.is_open:
             self._throttle.received(call, request, len(frame))
         slot = Slot(header, call, request)

@@ -93,6 +93,12 @@ class ClientLending(Protocol):
         """
         ...
 
+    def count_python_request(
+        self, loan: ConnectionLoan, api_key: int, request: object, transport: asyncio.Transport
+    ) -> None:
+        """Count a request that Python serves. Call this after `ConnectionLoan.count`."""
+        ...
+
     def add(self, loan: ConnectionLoan) -> None: ...
 
     def remove(self, loan: ConnectionLoan, session: Session | None) -> None:
@@ -128,6 +134,8 @@ class ConnectionLoan:
         self._requests_before_return: int | None = None
         """The number of requests that the data path answered during the last loan, if that loan
         ended with an unhandled request. The next call of `count` resets it to None."""
+        self.has_new_topic = False
+        """Whether the last Produce request was this connection's first one for some topic."""
         self._declines_sessions = False
         self._transactional_id: str | None = None
         self._grant: grants.Grant | grants.ReadGrant | None = None
@@ -148,7 +156,8 @@ class ConnectionLoan:
             known = len(self._topics)
             for data in request.topic_data:
                 self._find_topic(data.name, data.topic_id)
-            if len(self._topics) > known:  # the last loan may have ended just to add this topic
+            self.has_new_topic = len(self._topics) > known
+            if self.has_new_topic:  # the last loan may have ended just to add this topic
                 self._end_backoff()
             self._add(ApiKey.PRODUCE, call, 1 + size // REQUEST_BYTES)
         elif type(request) is FetchRequest and self._count_fetch(call, request, answered):

@@ -12,7 +12,9 @@ lent, the state also includes the high watermark and the last stable offset. Nex
 
 from __future__ import annotations
 
+import asyncio
 import uuid
+from collections import Counter
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -25,10 +27,12 @@ from quorate_broker.net.clients.connection_loan import ConnectionLoan, Offsets
 from quorate_broker.net.file_budget import FileBudget
 from quorate_broker.net.lent_sockets import LentSockets
 from quorate_broker.node.context import NodeContext
+from quorate_broker.node.data_path.python_requests import Reason, find_reason
 from quorate_broker.partition.loan_spec import LeaderHint
 from quorate_broker.partition.partition import Partition
 from quorate_broker.quotas.allowances import Allowance
-from quorate_broker.wire.messages import fetch
+from quorate_broker.tcp.tls import TlsConnection
+from quorate_broker.wire.messages import fetch, produce
 
 if TYPE_CHECKING:
     from quorate_native import Session
@@ -58,6 +62,8 @@ class ClientLending:
         on_lent: Callable[[], None],
     ) -> None:
         self.sockets = sockets
+        self.python_requests: Counter[tuple[int, Reason]] = Counter()
+        """The number of requests that Python has served, by API key and reason."""
         self._context, self._files = context, files
         self._has_loans, self._on_lent = has_loans, on_lent
         self._lent: dict[ConnectionLoan, None] = {}
@@ -77,6 +83,18 @@ class ClientLending:
         quotas, now_ms = self._context.quota_manager, self._context.clock.monotonic_ms()
         create = native.extension.Allowance
         return [applied and quotas.lend(applied, create, now_ms) for applied in loan.quotas]
+
+    def count_python_request(
+        self, loan: ConnectionLoan, api_key: int, request: object, transport: asyncio.Transport
+    ) -> None:
+        if not isinstance(request, produce.ProduceRequest | fetch.FetchRequest):
+            reason = Reason.API
+        elif isinstance(transport, TlsConnection) and not transport.is_native:
+            reason = Reason.TLS
+        else:
+            lacks_files = not self._files.allows(1, is_busy=False)
+            reason = find_reason(self._context, loan, request, lacks_files)
+        self.python_requests[api_key, reason] += 1
 
     def add(self, loan: ConnectionLoan) -> None:
         self._lent[loan] = None

@@ -50,6 +50,7 @@ from quorate_broker.partition import lending, loan_spec
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.messages import Peer
 from quorate_broker.raft.state import FOREVER_MS
+from quorate_broker.wire.apis import ApiKey
 
 if TYPE_CHECKING:
     from quorate_native import EndedWrite, Report
@@ -252,6 +253,13 @@ class DataPath:
     def count_lent(self) -> tuple[int, int]:
         """Return the number of lent logs and the number of lent client connections."""
         return len(self._list_loans()), len(self.clients)
+
+    def count_python_requests(self) -> dict[tuple[str, str], int]:
+        """Return the number of requests that Python has served, by API name and reason."""
+        return {
+            (ApiKey(key).name.title().replace("_", ""), reason.value): count
+            for (key, reason), count in self.clients.python_requests.items()
+        }
 
     def count_sharing(self) -> int:
         """Return the number of lent logs that need no heartbeats of their own."""
