@@ -66,7 +66,6 @@ EXPECTED_ERRORS = (DataDirError, JournalError, OSError)
 """Errors that the environment causes. They are not bugs, so they are logged without a traceback."""
 EARLY_MESSAGES = 16
 HAND_OVER_MS = 3_000
-REGISTER_INTERVAL_S = 0.5
 REPLICA_OPEN_TIMEOUT_S = 5.0
 """How long startup waits for the local replicas to open before it opens the listeners.
 

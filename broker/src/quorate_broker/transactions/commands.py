@@ -112,14 +112,3 @@ class ListTransactions(TransactionCommand[tuple[Transaction, ...]]):
     states: frozenset[State] = frozenset()
     producer_ids: frozenset[int] = frozenset()
     least_duration_ms: int = -1
-
-
-SingleTransactionCommand = (
-    InitProducerId
-    | AddPartitions
-    | VerifyPartitions
-    | EndTransaction
-    | MarkersWritten
-    | DescribeTransaction
-)
-"""The commands that concern one transactional id."""

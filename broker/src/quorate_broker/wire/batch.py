@@ -50,7 +50,6 @@ DELETE_HORIZON = 0x40
 """Marks the base timestamp as the time after which the tombstones may be removed (KIP-534)."""
 
 _HEADER = struct.Struct(">qiibIhiqqqhii")
-_LENGTH_AT = 8
 _LENGTH_END = 12  # the length field counts from here
 _EPOCH_AT = 12
 _CRC_AT = 17

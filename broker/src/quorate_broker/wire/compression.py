@@ -241,9 +241,6 @@ def _zstd(payload: memoryview, cap: int) -> Iterator[bytes]:
             yield chunk
 
 
-_ZSTD_SKIPPABLE = b"\x2a\x4d\x18"
-
-
 def _check_zstd_frames(payload: memoryview) -> None:
     """Check that the last frame ends exactly at the end of the payload.
 

@@ -4,8 +4,9 @@
 
 These are Protocol Buffers messages, which consist of numbered fields in any order. Clients send
 gauges and sums; the decoder skips histograms and fields that it does not need. The decoder is
-written by hand, because a Protocol Buffers library would enlarge the container image and save only
-about forty lines. Next: `collector`. Source: opentelemetry/proto/metrics/v1/metrics.proto.
+written by hand, so that a broker needs neither OpenTelemetry's generated classes nor the memory of
+the `protobuf` library for client metrics. Next: `collector`. Source:
+opentelemetry/proto/metrics/v1/metrics.proto.
 """
 
 from __future__ import annotations

@@ -8,9 +8,6 @@ from __future__ import annotations
 from quorate_broker.api.context import Call, Context
 from quorate_broker.security.principal import Operation, ResourceType
 
-NOT_REQUESTED = -(1 << 31)
-"""The value of the field if the client did not request it."""
-
 _TOPIC_OPERATIONS = (
     Operation.READ,
     Operation.WRITE,

@@ -11,7 +11,6 @@ from __future__ import annotations
 import dataclasses
 import datetime
 from collections.abc import Mapping
-from typing import Final
 
 from quorate_operator.certificates import chains, issuing
 from quorate_operator.certificates.authority import Authority
@@ -19,9 +18,6 @@ from quorate_operator.certificates.issuing import KeyPair, Randomness, Subject
 from quorate_operator.model.security import FLANKING_USER, OPERATOR_USER
 from quorate_operator.names import Key, Names
 from quorate_operator.plan.certificates import hosts
-
-RESERVED_USERS: Final = frozenset({OPERATOR_USER, FLANKING_USER})
-"""The user names that Quorate uses internally. No `BrokerUser` may have these names."""
 
 Files = Mapping[str, str]
 """Contents of a Secret or ConfigMap by key."""
