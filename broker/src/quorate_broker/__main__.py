@@ -36,7 +36,8 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import NoReturn, TypeAlias
 
 from quorate_broker import config, logging_setup, portability
-from quorate_broker.cli.printing import Version, prepare_output, printing
+from quorate_broker.cli.printing import prepare_output, printing
+from quorate_broker.cli.version import Version
 from quorate_broker.clock import SystemClock
 from quorate_broker.config.compatibility import kafka_settings
 from quorate_broker.config.loading import unused_security

@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 
 from quorate_broker.cli import output, values
 from quorate_broker.cli.grammar import global_options, index, table
-from quorate_broker.cli.printing import Version
+from quorate_broker.cli.version import Version
 
 EXIT_USAGE = 2
 

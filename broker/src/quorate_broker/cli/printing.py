@@ -2,11 +2,12 @@
 
 Writing can fail because `… | head` has closed the pipe, the disk is full, or the terminal supports
 only ASCII. These failures are not bugs, so they must not cause a traceback.
+
+`make generate` copies this file to the operator's package, like `shared`. Edit only the broker's.
 """
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import errno
 import io
@@ -14,23 +15,12 @@ import os
 import signal
 import sys
 from collections.abc import Iterator
-from typing import NoReturn
 
 EXIT_READER_LEFT = 128 + signal.SIGPIPE
 """The exit code that shells report for a program that was ended by SIGPIPE."""
 EXIT_NOT_WRITTEN = 74
 """The exit code for an I/O error (EX_IOERR in sysexits.h)."""
 _OUTPUT_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF)
-
-
-class Version(argparse.Action):
-    """The option --version, which reads the version only when it is requested."""
-
-    def __call__(self, parser: argparse.ArgumentParser, *_: object, **__: object) -> NoReturn:
-        import importlib.metadata
-
-        sys.stdout.write(f"{parser.prog} {importlib.metadata.version('quorate-broker')}\n")
-        sys.exit()
 
 
 @contextlib.contextmanager

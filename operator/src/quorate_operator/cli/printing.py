@@ -1,9 +1,9 @@
-"""Handles errors that occur when a command writes its output.
+"""Handles errors of standard output, for all commands that print.
 
-The broker has a copy of this module, because the broker and the operator are installed separately.
+Writing can fail because `… | head` has closed the pipe, the disk is full, or the terminal supports
+only ASCII. These failures are not bugs, so they must not cause a traceback.
 
-`… | head` closes the pipe after ten lines, a disk may be full, and a terminal may support only
-ASCII. These situations are not bugs in the program, so the command prints no traceback.
+`make generate` copies this file to the operator's package, like `shared`. Edit only the broker's.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import sys
 from collections.abc import Iterator
 
 EXIT_READER_LEFT = 128 + signal.SIGPIPE
-"""The exit code that a shell reports for a program whose output pipe was closed."""
+"""The exit code that shells report for a program that was ended by SIGPIPE."""
 EXIT_NOT_WRITTEN = 74
 """The exit code for an I/O error (EX_IOERR in sysexits.h)."""
 _OUTPUT_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF)
@@ -25,7 +25,7 @@ _OUTPUT_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBAD
 
 @contextlib.contextmanager
 def printing(program: str) -> Iterator[None]:
-    """Exits with a specific code if standard output can no longer be written."""
+    """Exit with a specific code if writing to standard output fails."""
     try:
         try:
             yield
@@ -44,10 +44,10 @@ def printing(program: str) -> Iterator[None]:
 
 
 def prepare_output() -> None:
-    """Replaces characters that the terminal cannot encode with question marks.
+    """Make the standard streams safe to print to.
 
-    A standard stream that the shell closed (`>&-`) is redirected to the null device, so that no
-    file or socket gets its file descriptor.
+    Characters that the terminal's encoding lacks become question marks. Streams that the shell has
+    closed (`>&-`) are opened on /dev/null, so that no other file gets their descriptors.
     """
     number = 0
     while number <= 2:
@@ -63,7 +63,7 @@ def prepare_output() -> None:
 
 
 def _drop_output() -> None:
-    """Discards buffered output, which would otherwise fail again when the interpreter exits."""
-    nowhere = os.open(os.devnull, os.O_WRONLY)
-    os.dup2(nowhere, 1)
-    os.close(nowhere)
+    """Discard the buffered output, which would fail again when the interpreter exits."""
+    null = os.open(os.devnull, os.O_WRONLY)
+    os.dup2(null, 1)
+    os.close(null)
