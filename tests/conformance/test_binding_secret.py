@@ -97,7 +97,7 @@ def secrets(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Moun
     authority = issuing.create_authority("orders", "shop", now, randomness)
     hosts = frozenset({"localhost", "127.0.0.1"})
     server = issuing.issue(authority, Subject("b", hosts, is_server=True), now, randomness)
-    client = issuing.issue_client(authority, USER, now, randomness)
+    client = issuing.issue(authority, Subject(USER, is_client=True), now, randomness)
     for name, text in (("ca.crt", authority.certificate), ("tls.crt", server.certificate)):
         (folder / name).write_text(text)
     (folder / "tls.key").write_text(server.key)

@@ -30,6 +30,11 @@ def identity(authority):
     return authority.issue("server")
 
 
+def repeat_each_byte(data):
+    """The result does not depend on how the stream is split into reads."""
+    return b"".join(bytes([byte]) * 20 for byte in data)
+
+
 class Echo(asyncio.Protocol):
     """Sends back all that it gets, twenty times."""
 
@@ -40,7 +45,7 @@ class Echo(asyncio.Protocol):
         self.transport, self.is_native = transport, isinstance(transport._records, NativeRecords)
 
     def data_received(self, data):
-        self.transport.write(data * 20)
+        self.transport.write(repeat_each_byte(data))
 
     def connection_lost(self, error):
         self.is_lost = True
@@ -67,7 +72,7 @@ async def start_client(port, *options):
 
 async def check_echo(client):
     client.stdin.write(LINE)
-    assert sorted(await client.stdout.readexactly(20 * len(LINE))) == sorted(20 * LINE)
+    assert await client.stdout.readexactly(20 * len(LINE)) == repeat_each_byte(LINE)
 
 
 def measure_key_log(echo):

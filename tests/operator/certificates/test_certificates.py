@@ -93,8 +93,9 @@ def test_brokers_know_each_other_by_cluster_and_id_and_refuse_clients():
 
 
 def test_a_user_gets_a_certificate_with_its_name_for_one_year():
-    pair = issuing.issue_client(AUTHORITIES.cluster.current, "billing", NOW, certificates.seeded(3))
-    assert issuing.read_subject(pair.certificate) == issuing.Subject("billing", is_client=True)
+    user = issuing.Subject("billing", is_client=True)
+    pair = issuing.issue(AUTHORITIES.cluster.current, user, NOW, certificates.seeded(3))
+    assert issuing.read_subject(pair.certificate) == user
     found = issuing.read_certificate(pair.certificate)
     assert found.not_valid_after_utc == (NOW + issuing.LIFETIME).replace(microsecond=0)
     assert issuing.is_issued_by(pair.certificate, AUTHORITIES.cluster.current.certificate)
@@ -103,8 +104,7 @@ def test_a_user_gets_a_certificate_with_its_name_for_one_year():
 
 @pytest.mark.parametrize("user", ["", "a,O=b", "x" * 65, " a", "a\n", 'a"'])
 def test_a_name_that_brokers_would_read_otherwise_gets_no_certificate(user: str):
-    with pytest.raises(ValueError, match="a certificate"):
-        issuing.issue_client(AUTHORITIES.cluster.current, user, NOW, certificates.seeded(3))
+    assert "a certificate" in issuing.find_name_problem(user)
 
 
 def test_certificates_stay_until_two_thirds_of_their_lifetime():

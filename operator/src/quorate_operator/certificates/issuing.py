@@ -135,16 +135,6 @@ def issue(
     return KeyPair(certificates, write_key(key))
 
 
-def issue_client(
-    authority: KeyPair, user: str, now: datetime.datetime, random: Randomness
-) -> KeyPair:
-    """Issues a client certificate for a user. The certificate is not valid as a server certificate.
-    Raises ValueError."""
-    if problem := find_name_problem(user):
-        raise ValueError(problem)
-    return issue(authority, Subject(user, is_client=True), now, random)
-
-
 def is_issued_by(certificate: str, authority: str) -> bool:
     """Whether the CA's key signed the certificate."""
     try:

@@ -342,7 +342,9 @@ async def test_a_running_cluster_moves_to_an_intermediate_ca_whose_siblings_cann
     await cluster.complete_change()
     assert cluster.published == ours.certificate + root.certificate
     cluster.connect(root.certificate)
-    stranger = issuing.issue_client(root, "quorate-operator", NOW, certificates.seeded())
+    stranger = issuing.issue(
+        root, issuing.Subject("quorate-operator", is_client=True), NOW, certificates.seeded()
+    )
     with pytest.raises(ssl.SSLError):
         cluster.connect(
             root.certificate, {"tls.crt": stranger.certificate, "tls.key": stranger.key}
@@ -354,7 +356,12 @@ def test_what_cannot_serve_as_a_ca_is_refused_with_the_cause():
     for pair, why in (
         (certificates.company_ca("weak", NOW, rsa_bits=1024), "at least 2048 bits"),
         (certificates.company_ca("kafka", NOW, parent=root), "issuer CN=root is missing"),
-        (issuing.issue_client(root, "leaf", NOW, certificates.seeded()), "CA:TRUE"),
+        (
+            issuing.issue(
+                root, issuing.Subject("leaf", is_client=True), NOW, certificates.seeded()
+            ),
+            "CA:TRUE",
+        ),
     ):
         with pytest.raises(own.UnusableError, match=why):
             own.read_authority(pair, "", NOW)
