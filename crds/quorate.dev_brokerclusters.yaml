@@ -1130,10 +1130,12 @@ spec:
                 properties:
                   schedule:
                     description: Cron expression with five fields, in UTC, for example `0 3 * * *`; or
-                      one of @hourly, @daily, @weekly, @monthly. Missed times result in a single backup.
+                      one of @hourly, @daily, @weekly, @monthly, @yearly. Missed times result in a single
+                      backup.
                     type: string
                     maxLength: 128
-                    pattern: ^(@hourly|@daily|@weekly|@monthly|[-0-9A-Za-z*,/]+( +[-0-9A-Za-z*,/]+){4})$
+                    pattern: ^(@hourly|@daily|@midnight|@weekly|@monthly|@yearly|@annually|[-0-9A-Za-z*?,/]+(
+                      +[-0-9A-Za-z*?,/]+){4})$
                   suspend:
                     description: Whether the schedule and the retention are suspended. Defaults to false.
                     type: boolean

@@ -142,7 +142,7 @@ class BackupSchedule(Model):
         pattern=cron.PATTERN,
         description=(
             "Cron expression with five fields, in UTC, for example `0 3 * * *`; or one of @hourly,"
-            " @daily, @weekly, @monthly. Missed times result in a single backup."
+            " @daily, @weekly, @monthly, @yearly. Missed times result in a single backup."
         ),
     )
     suspend: bool = Field(

@@ -11,10 +11,13 @@ from typing import Final
 _MACROS: Final = {
     "@hourly": "0 * * * *",
     "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
     "@weekly": "0 0 * * 0",
     "@monthly": "0 0 1 * *",
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
 }
-PATTERN: Final = rf"^({'|'.join(_MACROS)}|[-0-9A-Za-z*,/]+( +[-0-9A-Za-z*,/]+){{4}})$"
+PATTERN: Final = rf"^({'|'.join(_MACROS)}|[-0-9A-Za-z*?,/]+( +[-0-9A-Za-z*?,/]+){{4}})$"
 _FIELDS: Final = (
     ("minute", 0, 59, ""),
     ("hour", 0, 23, ""),
@@ -59,7 +62,7 @@ class Schedule:
 
 def parse(text: str) -> Schedule:
     """Parses an expression that matches `PATTERN`. Raises ValueError with the reason."""
-    fields = _MACROS.get(text, text).split()
+    fields = _MACROS.get(text, text).replace("?", "*").split()
     minutes, hours, days, months, weekdays = (
         _parse_field(field, *kind) for field, kind in zip(fields, _FIELDS, strict=True)
     )
