@@ -131,7 +131,7 @@ def used_seldom() -> set[Right]:
     optional = ("HorizontalPodAutoscaler", "PodMonitor", "TLSRoute", "Route", "BrokerUser")
     deleted = {(kube.KINDS[kind][1], "delete") for kind in REMOVABLE}
     applied = {(kube.KINDS[kind][1], verb) for kind in optional for verb in ("create", "patch")}
-    lost = {("nodes", "list"), ("persistentvolumes", "get")}  # `test_holders.py`: is a disk lost?
+    lost = {("nodes", "list"), ("persistentvolumes", "get")}  # to detect lost disks
     declared = {
         *((f"{plural}/status", "patch") for plural in watch_events.DECLARED),
         *((plural, "patch") for plural in (model.TOPIC_PLURAL, model.USER_PLURAL)),

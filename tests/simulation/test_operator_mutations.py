@@ -15,28 +15,28 @@ from quorate_testkit.operator.simulation.mutations import (
     MOST_SEEDS,
     MUTATIONS,
     no_preconditions,
-    no_right_of_way,
+    no_priority_for_down_brokers,
 )
 from quorate_testkit.operator.simulation.stories import STORIES, run_story
 
 PINNED: dict[str, tuple[int, ...]] = {
-    "no_gate": (2, 3, 5),
+    "no_restart_safety": (2, 3, 5),
     "leader_not_last": (2, 3, 4),
-    "no_fence": (12,),
+    "no_term_check": (12,),
     "no_drain": (2, 4, 5),
-    "no_lending": (0, 1, 2),
-    "no_look_for_copies": (4, 5, 6),
-    "no_look_at_nodes": (22, 28, 35),
-    "volumes_of_the_set": (2, 4, 5),
-    "no_waking": (0, 7, 5),
+    "no_autoscaler_handover": (0, 1, 2),
+    "no_last_copy_check": (4, 5, 6),
+    "no_node_loss_check": (22, 28, 35),
+    "statefulset_owns_volumes": (2, 4, 5),
+    "no_reconcile_on_event": (0, 7, 5),
     "no_resync": (0, 13, 18),
-    "no_farewell": (0, 16, 19),
-    "no_second_look": (20,),
-    "no_patience": (0, 3, 5),
-    "one_for_all": (7, 6, 5),
-    "no_admission": (1, 2, 3),
-    "no_strangers": (0, 1, 2),
-    "endless_consent": (2, 4, 5),
+    "no_deletion_detection": (0, 16, 19),
+    "no_requeue": (20,),
+    "no_endless_retries": (0, 3, 5),
+    "no_namespace_isolation": (7, 6, 5),
+    "no_webhook_detection": (1, 2, 3),
+    "no_ownership_check": (0, 1, 2),
+    "no_approval_expiry": (2, 4, 5),
 }
 
 LATE_S = (28, 24, 20, 32, 36, 40)
@@ -64,7 +64,7 @@ def test_writes_without_a_resource_version_take_down_a_second_broker(monkeypatch
 
 @pytest.mark.quick
 def test_without_precedence_a_lost_node_is_never_replaced(monkeypatch):
-    no_right_of_way(monkeypatch)
+    no_priority_for_down_brokers(monkeypatch)
     assert "no rest" in run_story(STORIES["lost_node"]).breach
 
 

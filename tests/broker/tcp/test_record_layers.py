@@ -36,7 +36,7 @@ def repeat_each_byte(data):
 
 
 class Echo(asyncio.Protocol):
-    """Sends back all that it gets, twenty times."""
+    """Sends back each byte that it gets twenty times."""
 
     def __init__(self):
         self.failures, self.is_native, self.is_lost = [], None, False

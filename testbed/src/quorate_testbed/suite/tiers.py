@@ -45,8 +45,8 @@ _FOLDERS = {
 _BESIDE = {
     f"tests/kube/test_{name}.py"
     for name in (
-        *("access", "admission", "backups", "data_path", "full_disk", "goes_on"),
-        *("names_taken", "processors", "refused_pods", "secure", "tokens"),
+        *("access", "admission", "backups", "data_path", "full_disk", "name_conflicts"),
+        *("operator_resilience", "processors", "refused_pods", "secure", "tokens"),
     )
 }
 """The second shard on Kubernetes: tests that mostly wait, and stay in their own namespaces."""

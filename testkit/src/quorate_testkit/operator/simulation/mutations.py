@@ -51,7 +51,7 @@ class Mutation:
     deeds: Sequence[Deed] = user_actions.DEEDS
 
 
-def _no_gate(patch: Patch) -> None:
+def _no_restart_safety(patch: Patch) -> None:
     """Brokers are restarted regardless of the state of the others."""
     patch.setattr(restart_safety, "restart_blockers", lambda *_: ())
 
@@ -78,7 +78,7 @@ def _leader_not_last(patch: Patch) -> None:
     patch.setattr(rollout, "_restart_step", one)
 
 
-def _no_fence(patch: Patch) -> None:
+def _no_term_check(patch: Patch) -> None:
     """Every report of a leader is accepted, even one with an older term."""
     patch.setattr(leadership, "_is_plausible", lambda *_: True)
     patch.setattr(workers._Followers, "_without_stale_leader", lambda _, view: view)
@@ -89,17 +89,17 @@ def _no_drain(patch: Patch) -> None:
     patch.setattr(size, "has_left", lambda *_: True)
 
 
-def _no_lending(patch: Patch) -> None:
+def _no_autoscaler_handover(patch: Patch) -> None:
     """The operator gives up ownership of `replicas`, which falls back to the API's default."""
     patch.setattr(children, "plan_autoscaler_handover", lambda *_: ())
 
 
-def _no_look_for_copies(patch: Patch) -> None:
+def _no_last_copy_check(patch: Patch) -> None:
     """A volume is replaced even when it has the only copy of some data."""
     patch.setattr(volumes, "replacement_blockers", lambda *_: ())
 
 
-def _no_look_at_nodes(patch: Patch) -> None:
+def _no_node_loss_check(patch: Patch) -> None:
     """A pod that cannot be scheduled or terminated counts as one whose Kubernetes node is lost."""
     patch.setattr(volumes, "_is_unschedulable_anyway", lambda _: False)
     patch.setattr(
@@ -107,7 +107,7 @@ def _no_look_at_nodes(patch: Patch) -> None:
     )
 
 
-def _volumes_of_the_set(patch: Patch) -> None:
+def _statefulset_owns_volumes(patch: Patch) -> None:
     """Volumes that are to be deleted with the cluster are owned by its StatefulSet."""
     before = render.render
 
@@ -123,7 +123,7 @@ def _volumes_of_the_set(patch: Patch) -> None:
     patch.setattr(volume_owners, "plan_owners", lambda *_: ())
 
 
-def _no_waking(patch: Patch) -> None:
+def _no_reconcile_on_event(patch: Patch) -> None:
     """Events of watches are recorded but trigger no pass, so that lists find no change either."""
     before = HealthMonitor.record_event
 
@@ -141,24 +141,24 @@ def _no_resync(patch: Patch) -> None:
     patch.setattr(Resync, "_find_missed_changes", lambda *_: set())
 
 
-def _no_farewell(patch: Patch) -> None:
+def _no_deletion_detection(patch: Patch) -> None:
     """Lists no longer detect deleted objects."""
     patch.setattr(HealthMonitor, "_find_deleted", lambda *_: [])
 
 
-def _no_second_look(patch: Patch) -> None:
+def _no_requeue(patch: Patch) -> None:
     """A cluster with a change in progress gets no further pass until an event arrives."""
     patch.setattr(process, "LIMITS", dataclasses.replace(process.LIMITS, busy_s=1800.0))
 
 
-def _no_patience(patch: Patch) -> None:
+def _no_endless_retries(patch: Patch) -> None:
     """kopf's default retry delays: after the last one it ends the operator."""
     patch.setattr(
         handlers.EndlessBackoff, "__iter__", lambda _: iter((1.0, 1.0, 2.0, 3.0, 5.0, 8.0))
     )
 
 
-def _one_for_all(patch: Patch) -> None:
+def _no_namespace_isolation(patch: Patch) -> None:
     """A namespace that cannot be listed blocks all others."""
     before = Resync._list
 
@@ -171,7 +171,7 @@ def _one_for_all(patch: Patch) -> None:
     patch.setattr(Resync, "_list", listed)
 
 
-def _no_admission(patch: Patch) -> None:
+def _no_webhook_detection(patch: Patch) -> None:
     """A field that an admission webhook changed counts as edited by a user, and is reverted."""
     draw = options.draw
 
@@ -182,12 +182,12 @@ def _no_admission(patch: Patch) -> None:
     patch.setattr(children, "is_by_admission", lambda *_: False)
 
 
-def _no_strangers(patch: Patch) -> None:
+def _no_ownership_check(patch: Patch) -> None:
     """Every object with a wanted name is treated as the cluster's own."""
     patch.setattr(ownership, "is_ours", lambda *_: True)
 
 
-def _endless_consent(patch: Patch) -> None:
+def _no_approval_expiry(patch: Patch) -> None:
     """A consent never expires."""
     patch.setattr(consents, "plan_removal", lambda _: ())
 
@@ -215,7 +215,7 @@ def no_preconditions(patch: Patch) -> None:
     patch.setattr(Api, "merge", any_merge)
 
 
-def no_right_of_way(patch: Patch) -> None:
+def no_priority_for_down_brokers(patch: Patch) -> None:
     """A broker that is down waits for its turn to restart, and all others wait for it.
 
     The story `lost_node` reveals this mutation, because there only a new volume can repair the
@@ -236,38 +236,41 @@ STALE: Final = (
     UserActions.crashes_a_broker,
 )
 SCALED: Final = (UserActions.changes_the_flanking, UserActions.leaves_the_flanking_to_an_autoscaler)
-UNHEARD: Final = (
+MISSED_EVENTS: Final = (
     UserActions.stalls_a_watch,
     UserActions.ends_a_watch,
     UserActions.deletes_a_child,
     UserActions.edits_a_child,
 )
-UNPLACED: Final = (UserActions.asks_for_too_much_memory, UserActions.stops_an_operator_for_a_while)
-UNTOLD: Final = (UserActions.asks_for_racks_or_not, UserActions.hides_a_zone)
-TAKEN: Final = (UserActions.takes_a_name, UserActions.changes_the_image)
-AWAY: Final = (UserActions.answers_with_errors_for_long, UserActions.deletes_a_namespace)
-ANOTHER: Final = (
+UNSCHEDULABLE: Final = (
+    UserActions.asks_for_too_much_memory,
+    UserActions.stops_an_operator_for_a_while,
+)
+MISSING_ZONES: Final = (UserActions.asks_for_racks_or_not, UserActions.hides_a_zone)
+NAME_CONFLICTS: Final = (UserActions.takes_a_name, UserActions.changes_the_image)
+API_OUTAGES: Final = (UserActions.answers_with_errors_for_long, UserActions.deletes_a_namespace)
+DELETED_NAMESPACES: Final = (
     UserActions.deletes_a_namespace,
     UserActions.kills_an_operator,
     UserActions.deletes_a_child,
 )
-ALLOWED: Final = (UserActions.gives_up_a_stuck_volume, UserActions.crashes_a_broker)
+APPROVALS: Final = (UserActions.gives_up_a_stuck_volume, UserActions.crashes_a_broker)
 MUTATIONS: Final = {
-    "no_gate": Mutation(_no_gate, RESTARTS),
+    "no_restart_safety": Mutation(_no_restart_safety, RESTARTS),
     "leader_not_last": Mutation(_leader_not_last, RESTARTS),
-    "no_fence": Mutation(_no_fence, STALE),
+    "no_term_check": Mutation(_no_term_check, STALE),
     "no_drain": Mutation(_no_drain, (UserActions.changes_the_number,)),
-    "no_lending": Mutation(_no_lending, SCALED),
-    "no_look_for_copies": Mutation(_no_look_for_copies, (UserActions.wants_other_volumes,)),
-    "no_look_at_nodes": Mutation(_no_look_at_nodes, UNPLACED),
-    "volumes_of_the_set": Mutation(_volumes_of_the_set, (UserActions.deletes_the_set,)),
-    "no_waking": Mutation(_no_waking, UNHEARD),
-    "no_resync": Mutation(_no_resync, (*UNHEARD, UserActions.loses_a_watch)),
-    "no_farewell": Mutation(_no_farewell, (UserActions.deletes_a_child,)),
-    "no_second_look": Mutation(_no_second_look, UNTOLD),
-    "no_patience": Mutation(_no_patience, AWAY),
-    "one_for_all": Mutation(_one_for_all, ANOTHER),
-    "no_admission": Mutation(_no_admission, RESTARTS),
-    "no_strangers": Mutation(_no_strangers, TAKEN),
-    "endless_consent": Mutation(_endless_consent, ALLOWED),
+    "no_autoscaler_handover": Mutation(_no_autoscaler_handover, SCALED),
+    "no_last_copy_check": Mutation(_no_last_copy_check, (UserActions.wants_other_volumes,)),
+    "no_node_loss_check": Mutation(_no_node_loss_check, UNSCHEDULABLE),
+    "statefulset_owns_volumes": Mutation(_statefulset_owns_volumes, (UserActions.deletes_the_set,)),
+    "no_reconcile_on_event": Mutation(_no_reconcile_on_event, MISSED_EVENTS),
+    "no_resync": Mutation(_no_resync, (*MISSED_EVENTS, UserActions.loses_a_watch)),
+    "no_deletion_detection": Mutation(_no_deletion_detection, (UserActions.deletes_a_child,)),
+    "no_requeue": Mutation(_no_requeue, MISSING_ZONES),
+    "no_endless_retries": Mutation(_no_endless_retries, API_OUTAGES),
+    "no_namespace_isolation": Mutation(_no_namespace_isolation, DELETED_NAMESPACES),
+    "no_webhook_detection": Mutation(_no_webhook_detection, RESTARTS),
+    "no_ownership_check": Mutation(_no_ownership_check, NAME_CONFLICTS),
+    "no_approval_expiry": Mutation(_no_approval_expiry, APPROVALS),
 }
