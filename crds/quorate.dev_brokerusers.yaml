@@ -82,13 +82,16 @@ spec:
                   rule: self == oldSelf
               userName:
                 description: Name of the user in Kafka. Defaults to the name of this resource. Set this
-                  field if the user's name is not a valid Kubernetes resource name. Cannot be changed.
+                  field if the user's name is not a valid Kubernetes resource name. Only a user without
+                  `authentication` can have a colon, slash, comma, vertical bar or equals sign in its
+                  name. Cannot be changed.
                 type: string
                 maxLength: 256
                 minLength: 1
-                pattern: ^[a-zA-Z0-9._@+-]+$
+                pattern: ^[a-zA-Z0-9._@+:|/=,-]+$
               authentication:
-                description: How the user authenticates.
+                description: How the user authenticates. Omit this field for a user who gets a token from
+                  an identity provider. The user then has only ACLs and quotas, and no password or Secret.
                 type: object
                 properties:
                   type:
@@ -302,12 +305,17 @@ spec:
                               maxLength: 4096
             required:
             - clusterRef
-            - authentication
             x-kubernetes-validations:
             - message: userName cannot be changed, since users cannot be renamed. Create another BrokerUser
                 instead
               rule: has(self.userName) == has(oldSelf.userName) && (!has(self.userName) || self.userName
                 == oldSelf.userName)
+            - message: with authentication, userName can contain only letters, digits and the characters
+                . _ @ + -
+              rule: '!has(self.authentication) || !has(self.userName) || self.userName.matches(''^[a-zA-Z0-9._@+-]+$'')'
+            - message: 'a user without authentication has no Secret: set authentication.type, or remove
+                secretName'
+              rule: has(self.authentication) || !has(self.secretName)
           status:
             description: Most recently observed status of the user.
             type: object
@@ -377,7 +385,7 @@ spec:
             default:
               observedGeneration: -1
         x-kubernetes-validations:
-        - rule: 'self.spec.authentication.type != ''tls'' || (has(self.spec.userName) ? self.spec.userName.size()
-            : self.metadata.name.size()) <= 64'
+        - rule: '!has(self.spec.authentication) || self.spec.authentication.type != ''tls'' || (has(self.spec.userName)
+            ? self.spec.userName.size() : self.metadata.name.size()) <= 64'
           message: 'with tls authentication, the user name must have at most 64 characters, because it
             becomes the common name (CN) of the certificate: set spec.userName to a shorter name'

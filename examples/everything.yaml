@@ -136,6 +136,10 @@ spec:
 
   # Additions to the pods of brokers and flanking nodes, and to other objects of the operator.
   template:
+    metadata:
+      labels: {cost-centre: data} # for every object of the cluster
+    podMonitor:
+      metadata: {labels: {release: kube-prometheus-stack}}
     pod:
       metadata:
         labels: {team: streaming}
@@ -146,7 +150,7 @@ spec:
         hostAliases: [{ip: 192.0.2.1, hostnames: [ldap.example.com]}]
         volumes: [{name: scratch, emptyDir: {sizeLimit: 16Mi}}]
         # containers, initContainers: as Kubernetes takes them; restricted unless they say otherwise
-        # runtimeClassName, schedulerName, dnsConfig
+        # serviceAccountName, runtimeClassName, schedulerName, dnsConfig
     container:
       env: [{name: TZ, value: UTC}]
       volumeMounts: [{name: scratch, mountPath: /scratch}]

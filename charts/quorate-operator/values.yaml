@@ -71,6 +71,13 @@ networkPolicy:
   # Ports of the Kubernetes API server. List both the port of the `kubernetes` Service and the port that it forwards to.
   apiServerPorts: [443, 6443]
 
+# Name of an existing ServiceAccount for the operator. The chart binds the operator's roles to it. If the name is empty,
+# the chart creates a ServiceAccount.
+serviceAccountName: ""
+
+# Labels for every object of this chart, and for the operator's pods.
+commonLabels: {}
+
 # Additional labels and annotations of the operator's pods, and their scheduling constraints.
 podLabels: {}
 podAnnotations: {}

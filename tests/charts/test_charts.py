@@ -220,3 +220,20 @@ def test_the_operator_may_connect_only_to_dns_the_api_server_and_brokers():
             {"namespaceSelector": {}, "podSelector": {"matchExpressions": [brokers]}}
         ],
     }
+
+
+def test_the_operator_takes_common_labels_and_an_existing_service_account():
+    values = (
+        "commonLabels.team=data,serviceAccountName=ours,metrics.rules.labels.team=alerts",
+        "readNodes=true,secretNamespaces={shop},networkPolicy.enabled=true",
+        *(f"metrics.{one}.enabled=true" for one in ("podMonitor", "rules", "dashboards")),
+    )
+    found = charts.documents(template(OPERATOR, *(f"--set={one}" for one in values)).stdout)
+    for one in found:
+        team = "alerts" if one["kind"] == "PrometheusRule" else "data"
+        assert one["metadata"]["labels"]["team"] == team
+        assert one["kind"] != "ServiceAccount"
+    assert {each["name"] for one in found for each in one.get("subjects", ())} == {"ours"}
+    (pod,) = (one["spec"]["template"] for one in found if one["kind"] == "Deployment")
+    assert pod["metadata"]["labels"]["team"] == "data"
+    assert pod["spec"]["serviceAccountName"] == "ours"

@@ -30,9 +30,10 @@ settings = {
 if action == "allow":
     admin = kafka.AdminClient(settings)
     admin.poll(0)
-    acl = kafka.AclBinding("TOPIC", "orders", "LITERAL", argument, "*", "WRITE", "ALLOW")
+    acl = kafka.AclBinding("TOPIC", "audit", "LITERAL", argument, "*", "WRITE", "ALLOW")
     admin.create_acls([acl])[acl].result(60)
-    admin.create_topics([kafka.NewTopic("orders", 1, 1)])["orders"].result(60)
+    for name in ("audit", "orders"):
+        admin.create_topics([kafka.NewTopic(name, 1, 1)])[name].result(60)
     results.append("allowed")
 else:
     producer = Producer(settings | {"message.timeout.ms": 60000})
@@ -55,6 +56,9 @@ def test_a_pod_signs_in_with_the_token_of_its_service_account(kubectl: kube.Kube
     account, pod = yaml.safe_load_all((EXAMPLES / "tokens/client.yaml").read_text())
     pod["spec"]["containers"][0] |= {"image": kube.CLIENT_IMAGE, "imagePullPolicy": "IfNotPresent"}
     pod["spec"]["terminationGracePeriodSeconds"] = 0
+    cluster["spec"]["template"]["metadata"] = {"labels": {"team": "data"}}
+    cluster["spec"]["template"]["pod"]["spec"]["serviceAccountName"] = "existing"
+    kubectl("create", "serviceaccount", "existing")
     kubectl.apply(cluster, account)
     kubectl("create", "serviceaccount", "kafka-admin")
     eventually(lambda: kubectl.get("configmap", "tokens-ca"), deadline_s=120, what="the CA")
@@ -69,7 +73,17 @@ def test_a_pod_signs_in_with_the_token_of_its_service_account(kubectl: kube.Kube
 
     of_admin = kubectl("create", "token", "kafka-admin", "--audience=kafka")
     assert run(of_admin, "allow", f"User:{accounts}:shop") == "allowed"
+    assert run("", "write", "audit") == "written"
+    user = yaml.safe_load((EXAMPLES / "tokens/user.yaml").read_text())
+    user["spec"]["userName"] = f"{accounts}:shop"
+    kubectl.apply(user)
+    kubectl("wait", "brokeruser/shop", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
+    assert not kubectl.get("secret", "shop")
     assert run("", "write", "orders") == "written"
-    assert run("", "write", "others") == "TOPIC_AUTHORIZATION_FAILED"
+    assert run("", "write", "audit") == "TOPIC_AUTHORIZATION_FAILED"
     for_kubernetes = kubectl("create", "token", "shop")
     assert run(for_kubernetes, "write", "orders") == "_AUTHENTICATION"
+
+    assert kubectl.get("pod", "tokens-broker-0")["spec"]["serviceAccountName"] == "existing"
+    kinds = "all,secrets,configmaps,pvc,pdb,networkpolicies,controllerrevisions"
+    assert kubectl.json("get", kinds, "--selector=quorate.dev/cluster,team!=data")["items"] == []

@@ -166,6 +166,7 @@ def test_the_api_server_refuses_what_no_user_can_be(secure: BrokerCluster) -> No
         ),
         (user(secure, "x" * 65, authentication={"type": "tls"}), "at most 64 characters"),
         (user(secure, "x", userName="a b"), "userName"),
+        (user(secure, "x", userName="a:b"), "with authentication, userName"),
         (user(secure, "x", secretName="Shop_Kafka"), "lowercase letters"),
     ):
         with pytest.raises(CommandError, match=message):

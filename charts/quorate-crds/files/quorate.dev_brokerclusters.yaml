@@ -313,6 +313,12 @@ spec:
                                 format: int64
                                 minimum: 30
                                 maximum: 3600
+                              serviceAccountName:
+                                description: Name of an existing ServiceAccount for the pods, which the
+                                  operator leaves unchanged. By default, the operator creates a ServiceAccount.
+                                type: string
+                                maxLength: 253
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                               runtimeClassName:
                                 description: Name of the pods' RuntimeClass.
                                 type: string
@@ -2000,6 +2006,12 @@ spec:
                             format: int64
                             minimum: 30
                             maximum: 3600
+                          serviceAccountName:
+                            description: Name of an existing ServiceAccount for the pods, which the operator
+                              leaves unchanged. By default, the operator creates a ServiceAccount.
+                            type: string
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                           runtimeClassName:
                             description: Name of the pods' RuntimeClass.
                             type: string
@@ -2196,6 +2208,57 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         maxItems: 16
                         x-kubernetes-list-type: atomic
+                  metadata:
+                    description: Labels to add to every object that the operator creates for the cluster.
+                      The pods get them too, so a change causes a rolling restart. Labels for one kind
+                      of object take precedence.
+                    type: object
+                    properties:
+                      labels:
+                        description: Labels to add to those set by the operator. Keys that begin with
+                          quorate.dev/ or app.kubernetes.io/ are reserved.
+                        type: object
+                        maxProperties: 32
+                        x-kubernetes-validations:
+                        - message: 'keys that begin with quorate.dev/ or app.kubernetes.io/ are reserved
+                            for the operator: choose another key'
+                          rule: self.all(k, !(k.startsWith('quorate.dev/') || k.startsWith('app.kubernetes.io/')))
+                        additionalProperties:
+                          type: string
+                          maxLength: 63
+                  podMonitor:
+                    description: Metadata to add to the PodMonitor, such as the label that Prometheus
+                      selects.
+                    type: object
+                    properties:
+                      metadata:
+                        description: Labels and annotations to add to an object.
+                        type: object
+                        properties:
+                          labels:
+                            description: Labels to add to those set by the operator. Keys that begin with
+                              quorate.dev/ or app.kubernetes.io/ are reserved.
+                            type: object
+                            maxProperties: 32
+                            x-kubernetes-validations:
+                            - message: 'keys that begin with quorate.dev/ or app.kubernetes.io/ are reserved
+                                for the operator: choose another key'
+                              rule: self.all(k, !(k.startsWith('quorate.dev/') || k.startsWith('app.kubernetes.io/')))
+                            additionalProperties:
+                              type: string
+                              maxLength: 63
+                          annotations:
+                            description: Annotations to add to those set by the operator. Keys that begin
+                              with quorate.dev/ or app.kubernetes.io/ are reserved.
+                            type: object
+                            maxProperties: 32
+                            x-kubernetes-validations:
+                            - message: 'keys that begin with quorate.dev/ or app.kubernetes.io/ are reserved
+                                for the operator: choose another key'
+                              rule: self.all(k, !(k.startsWith('quorate.dev/') || k.startsWith('app.kubernetes.io/')))
+                            additionalProperties:
+                              type: string
+                              maxLength: 4096
                   service:
                     description: Metadata to add to all Services.
                     type: object

@@ -24,6 +24,18 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{/* The labels of an object that has labels of its own in the values. Takes (list $ LABELS). */}}
+{{- define "quorate-operator.labelsWith" -}}
+{{ merge (dict) (last . | default dict) (include "quorate-operator.labels" (first .) | fromYaml) | toYaml }}
+{{- end -}}
+
+{{- define "quorate-operator.serviceAccount" -}}
+{{ .Values.serviceAccountName | default (include "quorate-operator.name" .) }}
 {{- end -}}
 
 {{/*

@@ -21,7 +21,7 @@ spec:
     metadata:
       labels:
         {{- include "quorate-operator.selector" . | nindent 8 }}
-        {{- with .Values.podLabels }}
+        {{- with merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- with .Values.podAnnotations }}
@@ -29,7 +29,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      serviceAccountName: {{ include "quorate-operator.name" . }}
+      serviceAccountName: {{ include "quorate-operator.serviceAccount" . }}
       automountServiceAccountToken: true
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30

@@ -6,10 +6,7 @@ metadata:
   name: {{ include "quorate-operator.name" $ }}
   namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "quorate-operator.labels" $ | nindent 4 }}
-    {{- with .labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "quorate-operator.labelsWith" (list $ .labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:

@@ -1,5 +1,5 @@
 {{- $name := include "quorate-operator.name" . }}
-{{- $account := dict "kind" "ServiceAccount" "name" $name "namespace" .Release.Namespace }}
+{{- $account := dict "kind" "ServiceAccount" "name" (include "quorate-operator.serviceAccount" .) "namespace" .Release.Namespace }}
 # The permissions for leader election among the operator's replicas.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -35,7 +35,7 @@ roleRef:
   name: {{ $name }}
 subjects:
   - kind: ServiceAccount
-    name: {{ include "quorate-operator.name" $ }}
+    name: {{ include "quorate-operator.serviceAccount" $ }}
     namespace: {{ $.Release.Namespace }}
 {{- end }}
 {{- end }}

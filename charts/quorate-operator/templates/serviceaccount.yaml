@@ -1,3 +1,4 @@
+{{- if not .Values.serviceAccountName }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -7,3 +8,4 @@ metadata:
     {{- include "quorate-operator.labels" . | nindent 4 }}
 # The operator's pod spec requests the token explicitly.
 automountServiceAccountToken: false
+{{- end }}

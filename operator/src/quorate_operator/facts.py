@@ -491,12 +491,17 @@ class DeclaredUser(Declared[BrokerUserSpec, BrokerUserStatus]):
         """The user name on the brokers. For a user with a certificate, the name is escaped as in
         the certificate's subject (RFC 2253).
         """
-        has_certificate = self.spec is not None and self.spec.authentication.type == "tls"
+        has_certificate = self.spec is not None and self.spec.mechanism == "tls"
         return self.login.replace("+", ESCAPED_PLUS) if has_certificate else self.login
 
     @property
     def is_managed(self) -> bool:
         return self.status.user_name == self.declares
+
+    @property
+    def has_credentials(self) -> bool:
+        """Whether the operator gives the user a password or a certificate, and a Secret."""
+        return self.spec is not None and self.spec.authentication is not None
 
     @property
     def secret(self) -> str:

@@ -23,6 +23,8 @@ ADMIN_CLIENT_LABEL: Final = "quorate.dev/admin-client"
 """Set to `true` on pods in the cluster's namespace that may connect to the Admin API."""
 LEADER_LABEL: Final = "quorate.dev/leader"
 """Set to `true` on the pod of the cluster leader (Kafka's controller), and absent elsewhere."""
+COMMON_LABELS_ANNOTATION: Final = "quorate.dev/common-labels"
+"""The labels from `spec.template.metadata` that an object got (`manifests/common_labels.py`)."""
 APPLIED_ANNOTATION: Final = "quorate.dev/applied"
 """The digest of the last applied manifest. The digest also changes when a field is removed from the
 manifest, so the operator notices the removal."""

@@ -1,32 +1,11 @@
 apiVersion: v1
-kind: ServiceAccount
-metadata:
-  labels:
-    team: x
-    app.kubernetes.io/instance: orders
-    app.kubernetes.io/managed-by: quorate-operator
-    app.kubernetes.io/name: quorate
-    quorate.dev/cluster: orders
-  name: orders-nodes
-  namespace: shop
-  ownerReferences:
-  - apiVersion: quorate.dev/v1alpha1
-    controller: true
-    kind: BrokerCluster
-    name: orders
-    uid: 00000000-0000-0000-0000-000000000001
-  annotations:
-    owned/by: x
-    quorate.dev/applied: bf90886a33fa2eaf
-automountServiceAccountToken: false
----
-apiVersion: v1
 kind: ConfigMap
 metadata:
   annotations:
     quorate.dev/cluster-id: 11111111-1111-1111-1111-111111111111
-    quorate.dev/applied: 184cfef0e4b13952
+    quorate.dev/applied: 0c4086a829060afe
   labels:
+    cost-centre: '7'
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
     app.kubernetes.io/name: quorate
@@ -141,6 +120,7 @@ apiVersion: v1
 kind: Service
 metadata:
   labels:
+    cost-centre: '7'
     team: x
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -156,7 +136,7 @@ metadata:
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
     owned/by: x
-    quorate.dev/applied: ba41691167e4fec4
+    quorate.dev/applied: a0dab83091ea0ef5
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -175,6 +155,7 @@ apiVersion: v1
 kind: Service
 metadata:
   labels:
+    cost-centre: '7'
     team: x
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -190,7 +171,7 @@ metadata:
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
     owned/by: x
-    quorate.dev/applied: f70d25aeca86fed9
+    quorate.dev/applied: 8b97df6001b3ff75
 spec:
   selector:
     quorate.dev/cluster: orders
@@ -208,6 +189,7 @@ apiVersion: v1
 kind: Service
 metadata:
   labels:
+    cost-centre: '7'
     team: x
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -223,7 +205,7 @@ metadata:
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
     owned/by: x
-    quorate.dev/applied: 231b58f81d1b8bb3
+    quorate.dev/applied: 4c9f2246814eaede
 spec:
   selector:
     quorate.dev/cluster: orders
@@ -238,6 +220,7 @@ apiVersion: v1
 kind: Service
 metadata:
   labels:
+    cost-centre: '7'
     team: x
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -253,7 +236,7 @@ metadata:
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
     owned/by: x
-    quorate.dev/applied: 75405f7f0e5a7da7
+    quorate.dev/applied: 2c98c5e024e48af7
 spec:
   selector:
     quorate.dev/cluster: orders
@@ -267,6 +250,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   labels:
+    cost-centre: '7'
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
     app.kubernetes.io/name: quorate
@@ -281,7 +265,7 @@ metadata:
     name: orders
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
-    quorate.dev/applied: 3577d0bd15faa315
+    quorate.dev/applied: f50367fbc5c7ff71
 spec:
   ingress:
   - from:
@@ -341,6 +325,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   labels:
+    cost-centre: '7'
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
     app.kubernetes.io/name: quorate
@@ -355,7 +340,7 @@ metadata:
     name: orders
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
-    quorate.dev/applied: a831377b3ee2d7a5
+    quorate.dev/applied: e82993921f32338d
 spec:
   ingress:
   - ports:
@@ -397,6 +382,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   labels:
+    cost-centre: '7'
     team: x
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -412,7 +398,7 @@ metadata:
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
     owned/by: x
-    quorate.dev/applied: 8133a3b3389cf6a3
+    quorate.dev/applied: 48bab3e41ebf47fa
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -426,11 +412,12 @@ kind: StatefulSet
 metadata:
   annotations:
     quorate.dev/brokers: '5'
-    quorate.dev/asked: 66389d691fd9ba53
+    quorate.dev/asked: ca42502853461c79
     quorate.dev/rendered-by: 0.1.0
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: 2e860c5756baf2f4
+    quorate.dev/applied: 33beb33662ed78b4
   labels:
+    cost-centre: '7'
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
     app.kubernetes.io/name: quorate
@@ -466,11 +453,12 @@ spec:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: quorate-operator
         app.kubernetes.io/name: quorate
+        cost-centre: '7'
         quorate.dev/cluster: orders
         quorate.dev/role: broker
         team: x
     spec:
-      serviceAccountName: orders-nodes
+      serviceAccountName: account-x
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 90
@@ -637,11 +625,12 @@ kind: StatefulSet
 metadata:
   annotations:
     quorate.dev/scaled-by: autoscaler
-    quorate.dev/asked: 9766e61bd9b55c58
+    quorate.dev/asked: 21f2c0ed75ecc37f
     quorate.dev/rendered-by: 0.1.0
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: 03ed5dd66c6a1e4e
+    quorate.dev/applied: a50d58438611fd75
   labels:
+    cost-centre: '7'
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
     app.kubernetes.io/name: quorate
@@ -673,11 +662,12 @@ spec:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: quorate-operator
         app.kubernetes.io/name: quorate
+        cost-centre: '7'
         quorate.dev/cluster: orders
         quorate.dev/role: flanking
         team: y
     spec:
-      serviceAccountName: orders-nodes
+      serviceAccountName: account-y
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 90
@@ -843,6 +833,7 @@ apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
   labels:
+    cost-centre: '7'
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
     app.kubernetes.io/name: quorate
@@ -857,7 +848,7 @@ metadata:
     name: orders
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
-    quorate.dev/applied: d99ddb71083fbc39
+    quorate.dev/applied: e29729504101e89c
 spec:
   scaleTargetRef:
     apiVersion: apps/v1
@@ -878,6 +869,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   labels:
+    cost-centre: '7'
+    team: x
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
     app.kubernetes.io/name: quorate
@@ -891,7 +884,8 @@ metadata:
     name: orders
     uid: 00000000-0000-0000-0000-000000000001
   annotations:
-    quorate.dev/applied: df995b09792b1c43
+    owned/by: x
+    quorate.dev/applied: cf203e602ac43d24
 spec:
   selector:
     matchLabels:
@@ -910,6 +904,7 @@ metadata:
   namespace: shop
   uid: '0002'
   labels:
+    cost-centre: '7'
     team: x
     quorate.dev/cluster: orders
     quorate.dev/role: broker
@@ -918,6 +913,6 @@ metadata:
     argocd.argoproj.io/sync-options: Prune=false
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     kustomize.toolkit.fluxcd.io/prune: disabled
-    quorate.dev/applied: 9448214b7630ffa9
+    quorate.dev/applied: 3d5076f06d0ffac9
 spec:
   volumeAttributesClassName: gold

@@ -112,9 +112,11 @@ def _has(value: Any, path: tuple[str, ...]) -> bool:
 def test_each_template_and_scheduling_field_changes_the_manifests(path):
     """Without it the manifests differ: no field is parsed and then ignored."""
     without = copy.deepcopy(dict(SUBJECTS["everything"]))
+    if "serviceAccount" in path:  # this object is not created beside an existing one
+        del without["template"]["pod"]["spec"]["serviceAccountName"]
+    whole = manifests(without)
     del _at(without, path[:-1])[path[-1]]
-    whole, less = (manifests(spec) for spec in (SUBJECTS["everything"], without))
-    assert whole != less
+    assert whole != manifests(without)
 
 
 def test_no_manifest_has_a_port_for_disabled_metrics():

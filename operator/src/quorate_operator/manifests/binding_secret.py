@@ -28,6 +28,7 @@ from quorate_operator.certificates import stores
 from quorate_operator.certificates.issuing import KeyPair
 from quorate_operator.facts import DeclaredUser, Json, Secret
 from quorate_operator.manifests import secrets
+from quorate_operator.model.base import Metadata
 from quorate_operator.names import (
     APPLIED_ANNOTATION,
     CLUSTER_REF_ANNOTATION,
@@ -111,13 +112,15 @@ def name_cluster(one: DeclaredUser) -> str:
     return reference.name if is_here else f"{reference.namespace}/{reference.name}"
 
 
-def build(one: DeclaredUser, files: Mapping[str, str], salt_key: str) -> Json:
+def build(
+    one: DeclaredUser, files: Mapping[str, str], salt_key: str, common_labels: dict[str, str]
+) -> Json:
     """Builds the Secret without PKCS #12 stores. The Secret is deleted together with its
     `BrokerUser`."""
     assert one.spec is not None
     version = f"{model.GROUP}/{model.VERSION}"
     owner = {"apiVersion": version, "kind": model.USER_KIND, "name": one.name, "uid": one.uid}
-    added = one.spec.template.secret.metadata
+    added = Metadata(labels=common_labels).under(one.spec.template.secret.metadata)
     # The operator ignores extra keys, labels and annotations when it compares a Secret with this
     # manifest. It would therefore miss a removal from the manifest. To make removals visible, an
     # annotation holds a digest of all names in the manifest.

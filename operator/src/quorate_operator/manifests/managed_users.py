@@ -16,6 +16,7 @@ from typing import Final
 
 from quorate_operator import model
 from quorate_operator.facts import Json, VolumeClaim
+from quorate_operator.manifests import common_labels
 from quorate_operator.names import Key, Names, labels
 
 FILE: Final = "users"
@@ -33,6 +34,7 @@ class Record:
     owners: Owners = frozenset()
     resource_version: str = ""
     """The ConfigMap's version; empty if the ConfigMap does not exist."""
+    common_labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
 
 def find_owners(key: Key, uid: str, volumes: Iterable[VolumeClaim]) -> Owners:
@@ -50,6 +52,7 @@ def read(raw: Json) -> Record:
         {line[0]: line[1] for line in lines if len(line) == 2 and "/" in line[1]},
         frozenset((one["kind"], one["name"], one["uid"]) for one in references),
         str(metadata["resourceVersion"]),
+        common_labels.read(metadata.get("annotations") or {}),
     )
 
 

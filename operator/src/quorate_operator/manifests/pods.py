@@ -50,7 +50,13 @@ _PARTS: Final = {
     "hostAliases": "ip",
 }
 """Lists in a pod's spec, and the field that identifies their entries."""
-_PLAIN: Final = ("terminationGracePeriodSeconds", "runtimeClassName", "schedulerName", "dnsConfig")
+_PLAIN: Final = (
+    "terminationGracePeriodSeconds",
+    "runtimeClassName",
+    "schedulerName",
+    "dnsConfig",
+    "serviceAccountName",
+)
 
 
 def security(*, is_assigned: bool) -> Json:
@@ -67,7 +73,7 @@ def find_templates(spec: BrokerClusterSpec, role: Role) -> list[NodeTemplate]:
 
 
 def metadata(spec: BrokerClusterSpec, role: Role) -> Metadata:
-    found = Metadata()
+    found = Metadata(labels=spec.common_labels)
     for template in find_templates(spec, role):
         found = found.under(template.pod.metadata)
     return found

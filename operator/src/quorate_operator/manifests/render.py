@@ -138,6 +138,7 @@ def claims(subject: Subject, held: Iterable[VolumeClaim]) -> tuple[Json, ...]:
     """
     attributes = subject.spec.storage.volume_attributes_class
     wanted = subject.spec.template.persistent_volume_claim.metadata
+    added = subject.spec.common_labels | wanted.labels
     return tuple(
         _add_digest(
             {
@@ -147,7 +148,7 @@ def claims(subject: Subject, held: Iterable[VolumeClaim]) -> tuple[Json, ...]:
                     "name": one.name,
                     "namespace": subject.names.key.namespace,
                     "uid": one.uid,
-                    "labels": {**wanted.labels, **selector(subject.names.key, "broker")},
+                    "labels": {**added, **selector(subject.names.key, "broker")},
                     "annotations": {**wanted.annotations, **NO_PRUNE_ANNOTATIONS},
                 },
             }
@@ -211,6 +212,7 @@ def _list_template_variables(name: str, subject: Subject) -> list[Json]:
         case "autoscaler":
             return [{"wanted": spec.flanking.autoscaling}] if spec.flanking.autoscaling else []
     is_wanted = {
+        "service_account": not spec.template.pod.spec.service_account_name,
         "config_map_ca": bool(subject.trusted_ca),
         "service_registry": spec.schema_registry.enabled,
         "pod_disruption_budget": spec.disruption.pdb != "None",
@@ -280,12 +282,16 @@ def _complete(manifest: Json, subject: Subject) -> None:
         "Service": spec.template.service,
         "PodDisruptionBudget": spec.template.pod_disruption_budget,
         "ServiceAccount": spec.template.service_account,
+        "PodMonitor": spec.template.pod_monitor,
     }.get(manifest["kind"])
     if added is not None:
         metadata["labels"] = {**added.metadata.labels, **metadata["labels"]}
         notes = {**added.metadata.annotations, **metadata.get("annotations", {})}
         if notes:
             metadata["annotations"] = notes
+    metadata["labels"] = spec.common_labels | metadata["labels"]
+    if manifest["kind"] == "Certificate" and spec.common_labels:
+        manifest["spec"]["secretTemplate"] = {"labels": spec.common_labels}
     if manifest["kind"] == "Service":
         manifest["spec"]["ipFamilyPolicy"] = DUAL_STACK
     if manifest["kind"] != "StatefulSet":

@@ -16,6 +16,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from quorate_operator import model
+from quorate_operator.manifests import common_labels
 from quorate_operator.names import Key, labels
 
 Json = dict[str, Any]
@@ -97,7 +98,7 @@ def build_patch(before: Secret, manifest: Json) -> Json:
         "metadata": {
             "uid": before.uid,
             "resourceVersion": before.resource_version,
-            "labels": metadata["labels"],
+            "labels": dict.fromkeys(common_labels.read(before.annotations)) | metadata["labels"],
             "annotations": dict.fromkeys(ours) | metadata["annotations"],
             "ownerReferences": [*metadata["ownerReferences"], *others],
         },

@@ -41,6 +41,7 @@ _NON_POD_FIELDS: Final[dict[str, Any]] = {
     "metrics": {"pod_monitor"},
     "template": {
         "service",
+        "pod_monitor",
         "pod_disruption_budget",
         "service_account",
         "persistent_volume_claim",

@@ -128,8 +128,8 @@ RESERVED_KEY_RULES: Final = rules(
 MetadataValue = Annotated[str, Field(max_length=4096)]
 
 
-class Metadata(Model):
-    """Labels and annotations to add to an object."""
+class Labels(Model):
+    """Labels to add to an object."""
 
     labels: dict[str, Annotated[str, Field(max_length=63)]] = Field(
         default={},
@@ -140,6 +140,11 @@ class Metadata(Model):
         ),
         json_schema_extra=RESERVED_KEY_RULES,
     )
+
+
+class Metadata(Labels):
+    """Labels and annotations to add to an object."""
+
     annotations: dict[str, MetadataValue] = Field(
         default={},
         max_length=32,

@@ -427,6 +427,11 @@ class BrokerClusterSpec(Model):
     )
 
     @property
+    def common_labels(self) -> dict[str, str]:
+        """The user's labels for every object of the cluster."""
+        return self.template.metadata.labels
+
+    @property
     def shared_config(self) -> dict[str, str]:
         """Returns `config`, plus the cluster-wide broker settings that are derived from other
         fields of the spec."""

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Final
 
 from pydantic import ConfigDict, Field
 
-from quorate_operator.model.base import ATOMIC, BY_NAME, Free, Metadata, Model, rule, rules
+from quorate_operator.model.base import ATOMIC, BY_NAME, Free, Labels, Metadata, Model, rule, rules
 
 _FREE: Final[dict[str, Any]] = {"x-kubernetes-preserve-unknown-fields": True}
 _DNS_LABEL: Final = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
@@ -172,6 +172,15 @@ class AddedPodSpec(Model):
             " its partitions before it stops. Defaults to 60 for brokers and 30 for flanking nodes."
         ),
     )
+    service_account_name: str | None = Field(
+        default=None,
+        max_length=253,
+        pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$",
+        description=(
+            "Name of an existing ServiceAccount for the pods, which the operator leaves unchanged."
+            " By default, the operator creates a ServiceAccount."
+        ),
+    )
     runtime_class_name: Annotated[str, Field(min_length=1, max_length=253)] | None = Field(
         default=None, description="Name of the pods' RuntimeClass."
     )
@@ -254,6 +263,18 @@ class NodeTemplate(Model):
 class Template(NodeTemplate):
     """Metadata and fields to add to the objects that the operator creates."""
 
+    metadata: Labels = Field(
+        default=Labels(),
+        description=(
+            "Labels to add to every object that the operator creates for the cluster. The pods get"
+            " them too, so a change causes a rolling restart. Labels for one kind of object take"
+            " precedence."
+        ),
+    )
+    pod_monitor: ObjectTemplate = Field(
+        default=ObjectTemplate(),
+        description="Metadata to add to the PodMonitor, such as the label that Prometheus selects.",
+    )
     service: ObjectTemplate = Field(
         default=ObjectTemplate(), description="Metadata to add to all Services."
     )

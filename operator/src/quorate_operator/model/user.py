@@ -20,6 +20,10 @@ Operation = Literal[
     "DescribeConfigs", "AlterConfigs", "IdempotentWrite", "TwoPhaseCommit",
 ]  # fmt: skip
 MAX_USER_NAME: Final = 256
+LOGIN_PATTERN: Final = "^[a-zA-Z0-9._@+-]+$"
+LOGIN_FORM: Final = (
+    "with authentication, userName can contain only letters, digits and the characters . _ @ + -"
+)
 SECRET_NAME_PATTERN: Final = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"
 SECRET_NAME_FORM: Final = (
     "the name of a Secret can contain only lowercase letters, digits, '-' and '.', and each"
@@ -184,17 +188,25 @@ class BrokerUserSpec(Model):
     user_name: (
         Annotated[
             str,
-            Field(min_length=1, max_length=MAX_USER_NAME, pattern=r"^[a-zA-Z0-9._@+-]+$"),
+            Field(min_length=1, max_length=MAX_USER_NAME, pattern=r"^[a-zA-Z0-9._@+:|/=,-]+$"),
         ]
         | None
     ) = Field(
         default=None,
         description=(
             "Name of the user in Kafka. Defaults to the name of this resource. Set this field if"
-            " the user's name is not a valid Kubernetes resource name. Cannot be changed."
+            " the user's name is not a valid Kubernetes resource name. Only a user without"
+            " `authentication` can have a colon, slash, comma, vertical bar or equals sign in its"
+            " name. Cannot be changed."
         ),
     )
-    authentication: UserAuthentication
+    authentication: UserAuthentication | None = Field(
+        default=None,
+        description=(
+            "How the user authenticates. Omit this field for a user who gets a token from an"
+            " identity provider. The user then has only ACLs and quotas, and no password or Secret."
+        ),
+    )
     acls: list[AclRule] = Field(
         default=[],
         max_length=256,
@@ -231,13 +243,33 @@ class BrokerUserSpec(Model):
                 "userName cannot be changed, since users cannot be renamed. Create another"
                 " BrokerUser instead",
             ),
+            rule(
+                "!has(self.authentication) || !has(self.userName)"
+                f" || self.userName.matches('{LOGIN_PATTERN}')",
+                LOGIN_FORM,
+            ),
+            rule(
+                "has(self.authentication) || !has(self.secretName)",
+                "a user without authentication has no Secret: set authentication.type, or remove"
+                " secretName",
+            ),
         )
     )
+
+    @property
+    def mechanism(self) -> str:
+        """The authentication type, or "" if the operator gives the user no credentials."""
+        return self.authentication.type if self.authentication else ""
+
+    @property
+    def password(self) -> Password | None:
+        return self.authentication.password if self.authentication else None
 
 
 USER_RULES: Final = (
     rule(
-        "self.spec.authentication.type != 'tls' || (has(self.spec.userName) ?"
+        "!has(self.spec.authentication) || self.spec.authentication.type != 'tls'"
+        " || (has(self.spec.userName) ?"
         " self.spec.userName.size() : self.metadata.name.size()) <= 64",
         "with tls authentication, the user name must have at most 64 characters, because it"
         " becomes the common name (CN) of the certificate: set spec.userName to a shorter name",

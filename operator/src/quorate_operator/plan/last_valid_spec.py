@@ -37,7 +37,7 @@ def build_manifests(context: ReconcileContext) -> Iterator[Json]:
         return
     last, spec = find_newest(context.observed), context.observed.cluster.get("spec", {})
     if last is None or last.spec != spec:
-        yield _manifest(context.observed, spec)
+        yield _manifest(context, spec)
 
 
 def plan_updates(context: ReconcileContext) -> Iterator[Apply | Remove]:
@@ -54,7 +54,8 @@ def plan_updates(context: ReconcileContext) -> Iterator[Apply | Remove]:
             yield Remove(KIND, one.name, one.uid, one.resource_version)
 
 
-def _manifest(observed: Observed, spec: Json) -> Json:
+def _manifest(context: ReconcileContext, spec: Json) -> Json:
+    observed = context.observed
     digest = hashlib.sha256(json.dumps(spec, sort_keys=True).encode()).hexdigest()[:10]
     key, metadata = observed.key, observed.cluster["metadata"]
     return {
@@ -63,7 +64,7 @@ def _manifest(observed: Observed, spec: Json) -> Json:
         "metadata": {
             "name": f"{key.name}-spec-{digest}",
             "namespace": key.namespace,
-            "labels": {**labels(key), KEPT_LABEL: "spec"},
+            "labels": {**context.spec.common_labels, **labels(key), KEPT_LABEL: "spec"},
             "ownerReferences": [
                 {
                     "apiVersion": f"{model.GROUP}/{model.VERSION}",

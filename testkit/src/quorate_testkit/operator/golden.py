@@ -33,6 +33,7 @@ def _pod(mark: str) -> Mapping[str, Any]:
         "metadata": {"labels": {"team": mark}, "annotations": {"owned/by": mark}},
         "spec": {
             "terminationGracePeriodSeconds": 90,
+            "serviceAccountName": f"account-{mark}",
             "runtimeClassName": f"kata-{mark}",
             "schedulerName": f"tight-{mark}",
             "dnsConfig": {"options": [{"name": f"dots-{mark}"}]},
@@ -124,6 +125,8 @@ SUBJECTS: Final[Mapping[str, Mapping[str, Any]]] = {
         "template": {
             "pod": _pod("x"),
             "container": _container("x"),
+            "metadata": {"labels": {"cost-centre": "7"}},
+            "podMonitor": _ADDED,
             "service": _ADDED,
             "podDisruptionBudget": _ADDED,
             "serviceAccount": _ADDED,

@@ -141,7 +141,7 @@ def read_properties(text: str) -> dict[str, str]:
 
 def test_a_secret_has_the_shape_of_a_service_binding_and_ready_properties():
     one = declared_user({"metadata": METADATA, "spec": user().written()})
-    secret = binding_secret.build(one, binding_secret.contents(SCRAM), "salt")
+    secret = binding_secret.build(one, binding_secret.contents(SCRAM), "salt", {})
     assert secret["type"] == "servicebinding.io/kafka"
     files = binding_secret.read({**secret, "metadata": {**METADATA, **secret["metadata"]}}).data
     assert (files["type"], files["provider"], files["username"]) == ("kafka", "quorate", "pay-app")

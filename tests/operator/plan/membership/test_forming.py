@@ -162,10 +162,11 @@ def test_a_ready_pod_or_a_new_generation_since_the_plan_stops_the_change(scene, 
     asyncio.run(story())
 
 
-def test_a_change_that_failed_half_way_is_repeated_from_the_start(scene):
+@pytest.mark.parametrize("spec", [{}, {"tls": {"enabled": True}}], ids=["plain", "tls"])
+def test_a_change_that_failed_half_way_is_repeated_from_the_start(scene, spec):
     async def story():
         async with running_reconciler(scene) as harness:
-            harness.edit(replicas=5)
+            harness.edit(replicas=5, **spec)
             await harness.run()
             kubernetes(harness, room=3)
             await harness.run()

@@ -405,3 +405,54 @@ def test_the_acls_of_subjects_are_limited_by_the_topic_prefixes():
             ]
 
     asyncio.run(scenario())
+
+
+def test_a_user_with_a_token_gets_acls_but_no_password_and_no_secret():
+    name = "system:serviceaccount:shop:app"
+
+    async def scenario() -> None:
+        async with harness() as world:
+            world.spec["listeners"] = LISTENERS[:1]
+            world.put_secret("app", {"of": "the application"})
+            world.declare("app", userName=name, authentication=None, acls=[RIGHT])
+            world.declare("with-password", userName="a,b")
+            await world.settle()
+            assert (world.reason("app"), world.reason("with-password")) == (
+                "UpToDate",
+                "InvalidName",
+            )
+            assert "binding" not in world.resource("app")["status"]
+            assert (len(world.found(name).acls), world.found(name).credentials) == (1, {})
+            assert world.files("app") == {"of": "the application"}
+            world.remove("brokerusers", "app")
+            await world.run()
+            assert name not in world.store.users()
+
+    asyncio.run(scenario())
+
+
+def test_a_user_who_changes_to_tokens_loses_the_password_and_keeps_the_acls():
+    async def scenario() -> None:
+        async with harness() as world:
+            world.declare("app", acls=[RIGHT])
+            await world.settle()
+            world.edit("app", authentication=None)
+            await world.settle()
+            assert (len(world.found("app").acls), world.found("app").credentials) == (1, {})
+            assert ("secrets", "shop", "app") not in world.fake.objects
+
+    asyncio.run(scenario())
+
+
+def test_the_secret_and_the_record_follow_the_common_labels_of_the_cluster():
+    async def scenario() -> None:
+        async with harness() as world:
+            world.declare("app")
+            for labels in ({"team": "a"}, {"team": "b"}, {}):
+                world.spec["template"] = {"metadata": {"labels": labels}}
+                await world.settle()
+                record = world.fake.objects["configmaps", "shop", Names(KEY).managed_users]
+                for one in (record, world.secret("app")):
+                    assert one["metadata"]["labels"].get("team") == labels.get("team")
+
+    asyncio.run(scenario())

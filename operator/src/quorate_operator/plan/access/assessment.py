@@ -17,7 +17,12 @@ from typing import ClassVar
 from quorate_operator.facts import DeclaredUser, Json, Secret, User, UserChange
 from quorate_operator.manifests import binding_secret
 from quorate_operator.manifests.binding_secret import Connection
-from quorate_operator.model.user import SECRET_NAME_FORM, SECRET_NAME_PATTERN
+from quorate_operator.model.user import (
+    LOGIN_FORM,
+    LOGIN_PATTERN,
+    SECRET_NAME_FORM,
+    SECRET_NAME_PATTERN,
+)
 from quorate_operator.names import USER_FINALIZER
 from quorate_operator.plan.access import changes, connections, permissions, user_secret
 from quorate_operator.plan.access.context import Identity, UsersContext
@@ -78,15 +83,19 @@ def assess(
         trimmed = tuple(_find_withdrawn_acls(context, one))
         return UserAssessment(one, trimmed, present, keeps_finalizer=has_finalizer, exists=True)
     identity, connection = present
-    files = binding_secret.contents(connection)
-    due = (*_find_changes(context, one, identity), *_find_secrets(context, one, identity, files))
+    due = (
+        *_find_changes(context, one, identity),
+        *_find_secrets(context, one, identity, connection),
+    )
     return dataclasses.replace(_with_changes(context, one, due), grants=True)
 
 
 def _find_identity(
     context: UsersContext, one: DeclaredUser
-) -> tuple[Identity, Connection] | Problem:
+) -> tuple[Identity, Connection | None] | Problem:
     """Returns the user's credentials and connection details, or why they are not available."""
+    if not one.has_credentials:
+        return Identity(), None
     listener = connections.find_listener(context, one)
     if isinstance(listener, Problem):
         return listener
@@ -117,12 +126,14 @@ def _find_refusal(context: UsersContext, one: DeclaredUser) -> Problem | None:
 
 
 def _find_invalid_name(one: DeclaredUser) -> Problem | None:
-    """Checks the Secret names.
+    """Checks the names of the user and its Secrets.
 
     The CRD validates them too, but a resource may be older than that validation rule.
     """
     assert one.spec is not None
-    source = one.spec.authentication.password
+    if one.has_credentials and not re.fullmatch(LOGIN_PATTERN, one.spec.user_name or one.name):
+        return Problem("InvalidName", f"No user can be named {one.login}: {LOGIN_FORM}.")
+    source = one.spec.password
     for name in (one.secret, *([source.value_from.secret_key_ref.name] if source else ())):
         if not re.fullmatch(SECRET_NAME_PATTERN, name):
             return Problem("InvalidName", f"No Secret can be named {name}: {SECRET_NAME_FORM}.")
@@ -151,12 +162,13 @@ def _find_changes(
 
 
 def _find_secrets(
-    context: UsersContext, one: DeclaredUser, identity: Identity, files: Mapping[str, str]
+    context: UsersContext, one: DeclaredUser, identity: Identity, connection: Connection | None
 ) -> Iterator[WriteSecret | DeleteSecret]:
-    present = user_secret.find_present(context, one)
-    manifest = binding_secret.build(one, files, identity.salt_key)
-    if present is None or not user_secret.is_current(present, one, manifest):
-        yield WriteSecret(manifest, present)
+    if connection is not None:
+        present, files = user_secret.find_present(context, one), binding_secret.contents(connection)
+        manifest = binding_secret.build(one, files, identity.salt_key, context.common_labels)
+        if present is None or not user_secret.is_current(present, one, manifest):
+            yield WriteSecret(manifest, present)
     yield from map(DeleteSecret, user_secret.find_former(context, one))
 
 

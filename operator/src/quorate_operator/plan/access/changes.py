@@ -62,7 +62,7 @@ def find_change(
 ) -> UserChange | None:
     """Returns the change that a user needs, or None if the user is up to date.
 
-    `credential` is None for a user with a certificate.
+    `credential` is None for a user with a certificate or a token.
     """
     credentials = (credential,) if credential else ()
     acls, quotas = find_acls(spec), find_quotas(spec.quotas)

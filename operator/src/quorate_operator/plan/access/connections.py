@@ -21,7 +21,7 @@ def find_listener(context: UsersContext, one: DeclaredUser) -> Listener | Proble
     suitable."""
     assert context.spec is not None
     assert one.spec is not None
-    mechanism = one.spec.authentication.type
+    mechanism = one.spec.mechanism
     kind = "tls" if mechanism == "tls" else "scram"
     fitting = [
         listener

@@ -62,6 +62,10 @@ class UsersContext(DeclaredContext[DeclaredUser]):
     is_unfinished: bool = False
     """Whether a revocation or a write of the record failed and has to be retried."""
 
+    @property
+    def common_labels(self) -> dict[str, str]:
+        return self.spec.common_labels if self.spec else {}
+
     def manages(self, one: DeclaredUser) -> bool:
         """Whether the resource manages its user, according to its status or to the record. The
         record is needed because a resource restored from a backup has no status."""

@@ -27,7 +27,7 @@ def build_status(context: UsersContext, found: UserAssessment) -> BrokerUserStat
         return before
     name, binding = before.user_name, before.binding
     if problem is None:
-        name, binding = one.declares, Binding(name=one.secret)
+        name, binding = one.declares, Binding(name=one.secret) if one.has_credentials else None
     elif problem.reason in NOT_MANAGED or _has_lost_user(context, one) or name in context.revoked:
         name, binding = None, None
     return BrokerUserStatus(
@@ -56,7 +56,7 @@ def find_events(
     for change in before.changes if before else ():
         if not isinstance(change, UserChange):
             continue
-        if change == changes.remove(name):
+        if one.deleted and change == changes.remove(name):
             reason, note = "Deleted", f"Deleted user {name}, with its ACLs and quotas."
         elif before is None or not before.exists:
             reason, note = "Created", f"Created user {name}."

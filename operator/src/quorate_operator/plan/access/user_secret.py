@@ -29,8 +29,10 @@ def find_present(context: UsersContext, one: DeclaredUser) -> Secret | None:
 
 
 def find_former(context: UsersContext, one: DeclaredUser) -> Iterator[Secret]:
-    """Yields the Secrets that the resource still owns from before a change of `secretName`."""
-    return (each for each in context.secrets if one.uid in each.owners and each.name != one.secret)
+    """Yields the Secrets that the resource still owns from before a change of `secretName`, or
+    from before `authentication` was removed."""
+    needed = one.secret if one.has_credentials else None
+    return (each for each in context.secrets if one.uid in each.owners and each.name != needed)
 
 
 def find_own(context: UsersContext, one: DeclaredUser) -> Secret | None:
@@ -57,6 +59,8 @@ def _is_restored(secret: Secret, one: DeclaredUser) -> bool:
 
 def find_problem(context: UsersContext, one: DeclaredUser) -> Problem | None:
     """Returns why the resource cannot use the Secret name that it requests, or None."""
+    if not one.has_credentials:
+        return None
     present = find_present(context, one)
     if present is None:
         if (one.namespace, one.secret) not in context.foreign:

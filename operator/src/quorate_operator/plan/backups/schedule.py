@@ -125,6 +125,7 @@ def build_request(target: BackupTarget, now: datetime.datetime) -> Json:
         "metadata": {
             "name": f"{target.key.name}-scheduled-{now:%Y%m%d-%H%M%S}",
             "namespace": target.key.namespace,
+            "labels": target.spec.common_labels,
             "ownerReferences": [ownership.owner_reference(target.key, target.uid)],
         },
         "spec": {"clusterRef": {"name": target.key.name}, **verify},

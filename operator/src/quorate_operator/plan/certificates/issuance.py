@@ -20,7 +20,7 @@ from quorate_operator.certificates import authority
 from quorate_operator.certificates.issuing import Randomness
 from quorate_operator.clock import stamp
 from quorate_operator.facts import Json
-from quorate_operator.manifests import ownership, security
+from quorate_operator.manifests import common_labels, ownership, security
 from quorate_operator.manifests.secrets import Secret
 from quorate_operator.model.base import seconds
 from quorate_operator.names import (
@@ -114,7 +114,7 @@ def plan_secrets(
     for name, state in several:
         if not state.loss:
             write = _ca_secret(context, present.get(name), name, state, state.fulfils)
-            yield from _skip_if_unchanged(present, write)
+            yield from _skip_if_unchanged(context, write)
     can_renew = all(one.authority.current.key for one in (states.cluster, states.brokers))
     asked = context.annotation(RENEW_ANNOTATION) if can_renew else ""
     kept = {
@@ -130,7 +130,7 @@ def plan_secrets(
         done = asked or (onto.annotations.get(RENEW_ANNOTATION, "") if onto else "")
         annotations = {RENEW_ANNOTATION: done} if done else {}
         yield from _skip_if_unchanged(
-            present, SecretWrite(name, files, annotations, onto, _find_owners(context, name))
+            context, SecretWrite(name, files, annotations, onto, _find_owners(context, name))
         )
 
 
@@ -152,12 +152,13 @@ def _find_owners(context: ReconcileContext, secret: str) -> tuple[Json, ...]:
     return (cluster, *claims)
 
 
-def _skip_if_unchanged(present: Mapping[str, Secret], write: SecretWrite) -> Iterator[SecretWrite]:
+def _skip_if_unchanged(context: ReconcileContext, write: SecretWrite) -> Iterator[SecretWrite]:
     """Yields the write, unless the Secret is already up to date."""
-    before = present.get(write.name)
+    before = write.onto
     if (
         before is None
         or before.files != write.files
+        or common_labels.read(before.annotations) != context.spec.common_labels
         or not write.annotations.items() <= before.annotations.items()
         or not {one["uid"] for one in write.owners} <= {one["uid"] for one in before.owners}
     ):
@@ -206,7 +207,7 @@ def plan_next_states(
         else:
             asked, after = "", rotation.advance(state, find_overlap(context, name), now)
         yield from _skip_if_unchanged(
-            present, _ca_secret(context, present[name], name, after, asked)
+            context, _ca_secret(context, present[name], name, after, asked)
         )
 
 

@@ -21,7 +21,7 @@ import datetime
 from typing import Any, Final
 
 from quorate_operator.facts import Pod, VolumeClaim
-from quorate_operator.manifests import parsing
+from quorate_operator.manifests import parsing, render
 from quorate_operator.names import BROKERS_ANNOTATION
 from quorate_operator.plan import identity
 from quorate_operator.plan.context import ReconcileContext, memoize
@@ -112,7 +112,8 @@ def _is_reseeding(context: ReconcileContext) -> bool:
     of seeds in the configuration file then differs from the number in the StatefulSet's annotation.
     The StatefulSet's `replicas` field is ignored."""
     config = context.observed.children.get(("ConfigMap", context.names.config), {})
-    text = str((config.get("data") or {}).get("quorate.toml", ""))
+    files = config.get("data") or {}
+    text = str(files.get(render.TLS_FILE) or files.get(render.PLAIN_FILE, ""))
     workload = context.workload("broker") or {"metadata": {}}
     made_for = _parse_count((workload["metadata"].get("annotations") or {}).get(BROKERS_ANNOTATION))
     return 0 < text.count(f"@{context.names.workload('broker')}-") != made_for > 0

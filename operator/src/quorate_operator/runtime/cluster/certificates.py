@@ -22,7 +22,7 @@ from quorate_operator.clients import kube
 from quorate_operator.clients.admin import Admin
 from quorate_operator.clients.kube import KubeClient, KubeError
 from quorate_operator.facts import Certificates, Json, SecurityStatus
-from quorate_operator.manifests import ownership, secrets, security
+from quorate_operator.manifests import common_labels, ownership, secrets, security
 from quorate_operator.manifests.secrets import Secret
 from quorate_operator.metrics import WRITES
 from quorate_operator.names import MANAGER, USER_LABEL, Key, Names, selector_text
@@ -203,6 +203,7 @@ class CertificateIssuer:
         key, found = context.observed.key, dict[str, Secret]()
         for one in writes:
             manifest = secrets.build(key, one.name, one.files, one.annotations, one.owners)
+            common_labels.add(manifest, context.spec.common_labels)
             WRITES.labels("secret").inc()
             if one.onto is None:
                 manifest["metadata"]["resourceVersion"] = kube.CREATE_ONLY_VERSION

@@ -138,6 +138,7 @@ class ManagedCluster:
             self.spec.authorization,
             self.spec.schema_registry,
             self.spec.tls,
+            self.spec.template.metadata,
             self.listeners,
             self.trusted,
             self.record_owners,

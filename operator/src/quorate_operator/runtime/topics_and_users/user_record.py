@@ -12,7 +12,7 @@ from typing import Final
 
 from quorate_operator.clients import kube
 from quorate_operator.clients.kube import KubeClient, KubeError
-from quorate_operator.manifests import managed_users, ownership
+from quorate_operator.manifests import common_labels, managed_users, ownership
 from quorate_operator.manifests.managed_users import Owners, Record
 from quorate_operator.metrics import WRITES
 from quorate_operator.names import MANAGER, Names
@@ -41,7 +41,8 @@ class UserRecord:
         """Returns the context with the new record. Raises KubeError."""
         before = context.record
         owners = context.record_owners if holders else before.owners
-        if (holders, owners) == (before.holders, before.owners):
+        is_labelled = not before.resource_version or before.common_labels == context.common_labels
+        if is_labelled and (holders, owners) == (before.holders, before.owners):
             return context
         if context.is_record_foreign:
             raise KubeError(422, "a ConfigMap of that name does not belong to the cluster")
@@ -63,6 +64,7 @@ class UserRecord:
         self, context: UsersContext, holders: Mapping[str, str], owners: Owners
     ) -> Record:
         manifest = managed_users.build(context.key, holders, owners)
+        common_labels.add(manifest, context.common_labels)
         manifest["metadata"]["resourceVersion"] = (
             context.record.resource_version or kube.CREATE_ONLY_VERSION
         )

@@ -89,8 +89,11 @@ class UserSecrets:
         context, cluster_ca = await self._with_authorities(context, trusted)
         found: dict[str, Identity | Problem] = {}
         for one in living:
-            if one.namespace in problems:
-                found[one.uid] = problems[one.namespace]
+            problem = problems.get(one.namespace)
+            if problem and (one.has_credentials or problem.is_awaited):
+                found[one.uid] = problem
+            elif not one.has_credentials:
+                found[one.uid] = Identity()
             else:
                 found[one.uid] = await self._find_identity(context, one, cluster_ca)
         return dataclasses.replace(context, identities=found)
@@ -201,7 +204,7 @@ class UserSecrets:
         assert one.spec is not None
         own = user_secret.find_own(context, one)
         is_stored = own is not None
-        if one.spec.authentication.type == "tls":
+        if one.spec.mechanism == "tls":
             if why := issuing.find_name_problem(one.login):
                 message = f"User {one.login} cannot have a certificate: {why}. Use a password."
                 return Problem("InvalidName", message)
@@ -219,7 +222,7 @@ class UserSecrets:
             stored = own.annotations.get(SALT_KEY_ANNOTATION, "") if own else ""
             salt_key = stored or last or identities.generate_random_text(self._random.choice)
             is_stored = own is not None and bool(stored and own.data.get("password"))
-            mechanism = one.spec.authentication.type.upper()
+            mechanism = one.spec.mechanism.upper()
             credential = identities.make_credential(mechanism, password, salt_key)
             found = Identity(credential, salt_key)
         if is_stored:
@@ -238,7 +241,7 @@ class UserSecrets:
 
     async def _find_password(self, one: DeclaredUser, own: Secret | None) -> str | Problem:
         assert one.spec is not None
-        source = one.spec.authentication.password
+        source = one.spec.password
         if source is None:
             last = self._new.get(one.uid, Identity()).credential
             found = (own.data.get("password") if own else "") or (last.password if last else "")
@@ -265,7 +268,8 @@ class UserSecrets:
 
 def _list_secret_names(one: DeclaredUser) -> Iterator[tuple[str, str]]:
     """Namespaces and names of the Secrets that a user depends on."""
-    yield one.namespace, one.secret
-    source = one.spec.authentication.password if one.spec else None
+    if one.has_credentials:
+        yield one.namespace, one.secret
+    source = one.spec.password if one.spec else None
     if source is not None:
         yield one.namespace, source.value_from.secret_key_ref.name

@@ -1,0 +1,67 @@
+"""Passes over a cluster with labels for every object, or with an existing ServiceAccount."""
+
+from __future__ import annotations
+
+import asyncio
+
+from quorate_operator.names import Names
+from quorate_testkit.operator.reconcile_harness import running_reconciler
+from quorate_testkit.operator.scene import KEY
+
+
+def pod_template(harness, role="broker"):
+    return harness.fake.objects["statefulsets", "shop", f"orders-{role}"]["spec"]["template"]
+
+
+def test_common_labels_reach_every_object_and_follow_the_spec(scene):
+    async def story():
+        async with running_reconciler(scene) as harness:
+            harness.edit(tls={"enabled": True}, metrics={"podMonitor": True})
+            for labels in ({"team": "a", "cost": "1"}, {"team": "b"}, {}):
+                harness.edit(template={"metadata": {"labels": labels}})
+                await harness.converge()
+                made = {
+                    key: one
+                    for key, one in harness.fake.objects.items()
+                    if key[0] not in ("brokerclusters", "events", "pods")
+                }
+                assert {"secrets", "podmonitors", "controllerrevisions"} <= {key[0] for key in made}
+                for key, one in (*made.items(), ("pods", pod_template(harness))):
+                    found = one["metadata"]["labels"]
+                    assert {k: v for k, v in found.items() if "/" not in k} == labels, key
+                await harness.run()
+                assert harness.fake.writes == []
+
+    asyncio.run(story())
+
+
+def test_a_label_for_the_pod_monitor_changes_no_pod(scene):
+    async def story():
+        async with running_reconciler(scene) as harness:
+            harness.edit(metrics={"podMonitor": True})
+            await harness.converge()
+            harness.edit(template={"podMonitor": {"metadata": {"labels": {"release": "stack"}}}})
+            await harness.run()
+            (monitor,) = (v for k, v in harness.fake.objects.items() if k[0] == "podmonitors")
+            assert monitor["metadata"]["labels"]["release"] == "stack"
+            assert not any("statefulsets" in one for one in harness.fake.writes)
+
+    asyncio.run(story())
+
+
+def test_an_existing_service_account_is_used_and_left_unchanged(scene):
+    async def story():
+        async with running_reconciler(scene) as harness:
+            name = Names(KEY).account
+            harness.fake.put("serviceaccounts", {"metadata": {"name": name, "namespace": "shop"}})
+            harness.edit(
+                template={"pod": {"spec": {"serviceAccountName": name}}},
+                flanking={"template": {"pod": {"spec": {"serviceAccountName": "apps"}}}},
+            )
+            await harness.run()
+            assert not any("serviceaccounts" in one for one in harness.fake.writes)
+            assert not harness.condition("NameTaken")
+            assert pod_template(harness)["spec"]["serviceAccountName"] == name
+            assert pod_template(harness, "flanking")["spec"]["serviceAccountName"] == "apps"
+
+    asyncio.run(story())
