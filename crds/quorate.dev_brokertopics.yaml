@@ -109,8 +109,9 @@ spec:
                 minimum: 1
                 maximum: 10000
               replicas:
-                description: Replication factor of the topic. The operator applies this value only when
-                  it creates the topic. Defaults to default.replication.factor of the cluster.
+                description: Replication factor of the topic. If you change it, the brokers add or remove
+                  replicas while clients continue. Defaults to the cluster's default.replication.factor
+                  at the time when the topic is created.
                 type: integer
                 format: int64
                 minimum: 1
@@ -206,6 +207,10 @@ spec:
                 description: Number of replicas of each partition of the topic.
                 type: integer
                 format: int64
+              replicasManaged:
+                description: Whether a lower `spec.replicas` removes replicas. It is false if the topic
+                  has had more replicas than `spec.replicas` ever since this resource adopted it.
+                type: boolean
               config:
                 description: Topic settings that the operator has applied, in the normalized form in which
                   the brokers store them.

@@ -2906,6 +2906,50 @@ spec:
                 description: Number of updated brokers and desired number of brokers, for example 2/3.
                 type: string
                 maxLength: 253
+              singlePointsOfFailure:
+                description: Brokers and racks that the cluster cannot lose now, with the topics that
+                  would stop. The list is empty if there are none, and unset while the answer is not known.
+                type: array
+                items:
+                  description: A broker or rack that the cluster cannot lose now.
+                  type: object
+                  properties:
+                    brokers:
+                      description: ID of the broker, or IDs of the rack's running brokers.
+                      type: array
+                      items:
+                        type: integer
+                        format: int64
+                      maxItems: 99
+                    rack:
+                      description: Name of the rack. Unset for a broker.
+                      type: string
+                      maxLength: 253
+                    topics:
+                      description: First ten of the topics that would stop accepting writes with acks=all.
+                      type: array
+                      items:
+                        type: string
+                        maxLength: 253
+                      maxItems: 10
+                    topicCount:
+                      description: Number of topics that would stop.
+                      type: integer
+                      format: int64
+                    stopsMetadata:
+                      description: Whether the remaining brokers could not elect a cluster leader.
+                      type: boolean
+                    message:
+                      description: Human-readable explanation.
+                      type: string
+                      maxLength: 1024
+                  required:
+                  - brokers
+                  - topics
+                  - topicCount
+                  - stopsMetadata
+                  - message
+                maxItems: 32
               rollout:
                 description: Progress of a rolling restart. Set only while a restart is pending.
                 type: object

@@ -13,6 +13,7 @@ from typing import Any, Final, Generic, Literal, TypeVar
 
 from quorate_operator.model.backup import BrokerBackupSpec, BrokerBackupStatus
 from quorate_operator.model.backup_reports import RestoreProgress
+from quorate_operator.model.balancing import FailurePoint
 from quorate_operator.model.base import Model
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.status import DeclaredStatus
@@ -126,6 +127,10 @@ class View:
     """Whether tiered topics have records in the object store. Older brokers report None."""
     exceeded_replica_limits: Mapping[int, int] = dataclasses.field(default_factory=dict)
     """The limit of each broker that has more partition replicas than that, by node id."""
+    failure_points: tuple[FailurePoint, ...] | None = None
+    """The single points of failure. Older brokers report None."""
+    short_internal_topics: tuple[str, ...] = ()
+    """The internal topics that have fewer replicas than a cluster of this size gives them."""
 
     def member(self, node_id: int) -> Member | None:
         return next((one for one in self.members if one.node_id == node_id), None)
@@ -321,13 +326,15 @@ class Topic:
     config: Mapping[str, str]
     """The topic-level settings."""
     internal: bool = False
+    is_resizing: bool | None = False
+    """Whether partitions are gaining or losing replicas; None if the brokers are too old to say."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class TopicChange:
     """A change to a topic that the operator requests from the brokers."""
 
-    kind: Literal["create", "add_partitions", "alter_configs", "delete"]
+    kind: Literal["create", "add_partitions", "alter_configs", "set_replication_factor", "delete"]
     name: str
     fields: Json
     """The other fields of the Admin API request."""

@@ -49,6 +49,7 @@ def test_a_batch_creates_grows_configures_and_deletes_topics() -> None:
                 "id": found["a"]["id"],
                 "partitions": 2,
                 "replication_factor": 1,
+                "resizing_partitions": 0,
                 "internal": False,
                 "config": config,
             }

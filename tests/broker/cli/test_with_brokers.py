@@ -291,6 +291,21 @@ def test_the_status_shows_the_disk_of_every_broker(quorate) -> None:
     eventually(lambda: quorate("status").count("iB\n") == 3, "three disks")
 
 
+def test_one_command_changes_the_replication_factor_and_keeps_the_records(quorate) -> None:
+    def is_at_risk() -> bool:
+        points = quorate.json("status")["single_points_of_failure"]
+        return any("a-few" in one["topics"] for one in points)
+
+    fill(quorate, "a-few", 20)
+    for factor in (1, 3):
+        assert f"has {factor} replica" in quorate(f"topics alter a-few --replicas {factor}")
+        eventually(lambda factor=factor: is_at_risk() == (factor == 1), "the status")
+    partitions = quorate.json("topics describe a-few")["partitions"]
+    assert {len(one["replicas"]) for one in partitions} == {3}
+    assert sum(one["end_offset"] for one in partitions) == 20
+    assert "from 1 to 3" in quorate("topics alter a-few --replicas 4", 1)
+
+
 def test_settings_are_changed_together_or_not_at_all(quorate) -> None:
     name = "log.retention.bytes"
     assert "num.partitions" in quorate(f"settings set {name}=7000000 num.partitions=many", 1)

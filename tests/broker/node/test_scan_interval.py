@@ -42,6 +42,7 @@ def parts_of(partitions: int) -> Any:
     settings = config.Settings()
     return types.SimpleNamespace(
         controller=controller,
+        peers=types.SimpleNamespace(alive=lambda node_id: True),
         leaders=Leaders(),
         replica_manager=replica_manager,
         settings=settings,

@@ -155,6 +155,11 @@ def _status_routes(handlers: _Handlers) -> list[Endpoint]:
             "GET /v1/cluster/health_overview", handlers.health_overview, "Get the cluster's health"
         ),
         Endpoint(
+            "GET /v1/cluster/single_points_of_failure",
+            handlers.failure_points,
+            "List the brokers and racks that the cluster cannot lose",
+        ),
+        Endpoint(
             "GET /v1/watch",
             handlers.watch,
             "Wait until the cluster's state changes, and return the state",
@@ -204,6 +209,9 @@ class _Handlers:
 
     async def health_overview(self, request: Request) -> responses.HealthOverview:
         return shapes.health_overview(self._view.overview(), self._view.nodes_awaiting_dns())
+
+    async def failure_points(self, request: Request) -> list[responses.FailurePoint]:
+        return shapes.failure_points(self._view.overview())
 
     async def watch(self, request: Request) -> responses.ClusterState:
         """Respond as soon as the state's version differs from `after`, or at the timeout.

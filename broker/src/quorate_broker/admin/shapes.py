@@ -27,6 +27,7 @@ from quorate_broker.partition.replica_state import NO_LEADER
 
 Json = dict[str, object]
 
+MAX_LISTED_TOPICS = 10
 MAX_LISTED_PARTITIONS = 128
 """The maximum length of a list of partitions, which keeps responses small during an outage. The
 counts are not limited."""
@@ -77,6 +78,8 @@ def health_overview(overview: Overview, awaiting_dns: list[int]) -> responses.He
         "under_replicated_count": len(under_replicated),
         "high_disk_usage_nodes": [m.node_id for m in overview.members if _disk_is_full(m)],
         "too_many_replicas": _too_many_replicas(overview),
+        "single_points_of_failure": failure_points(overview, MAX_LISTED_TOPICS),
+        "short_internal_topics": list(overview.short_internal_topics),
         "bytes_in_cloud_storage": None,
         "store_holds_records": overview.store_holds_records,
         "tiered_storage_errors": [
@@ -87,6 +90,24 @@ def health_overview(overview: Overview, awaiting_dns: list[int]) -> responses.He
         "cluster_id": overview.cluster_id,
         "term": overview.term,
     }
+
+
+def failure_points(
+    overview: Overview, max_topics: int | None = None
+) -> list[responses.FailurePoint]:
+    """Return the response to GET /v1/cluster/single_points_of_failure."""
+    return [
+        {
+            "brokers": list(one.brokers),
+            "rack": one.rack or None,
+            "topics": list(one.topics[:max_topics]),
+            "topic_count": len(one.topics),
+            "partition_count": one.partitions,
+            "stops_metadata": one.stops_metadata,
+            "message": one.message,
+        }
+        for one in overview.failure_points
+    ]
 
 
 def _too_many_replicas(overview: Overview) -> list[responses.TooManyReplicas]:
@@ -323,6 +344,8 @@ def watch(overview: Overview) -> responses.ClusterState:
         "under_replicated": bool(overview.under_replicated_partitions),
         "unwritable": bool(overview.unwritable_partitions),
         "too_many_replicas": _too_many_replicas(overview),
+        "single_points_of_failure": failure_points(overview, MAX_LISTED_TOPICS),
+        "short_internal_topics": list(overview.short_internal_topics),
         "topics_version": overview.topics_version,
         "users_version": overview.users_version,
         "store_holds_records": overview.store_holds_records,

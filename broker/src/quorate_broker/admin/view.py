@@ -25,6 +25,7 @@ from quorate_broker.cluster.commands import (
     UserResult,
 )
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.replicas.failure_points import FailurePoint
 from quorate_broker.config import Settings
 from quorate_broker.config.definitions import defaults
 from quorate_broker.groups.departures import Reason
@@ -234,6 +235,9 @@ class Overview:
     unwritable_partitions: tuple[str, ...] = ()
     """The partitions with a leader, but fewer in-sync replicas than `min.insync.replicas`."""
     too_many_replicas: tuple[Excess, ...] = ()
+    failure_points: tuple[FailurePoint, ...] = ()
+    short_internal_topics: tuple[str, ...] = ()
+    """The internal topics that have fewer replicas than a cluster of this size gives them."""
     feature_level: int = 0
     newest_level: int = 0
     """The highest feature level that this broker supports."""
@@ -245,7 +249,7 @@ class Overview:
     with."""
     topics_version: int = 0
     """A counter that changes when a topic is created, deleted or reconfigured, or gets more
-    partitions. Each broker process counts separately.
+    partitions or another replication factor. Each broker process counts separately.
     """
     store_holds_records: bool = False
     """Whether records could become unreadable if the object store were removed or changed."""

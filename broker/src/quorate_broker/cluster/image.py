@@ -61,9 +61,14 @@ class Topic:
         return resolved[1]
 
     def min_in_sync(self, index: int, settings: Settings) -> int:
-        """Return how many in-sync replicas of a partition a write with acks=all requires."""
+        """Return how many in-sync replicas of a partition a write with acks=all requires.
+
+        Replicas that a reassignment is adding or removing are not required, so that a change of the
+        replication factor does not stop producers.
+        """
         required = self.effective_config(settings).min_insync_replicas
-        return min(required, len(self.partitions[index].wanted))
+        info = self.partitions[index]
+        return min(required, len(info.voters), len(info.wanted))
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,8 +172,8 @@ class Image:
         """The ids of the tiered topics that were purged last. Their objects may be deleted."""
         self.store_claim = records.StoreClaim()
         self.topics_version = 0
-        """A counter of changes to topics, excluding reassignments. Its value differs between
-        brokers."""
+        """A counter of changes to topics, excluding reassignments that keep the replication factor.
+        Its value differs between brokers."""
         self.next_producer_id = 0
         self.settings: dict[int, Mapping[str, str]] = {}
         """The settings of the cluster (key 0) and of individual brokers, by Kafka's names."""
@@ -313,11 +318,16 @@ class Image:
                     dataclasses.replace(topic, partitions=grown, request=record.request)
                 )
             case records.PartitionsReassigned():
+                self.topics_version += any(
+                    len(one.target) != len(topic.partitions[one.index].wanted)
+                    for one in record.moves
+                )
                 self._update_partitions(
                     topic,
                     {m.index: partition_assignment.TargetChanged(m.target) for m in record.moves},
                 )
             case records.PartitionSettled():
+                self.topics_version += topic.partitions[record.index].is_resizing
                 self._update_partitions(
                     topic, {record.index: partition_assignment.Settled(record.voters)}
                 )

@@ -47,6 +47,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Image, Topic
 from quorate_broker.cluster.membership.quorum_loss import Findings
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.replicas.replication_factor import find_short_internal_topics
 from quorate_broker.cluster.topics import store_claim
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients.server import Server
@@ -419,6 +420,8 @@ class NodeView:
             under_replicated_partitions=found.under_replicated,
             unwritable_partitions=found.unwritable,
             too_many_replicas=replica_limit.find_excess(controller.image),
+            failure_points=partition_health.find_failure_points(parts, found.quorums),
+            short_internal_topics=find_short_internal_topics(controller.image, parts.settings),
             feature_level=controller.image.feature_level,
             newest_level=controller.knows,
             settings=controller.image.settings.get(0, {}),

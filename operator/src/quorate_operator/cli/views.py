@@ -104,6 +104,7 @@ def status(cluster: Json) -> Json:
         "objectStore",
         "recovery",
         "blockedBy",
+        "singlePointsOfFailure",
         "schemaRegistryUrl",
     )
     return {
@@ -140,8 +141,20 @@ def status_table(cluster: Json, troubles: Mapping[str, str] | None = None) -> Re
         )
     head = overview_table(overview([cluster]))
     return Group(
-        head, nodes, *_processors(reported), _listeners(reported), *_backups(reported), verdicts
+        head,
+        nodes,
+        *_processors(reported),
+        _listeners(reported),
+        *_backups(reported),
+        verdicts,
+        *_failure_points(reported.get("singlePointsOfFailure"), word(cluster)),
     )
+
+
+def _failure_points(points: list[Json] | None, state: str) -> list[Text]:
+    if points == [] and state == "healthy":
+        return [Text("  The cluster has no single point of failure.", "green")]
+    return [Text(f"  {one['message']}", "yellow") for one in points or ()]
 
 
 def _backups(reported: Json) -> list[Table]:
@@ -223,6 +236,7 @@ def explanation(cluster: Json, pods: Mapping[str, str] | None = None, absence: s
         },
         "waits": reported.get("blockedBy", []),
         "needs a person": stalled["message"] if stalled.get("status") == "True" else None,
+        "single points of failure": reported.get("singlePointsOfFailure"),
         "allowed": found.get("ConsentGiven", {}).get("message"),
     }
 
@@ -268,6 +282,7 @@ def explanation_text(name: str, found: Json) -> RenderableType:
         lines.append(Text(f"  action required: {found['needs a person']}", "red"))
     if found["allowed"]:
         lines.append(Text(f"  allowed: {found['allowed']}", "yellow"))
+    lines += _failure_points(found["single points of failure"], found["state"])
     return Group(*lines)
 
 

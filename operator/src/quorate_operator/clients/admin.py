@@ -356,6 +356,7 @@ def _topic(found: Json) -> Topic:
         replicas=int(found["replication_factor"]),
         config={str(name): str(value) for name, value in found["config"].items()},
         internal=bool(found["internal"]),
+        is_resizing=bool(found["resizing_partitions"]) if "resizing_partitions" in found else None,
     )
 
 

@@ -38,6 +38,7 @@ from quorate_operator.clients.timeouts import fair_timeout
 from quorate_operator.facts import AppliedSettings, DroppedRange, Json, LeaderTerm, Member, View
 from quorate_operator.metrics import BROKER_ANSWERS
 from quorate_operator.model import ADMIN_PORT
+from quorate_operator.model.balancing import FailurePoint
 
 HOLD_MS: Final = 2000
 MAX_HOLD_MS: Final = 60_000
@@ -259,6 +260,7 @@ def parse(body: Any) -> View:
     """Parses a response of `/v1/watch`. Raises ValueError if the response is invalid."""
     try:
         leader, holds = body["leader"], body.get("store_holds_records")
+        points = body.get("single_points_of_failure")
         return View(
             version=int(body["version"]),
             cluster_id=str(body["cluster_id"] or ""),
@@ -278,6 +280,10 @@ def parse(body: Any) -> View:
                 int(one["node_id"]): int(one["limit"])
                 for one in body.get("too_many_replicas") or ()
             },
+            failure_points=None
+            if points is None
+            else tuple(map(FailurePoint.model_validate, points)),
+            short_internal_topics=tuple(map(str, body.get("short_internal_topics") or ())),
             departed=tuple(int(node_id) for node_id in body.get("departed") or ()),
             topics_version=int(body.get("topics_version") or 0),
             users_version=int(body.get("users_version") or 0),

@@ -16,6 +16,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from quorate_operator.model.backup_fields import BackupSummary, ObjectStoreStatus, RecoveryStatus
+from quorate_operator.model.balancing import MAX_FAILURE_POINTS, FailurePoint
 from quorate_operator.model.base import QUANTITY_PATTERN, Model, list_map
 from quorate_operator.model.processors import MAX_PROCESSORS, ProcessorStatus
 
@@ -406,6 +407,14 @@ class BrokerClusterStatus(Model):
     updated_text: Text | None = Field(
         default=None,
         description="Number of updated brokers and desired number of brokers, for example 2/3.",
+    )
+    single_points_of_failure: list[FailurePoint] | None = Field(
+        default=None,
+        max_length=MAX_FAILURE_POINTS,
+        description=(
+            "Brokers and racks that the cluster cannot lose now, with the topics that would stop."
+            " The list is empty if there are none, and unset while the answer is not known."
+        ),
     )
     rollout: RolloutStatus | None = None
     storage: StorageStatus | None = None

@@ -79,8 +79,9 @@ class BrokerTopicSpec(Model):
         ge=1,
         le=99,
         description=(
-            "Replication factor of the topic. The operator applies this value only when it creates"
-            " the topic. Defaults to default.replication.factor of the cluster."
+            "Replication factor of the topic. If you change it, the brokers add or remove replicas"
+            " while clients continue. Defaults to the cluster's default.replication.factor at the"
+            " time when the topic is created."
         ),
     )
     config: Config = Field(
@@ -139,6 +140,13 @@ class BrokerTopicStatus(DeclaredStatus):
     partitions: int | None = Field(default=None, description="Number of partitions of the topic.")
     replicas: int | None = Field(
         default=None, description="Number of replicas of each partition of the topic."
+    )
+    replicas_managed: bool | None = Field(
+        default=None,
+        description=(
+            "Whether a lower `spec.replicas` removes replicas. It is false if the topic has had"
+            " more replicas than `spec.replicas` ever since this resource adopted it."
+        ),
     )
     config: dict[str, Annotated[str, Field(max_length=1024)]] = Field(
         default={},

@@ -76,6 +76,8 @@ class TopicStore:
                 if fields["partitions"] <= found.partitions:
                     return ChangeError("That is not more.", retriable=False)
                 self.put(change.name, partitions=fields["partitions"])
+            case "set_replication_factor":
+                self.put(change.name, replicas=fields["replication_factor"], is_resizing=True)
             case "alter_configs":
                 kept = {k: v for k, v in found.config.items() if k not in fields["delete"]}
                 self.put(change.name, config=kept | _stored(fields["set"]))

@@ -279,6 +279,17 @@ def test_a_broker_with_too_many_replicas_is_named_and_leaves_the_cluster_ready(s
     assert event.note.endswith("more than 3,500 partition replicas: orders-broker-1")
 
 
+def test_a_growing_cluster_is_fully_replicated_only_when_its_internal_topics_are(scene):
+    for facts, verdict in (
+        ({"members": scene.view(1).members[:1]}, ("False", "BrokersJoining")),
+        ({"short_internal_topics": ("_schemas",)}, ("False", "InternalTopicsShort")),
+        ({}, ("True", "Healthy")),
+    ):
+        view = scene.view(1, 5, **facts)
+        status = status_of(serving(scene, views=scene.views(view, view, view)))
+        assert conditions(status)["FullyReplicated"] == verdict
+
+
 def test_the_lag_of_a_broker_is_reported_while_any_broker_answers(scene):
     members = tuple(Member(n, f"inc-{n}", "0.1.0", behind=100 if n == 3 else 0) for n in (1, 2, 3))
     view = scene.view(2, 5, members=members)

@@ -253,3 +253,25 @@ def test_a_topic_costs_three_writes_and_a_part_a_few_reads(count, monkeypatch):
 
 def _refuse_thread(*_: object) -> None:
     raise AssertionError("a request waits for a thread")
+
+
+def test_editing_replicas_changes_the_factor_but_adoption_never_lowers_it():
+    async def scenario() -> None:
+        async with harness() as world:
+            store = world.admin.store
+            store.put("a", replicas=2)
+            world.declare("a", replicas=1)
+            await world.settle()
+            assert (world.reason("a"), store.topics()["a"].replicas) == ("ReplicasDiffer", 2)
+            for before, after in ((2, 3), (3, 1)):
+                world.resource("a")["spec"]["replicas"] = after
+                world.resource("a")["metadata"]["generation"] += 1
+                await world.settle()
+                assert world.reason("a") == "ChangingReplicas"
+                assert world.resource("a")["status"]["replicas"] == before
+                store.put("a", is_resizing=False)
+                await world.settle()
+                assert world.reason("a") == "UpToDate"
+                assert world.resource("a")["status"]["replicas"] == after
+
+    asyncio.run(scenario())

@@ -44,6 +44,18 @@ class TooManyReplicas(TypedDict):
     advice: str
 
 
+class FailurePoint(TypedDict):
+    """A broker, or a rack with its brokers, that the cluster cannot lose now."""
+
+    brokers: list[int]
+    rack: str | None
+    topics: list[str]
+    topic_count: int
+    partition_count: int
+    stops_metadata: bool
+    message: str
+
+
 class HealthOverview(TypedDict):
     """The lists of partitions may be truncated, but the counts are exact."""
 
@@ -61,6 +73,8 @@ class HealthOverview(TypedDict):
     under_replicated_count: int
     high_disk_usage_nodes: list[int]
     too_many_replicas: list[TooManyReplicas]
+    single_points_of_failure: list[FailurePoint]
+    short_internal_topics: list[str]
     bytes_in_cloud_storage: int | None
     tiered_storage_errors: list[TieredStorageError]
     store_holds_records: bool
@@ -249,6 +263,8 @@ class ClusterState(TypedDict):
     under_replicated: bool
     unwritable: bool
     too_many_replicas: list[TooManyReplicas]
+    single_points_of_failure: list[FailurePoint]
+    short_internal_topics: list[str]
     topics_version: int
     users_version: int
     store_holds_records: bool

@@ -1,9 +1,10 @@
 """Lists and changes topics in batches, for tools such as the Kubernetes operator.
 
-A request first deletes topics, then creates topics, adds partitions, and changes settings.
+A request first deletes topics, then creates topics, adds partitions, changes settings, and changes
+replication factors.
 
 Each change succeeds or fails independently. The response lists the failures, with Kafka's error
-name and whether the error is retriable. The four operations work like the corresponding Kafka
+name and whether the error is retriable. The operations work like the corresponding Kafka
 requests, but are idempotent: a topic that is already in the requested state is not a failure.
 Redpanda's Admin API has no equivalent routes. Read next: `cluster.topics.topics`, which has the
 rules.
@@ -28,6 +29,7 @@ from quorate_broker.api.error_messages import message_of
 from quorate_broker.api.topics import topic_names
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Topic
+from quorate_broker.cluster.replicas import replication_factor
 from quorate_broker.config import topic_settings
 from quorate_broker.errors import ErrorCode, KafkaError
 
@@ -61,6 +63,13 @@ class AlterConfigs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     delete: tuple[str, ...] = ()
 
 
+class SetReplicationFactor(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A topic that gets more or fewer replicas. The request starts the reassignments."""
+
+    name: str
+    replication_factor: Integer
+
+
 class Delete(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A topic to delete. A topic with the same name but another id is not deleted."""
 
@@ -75,19 +84,23 @@ class TopicChanges(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     create: tuple[Create, ...] = ()
     add_partitions: tuple[AddPartitions, ...] = ()
     alter_configs: tuple[AlterConfigs, ...] = ()
+    set_replication_factor: tuple[SetReplicationFactor, ...] = ()
 
 
-Change = Create | AddPartitions | AlterConfigs | Delete
+Change = Create | AddPartitions | AlterConfigs | SetReplicationFactor | Delete
 TopicCommand = commands.Command[commands.TopicResults]
 C = TypeVar("C", Create, AddPartitions, AlterConfigs, Delete)
 P = TypeVar("P")
 
 
 class TopicSummary(TypedDict):
+    """`resizing_partitions` counts the partitions that are still gaining or losing replicas."""
+
     name: str
     id: str
     partitions: int
     replication_factor: int
+    resizing_partitions: int
     internal: bool
     config: dict[str, str]
 
@@ -117,6 +130,7 @@ def routes(view: ClusterView) -> list[Endpoint]:
             *await _run(
                 audited, "alter_configs", asked.alter_configs, _config_change, _alter_configs
             ),
+            *await _set_factors(view, audited, asked.set_replication_factor),
         ]
         return {"errors": errors}
 
@@ -132,6 +146,7 @@ def _shape(topic: Topic) -> TopicSummary:
         "id": str(topic.id),
         "partitions": len(topic.partitions),
         "replication_factor": len(topic.partitions[0].wanted),
+        "resizing_partitions": sum(one.is_resizing for one in topic.partitions),
         "internal": topic.internal,
         "config": dict(topic.config),
     }
@@ -143,6 +158,7 @@ def _check_count(asked: TopicChanges) -> None:
         asked.create,
         asked.add_partitions,
         asked.alter_configs,
+        asked.set_replication_factor,
     )
     count = sum(map(len, several))
     if count > MAX_CHANGES:
@@ -180,6 +196,29 @@ async def _run(
         code = ErrorCode(result.code)
         if code and not _is_done(one, code, topics.get(one.name)):
             errors.append(_error(kind, one.name, KafkaError(code, result.message)))
+    return errors
+
+
+async def _set_factors(
+    view: ClusterView, audited: Audited, asked: Sequence[SetReplicationFactor]
+) -> list[TopicError]:
+    """Start the reassignments, and return the changes that failed."""
+    if not asked:
+        return []
+    able = {one.node_id for one in view.overview().members if one.is_alive and not one.disk_full}
+    in_sync = {(one.topic, one.partition): one.in_sync for one in view.partitions()}
+    planner = replication_factor.Planner(
+        view.image, view.settings, able, lambda name, index: in_sync.get((name, index), ())
+    )
+    errors = []
+    for one in asked:
+        try:
+            if moves := planner.plan(one.name, one.replication_factor):
+                reply = await audited.controller(commands.ReassignPartitions(moves))
+                if failed := next((each for each in reply.results if each.code), None):
+                    raise KafkaError(ErrorCode(failed.code), failed.message)
+        except KafkaError as why:
+            errors.append(_error("set_replication_factor", one.name, why))
     return errors
 
 

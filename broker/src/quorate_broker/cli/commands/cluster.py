@@ -22,7 +22,14 @@ def status(session: Session, chosen: Namespace) -> None:
         key: health[key]
         for key in ("cluster_id", "is_healthy", "leaderless_count", "under_replicated_count")
     }
-    lines = [_headline(health, findings), *_sentences(findings + warnings), "", *_table(brokers)]
+    result["single_points_of_failure"] = health.get("single_points_of_failure")
+    lines = [
+        _headline(health, findings),
+        *_sentences(findings + warnings),
+        *_tolerance(health),
+        "",
+        *_table(brokers),
+    ]
     output.show(
         chosen, result | {"findings": findings, "warnings": warnings, "brokers": brokers}, lines
     )
@@ -38,10 +45,11 @@ def list_brokers(session: Session, chosen: Namespace) -> None:
 def explain(session: Session, chosen: Namespace) -> None:
     health, brokers = _observe(session)
     findings, warnings = _findings(health, brokers), _warnings(health)
-    lines = [_headline(health, findings), *_sentences(findings + warnings)]
+    lines = [_headline(health, findings), *_sentences(findings + warnings), *_tolerance(health)]
     if name := session.options.cluster:
         lines.append(f"`kubectl quorate explain {name}` shows what the operator is doing.")
-    output.show(chosen, {"findings": findings, "warnings": warnings}, lines)
+    points = {"single_points_of_failure": health.get("single_points_of_failure")}
+    output.show(chosen, {"findings": findings, "warnings": warnings} | points, lines)
 
 
 def explain_group(session: Session, chosen: Namespace) -> None:
@@ -87,6 +95,14 @@ def _headline(health: Json, findings: list[Json]) -> str:
 
 def _sentences(findings: list[Json]) -> Iterator[str]:
     return (line.text for line in shared.describe_findings(findings))
+
+
+def _tolerance(health: Json) -> list[str]:
+    """Say which broker or rack the cluster cannot lose. Older brokers do not report that."""
+    points = health.get("single_points_of_failure")
+    if points == [] and health["is_healthy"]:
+        return ["The cluster has no single point of failure."]
+    return [one["message"] for one in points or ()]
 
 
 def _warnings(health: Json) -> list[Json]:

@@ -1,7 +1,11 @@
-"""`quorate topics`. These commands use the Kafka API, so ACLs on single topics suffice."""
+"""`quorate topics`. These commands use the Kafka API, so ACLs on single topics suffice.
+
+Only a change of the replication factor uses the Admin API, and needs permissions on the cluster.
+"""
 
 from __future__ import annotations
 
+import time
 from argparse import Namespace
 
 from quorate_broker.cli import output, shared
@@ -19,6 +23,7 @@ from quorate_broker.wire.messages import (
 )
 from quorate_broker.wire.messages import incremental_alter_configs as alter_configs
 
+POLL_S = 0.5
 _TOPIC_RESOURCE = 2
 _SET, _DELETE = 0, 1
 _SOURCES = {1: "topic", 2: "broker", 3: "cluster", 4: "broker"}
@@ -124,8 +129,10 @@ def alter(session: Session, chosen: Namespace) -> None:
         )
         for key, value in [*chosen.set, *((key, None) for key in chosen.unset)]
     ]
-    if not changes and not chosen.partitions:
-        raise CommandError("there is nothing to change: add --set, --unset or --partitions")
+    if not changes and not chosen.partitions and not chosen.replicas:
+        raise CommandError(
+            "there is nothing to change: add --set, --unset, --partitions or --replicas"
+        )
     kafka, name = session.kafka, chosen.topic
     count = len(kafka.topic(name))
     wanted = chosen.partitions or count
@@ -147,7 +154,36 @@ def alter(session: Session, chosen: Namespace) -> None:
         )
         kafka.call(what, growth, 2, lambda response: response.results)
     result = {"name": name, "partitions": wanted, "set": dict(chosen.set), "unset": chosen.unset}
-    output.show(chosen, result, [f"Changed topic {name}."])
+    lines = [f"Changed topic {name}."]
+    if chosen.replicas:
+        _set_replicas(session, chosen, has_other_changes=bool(changes) or wanted > count)
+        result |= {"replicas": chosen.replicas, "finished": not chosen.no_wait}
+        verb = "will have" if chosen.no_wait else "has"
+        lines.append(f"Each partition {verb} {counted(chosen.replicas, 'replica')}.")
+    output.show(chosen, result, lines)
+
+
+def _set_replicas(session: Session, chosen: Namespace, has_other_changes: bool) -> None:
+    """Change the replication factor, and wait until every partition has its new replicas."""
+    change = {"name": chosen.topic, "replication_factor": chosen.replicas}
+    answer = session.admin.call("POST", "/v1/topics", {"set_replication_factor": [change]})
+    if errors := answer["errors"]:
+        raise CommandError(
+            errors[0]["message"] + " The other changes were made." * has_other_changes
+        )
+    with output.progress() as report:
+        while not chosen.no_wait:
+            time.sleep(POLL_S)
+            listed = session.admin.call("GET", "/v1/topics")
+            found = next((one for one in listed if one["name"] == chosen.topic), None)
+            if found is None or found["replication_factor"] != chosen.replicas:
+                raise CommandError(
+                    f"another client has changed topic {chosen.topic}: if it has a BrokerTopic, "
+                    "change spec.replicas instead"
+                )
+            if not found["resizing_partitions"]:
+                return
+            report(f"{counted(found['resizing_partitions'], 'partition')} left to change")
 
 
 def delete(session: Session, chosen: Namespace) -> None:

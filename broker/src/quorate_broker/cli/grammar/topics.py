@@ -2,6 +2,7 @@
 
 from quorate_broker.cli import values
 from quorate_broker.cli.grammar.table import (
+    NO_WAIT,
     PARTITIONS,
     POSITIONS,
     TOPIC,
@@ -52,12 +53,19 @@ COMMANDS = {
     ),
     "topics alter": Command(
         "quorate_broker.cli.commands.topics:alter",
-        "Change the settings of a topic, or add partitions.",
+        "Change the settings or the replication factor of a topic, or add partitions.",
         "orders --set cleanup.policy=compact",
         TOPIC,
         _SET,
         repeated("--unset", "KEY", "Setting that returns to its default."),
         Option("-p --partitions", "N", "New total number of partitions.", type=values.number(1)),
+        Option(
+            "-r --replicas",
+            "N",
+            "New replication factor. Needs the Admin API.",
+            type=values.number(1, 99),
+        ),
+        NO_WAIT,
     ),
     "topics storage": Command(
         "quorate_broker.cli.commands.tiered_storage:show",

@@ -67,6 +67,11 @@ class PartitionInfo:
         return self.voters if self.target is None else self.target
 
     @property
+    def is_resizing(self) -> bool:
+        """Whether a reassignment is changing the number of replicas."""
+        return len(self.wanted) != len(self.voters)
+
+    @property
     def holders(self) -> frozenset[Member]:
         """The members that may be part of the Raft group, and therefore keep a replica."""
         return frozenset((*self.voters, *self.wanted, *self.former))

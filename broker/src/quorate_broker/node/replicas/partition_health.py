@@ -14,8 +14,10 @@ from typing import Final
 
 from quorate_broker.cluster.image import PartitionInfo
 from quorate_broker.cluster.records import Member
+from quorate_broker.cluster.replicas import failure_points
+from quorate_broker.cluster.replicas.failure_points import FailurePoint, Quorum
 from quorate_broker.node.components import BrokerComponents
-from quorate_broker.node.replicas.replica_manager import group_names
+from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_names
 from quorate_broker.partition.replica_state import NO_LEADER
 
 BUCKETS: Final = (1000, 100, 10, 1, 0)
@@ -35,35 +37,73 @@ class PartitionHealth:
     """Partitions that have a leader, but fewer in-sync replicas than `min.insync.replicas`."""
     behind: Mapping[int, int]
     """The number of replicas that are not in sync, by node id."""
+    quorums: Mapping[Quorum, list[str]]
+    """The partitions that have a leader, by the state of their replicas and as topic names."""
 
 
 def measure_health(parts: BrokerComponents) -> PartitionHealth:
+    quorums: dict[tuple[tuple[int, ...], int, int], list[str]] = collections.defaultdict(list)
     leaderless: list[str] = []
     leaderless_singles = 0
     under_replicated: list[str] = []
     unwritable: list[str] = []
     behind: collections.Counter[int] = collections.Counter()
     members = frozenset(parts.controller.image.members)
+    me = parts.settings.node_id
+    down = {one for one in members if one.node_id != me and not parts.peers.alive(one.node_id)}
     for topic in parts.controller.image.topics.values():
         groups = group_names(topic.id, len(topic.partitions))
+        required = topic.effective_config(parts.settings).min_insync_replicas
         for info, group in zip(topic.partitions, groups, strict=True):
             lead = parts.leaders.get(group)
-            if lead.leader_id == NO_LEADER:
+            if lead.leader_id == NO_LEADER or (down and _lacks_majority(info, down)):
                 leaderless.append(f"kafka/{topic.name}/{info.index}")
                 leaderless_singles += len(info.voters) == 1
                 continue
-            if info.target is None and len(lead.isr) >= len(info.voters):
+            voters = len(info.voters)
+            if info.target is None and len(lead.isr) >= voters:
+                quorums[lead.isr, voters, min(required, voters)].append(topic.name)
                 continue
+            known = in_sync_with_current_disk(lead.isr, info.voters, members)
+            min_in_sync = topic.min_in_sync(info.index, parts.settings)
+            quorums[known, voters, min_in_sync].append(topic.name)
             path = f"kafka/{topic.name}/{info.index}"
             if count_missing(lead.isr, info, members):
                 under_replicated.append(path)
-                known = in_sync_with_current_disk(lead.isr, info.voters, members)
                 behind.update({one.node_id for one in info.voters}.difference(known))
-            if len(lead.isr) < topic.min_in_sync(info.index, parts.settings):
+            if len(lead.isr) < min_in_sync:
                 unwritable.append(path)
     return PartitionHealth(
-        tuple(leaderless), leaderless_singles, tuple(under_replicated), tuple(unwritable), behind
+        tuple(leaderless),
+        leaderless_singles,
+        tuple(under_replicated),
+        tuple(unwritable),
+        behind,
+        {Quorum(*key): names for key, names in quorums.items()},
     )
+
+
+def _lacks_majority(info: PartitionInfo, down: Collection[Member]) -> bool:
+    """Whether too few voters run to have a leader. A broker without a replica of the partition
+    would otherwise report the last leader, because no successor announces itself."""
+    return info.target is None and 2 * sum(one in down for one in info.voters) >= len(info.voters)
+
+
+def find_failure_points(
+    parts: BrokerComponents, quorums: Mapping[Quorum, list[str]]
+) -> tuple[FailurePoint, ...]:
+    controller = parts.controller
+    running = {
+        node_id: broker.rack or ""
+        for node_id, broker in controller.image.brokers.items()
+        if node_id == parts.settings.node_id or parts.peers.alive(node_id)
+    }
+    voters = [
+        Member(one.node_id, one.incarnation) for one in controller.partition.state.members.voters
+    ]
+    isr = parts.leaders.get(METADATA_GROUP).isr
+    metadata = Quorum(in_sync_with_current_disk(isr, voters, controller.members), len(voters))
+    return failure_points.find(quorums, metadata, running)
 
 
 def in_sync_with_current_disk(

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate_operator.facts import View
 from quorate_operator.model.status import Node
 from quorate_operator.plan import consents
 from quorate_operator.plan.backups import recovery, review
@@ -43,6 +44,7 @@ from quorate_operator.plan.rollout.rollout import Rollout
 from quorate_operator.plan.status import blockers, disks, insecure, nodes, progress, tiered_storage
 from quorate_operator.plan.volumes import volumes
 
+DEFAULT_REPLICATION_FACTOR: Final = 3
 MAX_DEFERRED_LISTED: Final = 6
 REASONS: Final = {
     "nodes_down": "A broker is down.",
@@ -154,6 +156,8 @@ def _check_replication(context: ReconcileContext, cluster: ClusterState) -> Verd
     if cluster.view is None:
         return Verdict(kind, "Unknown", "NobodyLeads", "Not known while the cluster has no leader.")
     if cluster.view.healthy and not cluster.view.under_replicated:
+        if shortage := _find_replica_shortage(context, cluster.view):
+            return Verdict(kind, "False", *shortage)
         return Verdict(kind, "True", "Healthy", "Every partition has all its replicas in sync.")
     if cluster.view.healthy:
         message = "Some partitions are under-replicated."
@@ -163,6 +167,19 @@ def _check_replication(context: ReconcileContext, cluster: ClusterState) -> Verd
     problems += [f"Not ready: {down}."] if down else []
     message = " ".join(problems) or "The brokers report a problem."
     return Verdict(kind, "False", "Unhealthy", message[:MESSAGE_LIMIT])
+
+
+def _find_replica_shortage(context: ReconcileContext, view: View) -> tuple[str, str] | None:
+    """Returns a reason and a message if a cluster that is growing or has grown lacks replicas."""
+    if view.short_internal_topics:
+        return "InternalTopicsShort", (
+            "These internal topics have too few replicas for this number of brokers:"
+            f" {', '.join(view.short_internal_topics)}. The balancer adds replicas if its mode is"
+            " on. Otherwise, run quorate topics alter with --replicas."
+        )
+    if len(view.members) < min(context.spec.replicas, DEFAULT_REPLICATION_FACTOR):
+        return "BrokersJoining", "The new brokers have no replica of the cluster's metadata yet."
+    return None
 
 
 def _check_up_to_date(

@@ -18,6 +18,7 @@ from typing import Final
 from quorate_operator import VERSION
 from quorate_operator.clock import stamp
 from quorate_operator.manifests import schema_registry
+from quorate_operator.model.balancing import MAX_FAILURE_POINTS
 from quorate_operator.model.status import (
     Blocker,
     BrokerClusterStatus,
@@ -61,6 +62,7 @@ def build_status(
     leader, before = _leaders(context, cluster)
     running = context.observed.pods_of("broker")
     updated = 0 if context.failed_image else len(running) - len(restarts.remaining)
+    points = cluster.view.failure_points if cluster.view else None
     dated = _add_timestamps(context, conditions.build_verdicts(context, cluster, brokers, passed))
     return BrokerClusterStatus(
         observed_generation=context.observed.generation,
@@ -92,6 +94,7 @@ def build_status(
         ),
         updated_replicas=updated,
         updated_text=f"{updated}/{context.spec.replicas}",
+        single_points_of_failure=None if points is None else list(points[:MAX_FAILURE_POINTS]),
         rollout=_rollout(context, cluster, restarts),
         storage=_storage(context),
         object_store=ownership.build_status(context),

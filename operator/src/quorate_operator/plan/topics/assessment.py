@@ -1,9 +1,11 @@
 """Plans the changes for one `BrokerTopic`, and finds the problems that block the changes.
 
-The operator manages only the number of partitions and the settings in `config`. Topic settings that
-were set in another way are kept. The status lists the settings that the operator has applied, so
-the operator notices when a setting is removed from `config` and resets that setting. Values are
-normalized before they are compared, because the brokers may store a value in a different format.
+The operator manages only the numbers of partitions and replicas, and the settings in `config`.
+Topic settings that were set in another way are kept.
+
+The status lists the settings that the operator has applied, so the operator notices when a setting
+is removed from `config` and resets that setting. Values are normalized before they are compared,
+because the brokers may store a value in a different format.
 
 This module does no I/O. Read next: `plan/declared/owners.py`, which decides which resource manages
 a topic; `status.py`.
@@ -61,7 +63,7 @@ def assess(
     changes = tuple(_changes(context, one, one.spec, topic))
     problem = _find_problem(context, one, changes)
     if topic is not None and problem is None:
-        problem = _find_impossible_change(one.spec, topic)
+        problem = _find_difference(one.spec, topic)
     due = () if context.is_paused else changes
     return TopicAssessment(one, due, problem, topic=topic, keeps_finalizer=deletes)
 
@@ -97,7 +99,8 @@ def _find_missing_brokers(
     """Returns a temporary problem if the topic needs brokers that have not joined the cluster
     yet."""
     replicas = one.spec.replicas if one.spec else None
-    if context.spec is None or replicas is None or not any(it.kind == "create" for it in changes):
+    places_replicas = any("replication_factor" in it.fields for it in changes)
+    if context.spec is None or replicas is None or not places_replicas:
         return None
     if not 0 < context.brokers < replicas <= context.spec.replicas:
         return None
@@ -126,6 +129,18 @@ def _changes(
     drop = [name for name in one.status.config if name in topic.config and name not in spec.config]
     if put or drop:
         yield TopicChange("alter_configs", one.declares, {"set": put, "delete": sorted(drop)})
+    differs = spec.replicas not in (None, topic.replicas)
+    if differs and topic.is_resizing is not None and manages_replicas(one, topic):
+        factor = {"replication_factor": spec.replicas}
+        yield TopicChange("set_replication_factor", one.declares, factor)
+
+
+def manages_replicas(one: DeclaredTopic, topic: Topic) -> bool:
+    """Whether `spec.replicas` is applied. A resource that has always named too few replicas may be
+    a mistake, so neither adopting a topic nor upgrading the operator removes copies of records."""
+    wanted = one.spec.replicas if one.spec else None
+    was_managed = one.status.replicas_managed and one.status.topic_id == topic.topic_id
+    return bool(was_managed) or wanted is None or wanted >= topic.replicas
 
 
 def _find_outdated_settings(wanted: Mapping[str, str], stored: Mapping[str, str]) -> dict[str, str]:
@@ -137,8 +152,8 @@ def _find_outdated_settings(wanted: Mapping[str, str], stored: Mapping[str, str]
     }
 
 
-def _find_impossible_change(spec: BrokerTopicSpec, topic: Topic) -> Problem | None:
-    """Returns a problem if the spec asks for fewer partitions or for another replication factor."""
+def _find_difference(spec: BrokerTopicSpec, topic: Topic) -> Problem | None:
+    """Returns why the topic differs from the spec although no change is planned."""
     if spec.partitions is not None and spec.partitions < topic.partitions:
         message = (
             f"The topic has {topic.partitions} partitions, and spec.partitions is"
@@ -147,10 +162,16 @@ def _find_impossible_change(spec: BrokerTopicSpec, topic: Topic) -> Problem | No
         )
         return Problem("PartitionsCannotShrink", message)
     if spec.replicas is not None and spec.replicas != topic.replicas:
-        message = (
-            f"The partitions have {topic.replicas} replicas, and spec.replicas is {spec.replicas}:"
-            " the operator does not change the replicas of an existing topic. Change them with"
-            f" kafka-reassign-partitions.sh, or set spec.replicas to {topic.replicas}."
+        advice = (
+            "the brokers' version cannot change that. Upgrade the brokers, or set spec.replicas to"
+            f" {topic.replicas}."
+            if topic.is_resizing is None
+            else "the operator removes no replicas when it adopts a topic. Set spec.replicas to"
+            f" {topic.replicas}. You can lower it afterwards."
         )
-        return Problem("ReplicasDiffer", message)
+        message = f"The partitions have {topic.replicas} replicas, and spec.replicas is"
+        return Problem("ReplicasDiffer", f"{message} {spec.replicas}: {advice}")
+    if spec.replicas is not None and topic.is_resizing:
+        message = f"The brokers are changing the replication factor to {topic.replicas}."
+        return Problem("ChangingReplicas", message, needs_user=False)
     return None

@@ -12,7 +12,7 @@ from quorate_operator.facts import TopicChange
 from quorate_operator.model.topic import BrokerTopicStatus
 from quorate_operator.plan.declared import conditions
 from quorate_operator.plan.status.events import Event
-from quorate_operator.plan.topics.assessment import TopicAssessment
+from quorate_operator.plan.topics.assessment import TopicAssessment, manages_replicas
 from quorate_operator.plan.topics.context import TopicsContext
 
 
@@ -30,7 +30,8 @@ def build_status(context: TopicsContext, found: TopicAssessment) -> BrokerTopicS
             "topic_name": topic.name,
             "topic_id": topic.topic_id,
             "partitions": topic.partitions,
-            "replicas": topic.replicas,
+            "replicas": before.replicas if topic.is_resizing else topic.replicas,
+            "replicas_managed": manages_replicas(declared, topic),
             "config": {name: topic.config[name] for name in sorted(managed & topic.config.keys())},
         }
     return BrokerTopicStatus(
@@ -44,6 +45,7 @@ NOTES: Final = {
     "create": ("Created", "Created topic {}."),
     "add_partitions": ("PartitionsAdded", "Added partitions to topic {}."),
     "alter_configs": ("ConfigChanged", "Changed settings of topic {}."),
+    "set_replication_factor": ("ReplicasChanged", "Changed the replication factor of topic {}."),
     "delete": ("Deleted", "Deleted topic {}."),
 }
 
