@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 
 Errors = Mapping[Partition, KafkaError | None]
 
+_TYPES = frozenset(Type)
+
 failed = top_level(messages.ShareAcknowledgeResponse)
 
 
@@ -115,6 +117,8 @@ async def acknowledge(
             return _to_consumer_error(error)
         return None
 
+    if len(given) <= 1:  # the usual case needs no task
+        return {partition: await one_partition(partition, given[partition]) for partition in given}
     results = await asyncio.gather(*(one_partition(*one) for one in given.items()))
     return dict(zip(given, results, strict=True))
 
@@ -128,7 +132,7 @@ def _translate(
         first, last, types = one.first_offset, one.last_offset, one.acknowledge_types
         if first > last or (found and first <= found[-1].last):
             problem = "offsets must ascend, and must not overlap"
-        elif len(types) not in (1, last - first + 1) or not {*types} <= {*Type}:
+        elif len(types) not in (1, last - first + 1) or not _TYPES.issuperset(types):
             problem = f"acknowledge types {[*types][:10]} are invalid for this offset range"
         elif Type.RENEW in types and not may_renew:
             problem = "the acknowledge type RENEW requires IsRenewAck to be set in the request"

@@ -2,15 +2,12 @@
 
 Acknowledgements in the request are applied first. The response then waits until a partition of the
 session has available records: new records, records that another member has released, or records
-whose acquisition lock has expired. Next: `acknowledge`.
+whose acquisition lock has expired. As in Kafka, the result of the acknowledgements waits too, which
+saves a request for each delivery. A failed acknowledgement is reported at once. Next:
+`idle_partitions`, `acknowledge`.
 """
 
 from __future__ import annotations
-
-import asyncio
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from quorate_broker.api.context import Call
 from quorate_broker.api.failures import top_level
@@ -28,17 +25,12 @@ from quorate_broker.api.share.shared_partition import (
     RETRIABLE_ERRORS,
     RETRY_MS,
     Delivery,
-    SharedPartition,
     rules_of,
 )
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.share.deliveries import AcquireRequest
 from quorate_broker.wire.messages import share_fetch as messages
 
-if TYPE_CHECKING:
-    from quorate_broker.api.context import PartitionView
-
-Places = dict[Partition, "tuple[PartitionView, SharedPartition]"]
 Found = dict[Partition, Delivery | KafkaError]
 
 _STRICT = 1
@@ -60,7 +52,8 @@ async def handle(
     if request.share_session_epoch == FINAL:
         await context.share_sessions.close(session)
     elif not request.is_renew_ack:
-        found = await _Fetch(context, call, request, session).run(not acknowledged)
+        may_wait = not any(acknowledged.values())
+        found = await _Fetch(context, call, request, session).run(may_wait)
     return _response(context, call, session.group_id, acknowledged, found)
 
 
@@ -105,9 +98,6 @@ class _Fetch:
         self._call = call
         self._request = request
         self._session = session
-        self._changed = asyncio.Event()
-        self._needs_retry = False
-        """Whether a coordinator did not respond, so that the fetch has to retry."""
 
     async def run(self, may_wait: bool) -> Found:
         """Return the acquired records or the error of each partition."""
@@ -115,55 +105,29 @@ class _Fetch:
         wait_ms = min(self._request.max_wait_ms, _MAX_WAIT_MS) if may_wait else 0
         ends_ms = clock.monotonic_ms() + wait_ms
         while not self._session.has_ended:
-            self._changed.clear()
-            places, found = self._find_partitions()
-            with self._watching(places.values()):
-                found |= await self._collect(places)
-                left_ms = ends_ms - clock.monotonic_ms()
-                if found or left_ms <= 0:
-                    return found
-                await self._wait(places, left_ms)
+            now_ms = clock.monotonic_ms()
+            self._session.idle.begin_pass(now_ms, is_last=now_ms >= ends_ms)
+            found = await self._collect()
+            if found or now_ms >= ends_ms:
+                return found
+            await self._session.idle.wait(clock.monotonic_ms(), ends_ms)
         return {}
 
-    def _find_partitions(
-        self,
-    ) -> tuple[Places, Found]:
-        """Return the session's partitions that this broker leads, and errors for the rest."""
-        places: Places = {}
-        errors: Found = {}
-        for partition in self._session.partitions:
-            try:
-                view = find_leader(self._context, self._call, partition)
-                shared = self._context.share_sessions.shared(
-                    self._context, self._session.group_id, partition
-                )
-                places[partition] = view, shared
-                if partition not in self._session.checked:
-                    self._session.checked.add(partition)
-                    shared.needs_check = True
-            except KafkaError as error:
-                errors[partition] = error
-        return places, errors
-
-    async def _collect(self, places: Places) -> Found:
-        request = self._request
+    async def _collect(self) -> Found:
+        request, session = self._request, self._session
         records, room = (
             request.max_records,
             min(request.max_bytes, self._context.settings.fetch_max_bytes),
         )
         found: Found = {}
-        for partition, (view, shared) in places.items():
-            if records <= 0 or room <= 0:
+        for partition in [one for one in session.partitions if one not in session.idle]:
+            if session.has_ended:
                 break
-            is_strict = request.share_acquire_mode == _STRICT
-            demand = AcquireRequest(self._session.member_id, records, is_strict, request.batch_size)
             try:
-                delivery = await shared.acquire(view, demand, room)
+                delivery = await self._acquire(partition, records, room)
             except KafkaError as error:
-                if (
-                    error.code in RETRIABLE_ERRORS
-                ):  # retry a transient error instead of reporting it
-                    self._needs_retry = True
+                if error.code in RETRIABLE_ERRORS:
+                    session.idle.clear_at(self._context.clock.monotonic_ms() + RETRY_MS)
                 else:
                     found[partition] = error
                 continue
@@ -173,37 +137,28 @@ class _Fetch:
                 room -= sum(map(len, delivery.batches))
         # Move these partitions to the end, so that the next fetch reads the other partitions first.
         for partition in found:
-            if partition in self._session.partitions:
-                del self._session.partitions[partition]
-                self._session.partitions[partition] = None
+            session.idle.discard(partition)
+            if partition in session.partitions:
+                del session.partitions[partition]
+                session.partitions[partition] = None
         return found
 
-    @contextmanager
-    def _watching(self, places: Iterable[tuple[PartitionView, SharedPartition]]) -> Iterator[None]:
-        watched: list[PartitionView | SharedPartition] = [one for both in places for one in both]
-        callback: Callable[[], None] = self._changed.set
-        for one in watched:
-            one.add_waiter(callback)
-        try:
-            yield
-        finally:
-            for one in watched:
-                one.remove_waiter(callback)
-
-    async def _wait(self, places: Places, left_ms: int) -> None:
-        """Wait until a partition changes, an acquisition lock expires or the time is up."""
-        now_ms = self._context.clock.monotonic_ms()
-        deadlines = [
-            shared.next_deadline_ms - now_ms
-            for _, shared in places.values()
-            if shared.next_deadline_ms is not None
-        ]
-        if self._needs_retry:
-            deadlines.append(RETRY_MS)
-            self._needs_retry = False
-        with suppress(TimeoutError):
-            async with asyncio.timeout(max(1, min([left_ms, *deadlines])) / 1000):
-                await self._changed.wait()
+    async def _acquire(self, partition: Partition, records: int, room: int) -> Delivery | None:
+        """Acquire records of one partition. Raises KafkaError, even if the response is full."""
+        context, request, session = self._context, self._request, self._session
+        view = find_leader(context, self._call, partition)
+        if records <= 0 or room <= 0:
+            return None
+        shared = context.share_sessions.shared(context, session.group_id, partition)
+        if partition not in session.checked:
+            session.checked.add(partition)
+            shared.needs_check = True
+        is_strict = request.share_acquire_mode == _STRICT
+        demand = AcquireRequest(session.member_id, records, is_strict, request.batch_size)
+        session.idle.add(partition, view, shared)
+        delivery = await shared.acquire(view, demand, room)
+        session.idle.clear_at(shared.next_deadline_ms)
+        return delivery
 
 
 def _response(

@@ -15,11 +15,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import uuid
 from collections.abc import Iterable
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
+from quorate_broker.api.share.idle_partitions import IdlePartitions
+from quorate_broker.api.share.idle_partitions import Partition as Partition
 from quorate_broker.api.share.shared_partition import SharedPartition, SharePartitionKey
 from quorate_broker.errors import ErrorCode, KafkaError
 
@@ -40,8 +41,6 @@ PAUSE_MS = 5_000
 state with the coordinator's copy again."""
 _LAST = 0x7FFFFFFF
 
-Partition = tuple[uuid.UUID, int]
-
 
 class Session:
     """The share session of one member."""
@@ -52,6 +51,7 @@ class Session:
         "epoch",
         "group_id",
         "has_ended",
+        "idle",
         "member_id",
         "partitions",
         "used_ms",
@@ -60,6 +60,7 @@ class Session:
     def __init__(self, group_id: str, member_id: str, connection: int, used_ms: int) -> None:
         self.connection = connection
         self.has_ended = False
+        self.idle = IdlePartitions()
         self.checked: set[Partition] = set()
         """The partitions whose state the broker has checked with the coordinator. This set is
         cleared if the member sends no request for `PAUSE_MS`."""
@@ -96,6 +97,7 @@ class ShareSessions:
             raise KafkaError(ErrorCode.SHARE_SESSION_NOT_FOUND)
         if now_ms - session.used_ms >= PAUSE_MS:
             session.checked.clear()
+            session.idle.clear()
         session.used_ms = now_ms
         if epoch == FINAL:
             return session
@@ -112,6 +114,7 @@ class ShareSessions:
         old = self._sessions.pop((group_id, member_id), None)
         if old is not None:
             old.has_ended = True
+            old.idle.clear()
         if len(self._sessions) >= MAX_SESSIONS:
             oldest = min(self._sessions.values(), key=attrgetter("used_ms"))
             if oldest.used_ms > now_ms - IDLE_MS:
@@ -131,6 +134,7 @@ class ShareSessions:
         for partition in removed:
             session.partitions.pop(partition, None)
             session.checked.discard(partition)
+            session.idle.discard(partition)
         before = len(session.partitions)
         session.partitions |= dict.fromkeys(added)
         if (
@@ -148,6 +152,7 @@ class ShareSessions:
         if session.has_ended:
             return
         session.has_ended = True
+        session.idle.clear()
         del self._sessions[session.group_id, session.member_id]
         for place in self._keys_of_group(session.group_id):
             self._shared[place].release(session.member_id)

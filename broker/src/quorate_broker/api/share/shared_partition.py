@@ -53,6 +53,12 @@ RETRIABLE_ERRORS = frozenset(
 RETRY_MS = 100
 COORDINATOR_TIMEOUT_MS = 10_000
 """The maximum time that an acknowledgement waits for a new coordinator to take over."""
+_RULE_SETTINGS = (
+    group_configs.SHARE_LOCK_DURATION,
+    group_configs.SHARE_DELIVERIES,
+    group_configs.SHARE_LOCKS,
+)
+"""The settings of a group for the fields of `Rules`."""
 
 
 class SharePartitionKey(NamedTuple):
@@ -74,13 +80,14 @@ class Delivery:
 def rules_of(context: ShareStateContext, group_id: str) -> Rules:
     """Return the group's delivery limits. The group's settings override the broker's."""
     settings = context.settings
-    defaults = {
-        group_configs.SHARE_LOCK_DURATION: settings.group_share_record_lock_duration_ms,
-        group_configs.SHARE_DELIVERIES: settings.group_share_delivery_count_limit,
-        group_configs.SHARE_LOCKS: settings.group_share_partition_max_record_locks,
-    }
-    own = context.image.group_configs.get(group_id, {})
-    return Rules(*(int(own.get(name, value)) for name, value in defaults.items()))
+    rules = Rules(
+        settings.group_share_record_lock_duration_ms,
+        settings.group_share_delivery_count_limit,
+        settings.group_share_partition_max_record_locks,
+    )
+    if own := context.image.group_configs.get(group_id):
+        return Rules(*(int(own.get(*one)) for one in zip(_RULE_SETTINGS, rules, strict=True)))
+    return rules
 
 
 class ShareStateContext(ReadContext, Protocol):
@@ -279,6 +286,7 @@ class SharedPartition:
         except ValueError:  # unknown, newer format: redeliver from the start offset
             self._deliveries = Deliveries(state.start)
         self._version, self._epoch = state.version, epoch
+        self._notify()
 
     async def save(self) -> None:
         """Persist the state. Raises KafkaError.
@@ -311,6 +319,7 @@ class SharedPartition:
                         await asyncio.sleep(RETRY_MS / 1000)
                         continue
                     self._epoch = -1
+                    self._notify()
                     raise
                 return
 

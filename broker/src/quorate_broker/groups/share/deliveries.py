@@ -21,9 +21,11 @@ import itertools
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
 from operator import attrgetter
 from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
 
 from quorate_broker.errors import ErrorCode, KafkaError
 
@@ -59,8 +61,7 @@ class Type(enum.IntEnum):
 _DONE = (State.ACKNOWLEDGED, State.ARCHIVED)
 
 
-@dataclass(frozen=True, slots=True)
-class OffsetRange:
+class OffsetRange(msgspec.Struct, frozen=True):
     """A range of adjacent offsets with the same state."""
 
     first: int
