@@ -205,6 +205,7 @@ def test_features_are_active_available_or_not() -> None:
         "append_journal": "unavailable",
         "tiered_storage": "unavailable",
         "user_managers": "unavailable",
+        "share_batches": "unavailable",
         "store_owner": "unavailable",
         "topic_restore": "unavailable",
     }

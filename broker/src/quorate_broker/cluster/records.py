@@ -64,6 +64,8 @@ TOPIC_RESTORE = 10
 """The first level at which a topic can be created from a backup."""
 USER_MANAGERS = 10
 """The first level at which the metadata records which tool manages a user."""
+SHARE_BATCHES = 10
+"""The first level at which brokers save the share state of several partitions in one request."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -79,6 +81,7 @@ FEATURES = {
     "store_owner": STORE_OWNER,
     "topic_restore": TOPIC_RESTORE,
     "user_managers": USER_MANAGERS,
+    "share_batches": SHARE_BATCHES,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 

@@ -38,6 +38,7 @@ from quorate_broker.groups.share.commands import (
     MoveShareOffsets,
     OpenShareState,
     SaveShareState,
+    SaveShareStates,
     ShareHeartbeat,
 )
 from quorate_broker.groups.timers import Key, Kind, Timers
@@ -339,6 +340,7 @@ class Coordinator:
                 DescribeShareGroup()
                 | OpenShareState()
                 | SaveShareState()
+                | SaveShareStates()
                 | FetchShareOffsets()
                 | DeleteShareOffsets()
             ):

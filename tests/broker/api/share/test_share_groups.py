@@ -10,10 +10,10 @@ import pytest
 
 from quorate_broker.api import dispatch
 from quorate_broker.api.context import Call
-from quorate_broker.api.share import sessions, shared_partition
+from quorate_broker.api.share import idle_partitions, sessions, shared_partition
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.commands import DeleteGroup
-from quorate_broker.groups.share.commands import MoveShareOffsets
+from quorate_broker.groups.share.commands import FetchShareOffsets, MoveShareOffsets
 from quorate_broker.security.principal import Client
 from quorate_broker.wire import batch, codec
 from quorate_broker.wire.apis import APIS, ApiKey
@@ -379,6 +379,60 @@ def test_a_fetch_waits_for_records_and_for_those_that_are_given_back(node: Node)
             await asyncio.sleep(0)
             assert await one.acknowledge((0, 0, RELEASE)) == 0
         assert waiting.result() == [(0, 0, 2)]
+
+    run(scenario)
+
+
+def test_a_fetch_with_acknowledgements_waits_for_records_unless_one_fails(node: Node) -> None:
+    async def scenario() -> None:
+        one, other = await begin(node, b"0")
+        assert await one.acquire() == [(0, 0, 1)]
+        refused = await other.fetch((0, 0, ACCEPT), max_wait_ms=600_000)
+        assert refused.acknowledge_error_code == ErrorCode.INVALID_RECORD_STATE
+        async with asyncio.TaskGroup() as tasks:
+            waiting = tasks.create_task(one.acquire((0, 0, ACCEPT), max_wait_ms=600_000))
+            await until(lambda: node.bench.call(FetchShareOffsets("g", None))[0].offset == 1)
+            node.write(b"1")
+        assert waiting.result() == [(1, 1, 1)]
+        assert await one.acquire((1, 1, ACCEPT), max_wait_ms=600_000, max_records=0) == []
+
+    run(scenario)
+
+
+def test_a_waiting_fetch_gets_the_records_whose_lock_expires(node: Node) -> None:
+    async def scenario() -> None:
+        one, other = await begin(node, b"0")
+        assert await one.acquire() == [(0, 0, 1)]
+        node.clock.now_ms += 29_999
+        async with asyncio.TaskGroup() as tasks:
+            waiting = tasks.create_task(other.acquire(max_wait_ms=600_000))
+            await asyncio.sleep(0)
+            node.clock.now_ms += 1
+        assert waiting.result() == [(0, 0, 2)]
+
+    run(scenario)
+
+
+def test_a_fetch_examines_idle_partitions_only_once_a_second(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario() -> None:
+        node.topic("wide", partitions=100)
+        one, _ = await begin(node, b"0")
+        session = node.share_sessions.find("g", "a", sessions.FINAL, node.clock.now_ms)
+        idle = [(node.image.topics["wide"].id, index) for index in range(100)]
+        node.share_sessions.change(session, idle, ())
+        assert await one.acquire() == [(0, 0, 1)]
+        assert await one.acquire() == []
+        examined, find = [], node.partition
+        monkeypatch.setattr(node, "partition", lambda *at: examined.append(at) or find(*at))
+        for offset, count in (1, 1), (2, 101):
+            node.write(b"more")
+            assert await one.acquire(max_wait_ms=600_000) == [(offset, offset, 1)]
+            assert len(set(examined)) == count
+            node.clock.now_ms += idle_partitions.EXAMINE_MS
+        assert await one.acknowledge(ends=True) == 0
+        assert not any(partition in session.idle for partition in idle)
 
     run(scenario)
 

@@ -52,7 +52,8 @@ async def handle(
     if request.share_session_epoch == FINAL:
         await context.share_sessions.close(session)
     elif not request.is_renew_ack:
-        may_wait = not any(acknowledged.values())
+        wants_records = bool(session.partitions) and request.max_records > 0
+        may_wait = not acknowledged or (wants_records and not any(acknowledged.values()))
         found = await _Fetch(context, call, request, session).run(may_wait)
     return _response(context, call, session.group_id, acknowledged, found)
 

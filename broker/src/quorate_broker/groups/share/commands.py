@@ -96,6 +96,17 @@ class SaveShareState(msgspec.Struct, GroupCommand["ShareState"], frozen=True, ta
     deliveries: str
 
 
+Refusals = list[tuple[int, str | None] | None]
+"""For each state, None if it was stored, and otherwise an error code and a message."""
+
+
+class SaveShareStates(msgspec.Struct, GroupCommand[Refusals], frozen=True, tag=True):
+    """Store the states of several partitions of one group in a single batch."""
+
+    group_id: str
+    saves: list[SaveShareState]
+
+
 class ShareState(msgspec.Struct, frozen=True):
     """The delivery state of a group in one partition; see `deliveries`."""
 

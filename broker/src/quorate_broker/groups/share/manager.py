@@ -29,6 +29,7 @@ from quorate_broker.groups.share.commands import (
     MoveShareOffsets,
     OpenShareState,
     SaveShareState,
+    SaveShareStates,
     ShareGroupDescription,
     ShareHeartbeat,
 )
@@ -86,12 +87,9 @@ class ShareGroups:
                 self._heartbeat(result, ticket, command)
             case DescribeShareGroup():
                 result.answer(ticket, self._describe(self._get(command.group_id)))
-            case OpenShareState() | SaveShareState():
+            case OpenShareState() | SaveShareState() | SaveShareStates() | FetchShareOffsets():
                 self._get(command.group_id)
                 result.answer(ticket, states.handle(result, self._offsets, command))
-            case FetchShareOffsets():
-                self._get(command.group_id)
-                result.answer(ticket, states.fetch(self._offsets, command))
             case MoveShareOffsets() if command.group_id not in self.groups:
                 # As in Kafka, setting the offsets of an unknown group creates the group.
                 result.records.append(group_record(command.group_id, 1))

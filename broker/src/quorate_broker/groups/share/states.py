@@ -23,13 +23,39 @@ from quorate_broker.groups.share.commands import (
     FetchShareOffsets,
     MoveShareOffsets,
     OpenShareState,
+    Refusals,
     SaveShareState,
+    SaveShareStates,
     ShareState,
     StateCommand,
 )
 
 
-def handle(result: OutcomeBuilder, offsets: Offsets, command: StateCommand) -> ShareState:
+def handle(
+    result: OutcomeBuilder,
+    offsets: Offsets,
+    command: StateCommand | SaveShareStates | FetchShareOffsets,
+) -> object:
+    """Return the reply to a command that reads or writes share states. Raises KafkaError."""
+    if isinstance(command, FetchShareOffsets):
+        return _fetch(offsets, command)
+    if isinstance(command, SaveShareStates):
+        return _save_all(result, offsets, command)
+    return _open_or_save(result, offsets, command)
+
+
+def _save_all(result: OutcomeBuilder, offsets: Offsets, command: SaveShareStates) -> Refusals:
+    refusals: Refusals = []
+    for save in command.saves:
+        try:
+            _open_or_save(result, offsets, save)
+            refusals.append(None)
+        except KafkaError as error:
+            refusals.append((error.code, error.message))
+    return refusals
+
+
+def _open_or_save(result: OutcomeBuilder, offsets: Offsets, command: StateCommand) -> ShareState:
     """Open or save a share state. Raises KafkaError FENCED_LEADER_EPOCH or FENCED_STATE_EPOCH."""
     kept = offsets.of(command.group_id).get((command.topic, command.partition))
     known = None if kept is None or kept.topic_id != command.topic_id else kept
@@ -89,7 +115,7 @@ def _state(kept: OffsetValue) -> ShareState:
     return ShareState(kept.offset, deliveries, int(version) if version.isdigit() else 0)
 
 
-def fetch(offsets: Offsets, command: FetchShareOffsets) -> tuple[CommittedOffset, ...]:
+def _fetch(offsets: Offsets, command: FetchShareOffsets) -> tuple[CommittedOffset, ...]:
     """Return each partition's start offset, or -1 if the group has no state for the partition.
 
     The `metadata` field of each result contains the encoded delivery state.
