@@ -13,6 +13,9 @@ import time
 import uuid
 from typing import Protocol
 
+MAX_CLOCK_SKEW_MS = 60_000
+"""If two wall clocks differ by more than this, one of them is wrong."""
+
 
 class Clock(Protocol):
     """Wall-clock and monotonic time."""

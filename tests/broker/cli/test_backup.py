@@ -7,7 +7,10 @@ import subprocess
 import sys
 
 import pytest
+from msgspec.structs import replace
 
+from quorate_broker.backup import formats
+from quorate_broker.clock import MAX_CLOCK_SKEW_MS
 from quorate_testbed import pages
 from quorate_testkit.broker import processes
 
@@ -124,6 +127,16 @@ def test_retention_keeps_the_newest_and_all_named_backups(quorate, store):
     made = [quorate.json("backup create --keep 2")["name"] for _ in range(3)]
     assert names(quorate) == ["first", "second", *made[1:]]
     assert "the newest backup is" in quorate("backup list --max-age 0s", 1)
+
+
+def test_a_backup_from_the_future_displaces_no_other_backup(quorate, store):
+    misdated = quorate.json("backup create")["name"]
+    key = formats.manifest_key(misdated)
+    manifest = formats.decode_manifest(key, (store / key).read_bytes())
+    moved = replace(manifest, cut_ms=manifest.cut_ms + 30 * MAX_CLOCK_SKEW_MS)
+    (store / key).write_bytes(formats.encode_manifest(moved))
+    made = [quorate.json("backup create --keep 2")["name"] for _ in range(2)]
+    assert names(quorate) == ["first", "second", *made, misdated]
 
 
 def test_mistakes_are_explained(quorate, store):

@@ -3,7 +3,7 @@
 Backups share objects. A deletion removes the manifest, and then those objects of the backup that no
 other backup needs. The `contents` objects show what other backups need, even if the store omits
 their manifests. Objects that belong to no backup are reported, and removed only after a waiting
-time (`unknown_objects`). Anything unreadable stops the deletion.
+time (`tiering.unknown_objects`). Anything unreadable stops the deletion.
 
 All functions may raise StoreError and BackupError.
 """
@@ -18,7 +18,7 @@ import re
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TypeVar
 
-from quorate_broker.backup import formats, leases, reading, unknown_objects
+from quorate_broker.backup import formats, leases, reading
 from quorate_broker.backup.formats import BackupError, DamagedObjectError, Extent, Manifest
 from quorate_broker.object_store.store import (
     ObjectNotFoundError,
@@ -27,6 +27,7 @@ from quorate_broker.object_store.store import (
     StoreError,
     walk,
 )
+from quorate_broker.tiering import unknown_objects
 
 CONCURRENT_REQUESTS = 4
 _DATA_KEY = re.compile(rf"{formats.DATA}[^/]+/[^/]+/(contents|[^/]+\.batches)")
@@ -141,7 +142,7 @@ class _Sweep:
         store = self._store
         listed = walk(store, formats.DATA)
         self._sizes = {one.key: one.size async for one in listed if _DATA_KEY.fullmatch(one.key)}
-        self._noticed_ms = await unknown_objects.load(store)
+        self._noticed_ms = await unknown_objects.load(store, formats.UNKNOWN_OBJECTS) or {}
         with contextlib.suppress(BackupError):
             if manifest := await reading.read_manifest(store, self._name):
                 contents = await reading.read_contents(store, manifest)
@@ -193,7 +194,8 @@ class _Sweep:
             key: self._noticed_ms.get(key, self._lease.began_ms) for key in sorted(unneeded - due)
         }
         if kept != self._noticed_ms:
-            await unknown_objects.save(self._store, kept)
+            with contextlib.suppress(StoreError):  # in a full store, the objects only wait longer
+                await unknown_objects.save(self._store, formats.UNKNOWN_OBJECTS, kept)
         return Deletion(
             removed_objects=len(due),
             removed_bytes=sum(self._sizes[key] for key in due),

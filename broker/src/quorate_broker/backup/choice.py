@@ -17,11 +17,11 @@ from typing import Literal, NamedTuple
 
 from quorate_broker.backup import formats
 from quorate_broker.backup.formats import BackupError, Manifest
+from quorate_broker.clock import MAX_CLOCK_SKEW_MS
 from quorate_broker.config import Settings
 from quorate_broker.text import counted
 
 MAX_CANDIDATES = 10
-MAX_CLOCK_SKEW_MS = 3_600_000
 
 
 class UnclearChoiceError(BackupError):

@@ -4,7 +4,7 @@
     data/CLUSTER/RUN/contents          the cluster metadata, and the extents of every partition
     data/CLUSTER/RUN/NUMBER.batches    record batches of one or more partitions, unchanged
     leases/KIND-RANDOM                 see `leases`
-    unknown-backup-objects.json        see `unknown_objects`
+    unknown-backup-objects             see `tiering.unknown_objects`
 
 An *extent* is a byte range of a data object that holds consecutive batches of one partition. Each
 backup lists all its extents, including those that earlier backups have uploaded, so deleting one
@@ -29,6 +29,7 @@ from quorate_broker.cluster.membership.genesis import Ancestor
 from quorate_broker.wire import batch
 
 FORMAT = 1
+UNKNOWN_OBJECTS = "unknown-backup-objects"
 MANIFESTS = "manifests/"
 DATA = "data/"
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,189}")

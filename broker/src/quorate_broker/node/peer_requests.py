@@ -18,7 +18,7 @@ from quorate_broker.dashboard import entry as dashboard
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
-from quorate_broker.node import backups, disk_usage, schema_registry, tiered_usage
+from quorate_broker.node import backups, disk_usage, schema_registry
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, unread_records
@@ -39,6 +39,7 @@ from quorate_broker.node.membership import (
 from quorate_broker.node.metadata import controller, metadata_propagation, metadata_quorum
 from quorate_broker.node.replicas import leadership_transfer, quorum_recovery, replica_removal
 from quorate_broker.node.replicas.replica_manager import group_name
+from quorate_broker.node.tiering import usage as tiered_usage
 from quorate_broker.proxy.consumers import entry as consumers
 from quorate_broker.security.principal import Client, Operation, Principal, ResourceType
 from quorate_broker.wire.schema import Buffer

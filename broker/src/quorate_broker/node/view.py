@@ -51,7 +51,7 @@ from quorate_broker.cluster.replicas.replication_factor import find_short_intern
 from quorate_broker.cluster.topics import store_claim
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients.server import Server
-from quorate_broker.node import disk_usage, scan_interval, tiered_usage
+from quorate_broker.node import disk_usage, scan_interval
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, topic_lag
 from quorate_broker.node.context import NodeContext
@@ -71,6 +71,7 @@ from quorate_broker.node.replicas.leadership_transfer import Transfers
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, ReplicaManager, group_name
 from quorate_broker.node.security.security_status import SecurityState
 from quorate_broker.node.security.users import Users
+from quorate_broker.node.tiering import usage as tiered_usage
 from quorate_broker.partition.partition import Traffic
 from quorate_broker.partition.replica_state import NO_LEADER
 from quorate_broker.registry.entry import Statistics

@@ -145,7 +145,8 @@ class DirectoryStore:
 
 @functools.cache
 def _threads_of(_root: Path) -> DetachedThreads:
-    """A directory that hangs takes `MAX_THREADS` threads, however often it is opened."""
+    """Return the threads that all stores in this directory share. If the directory hangs, it
+    therefore blocks at most `MAX_THREADS` threads."""
     return DetachedThreads("store", MAX_THREADS)
 
 

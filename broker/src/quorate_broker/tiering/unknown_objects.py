@@ -1,13 +1,14 @@
 """Remembers since when objects have been *unknown*: neither needed, nor released by a decision.
 
-The times are in a note in the objects' folder, so they survive elections and restarts. An object's
-own age says nothing, because an old object becomes unknown when a cluster returns to an earlier
-state. If the note is lost, the waiting time only begins again. Read next: `node.tiering.cleaner`.
+Tiered storage and backups keep these times in notes in the store, so that they survive elections
+and restarts. An object's own age says nothing, because an old object becomes unknown when a cluster
+returns to an earlier state, or when a manifest is moved. If a note is lost or damaged, the waiting
+time only begins again. Read next: `node.tiering.cleaner` and `backup.catalog`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from quorate_broker.object_store.store import ObjectStore
 from quorate_broker.tiering import notes
@@ -15,20 +16,26 @@ from quorate_broker.tiering import notes
 NOTE = "unknown"
 
 
+async def load(store: ObjectStore, key: str) -> dict[str, int] | None:
+    """Returns when each name was first noted, or None if the note is damaged."""
+    try:
+        return await notes.read(store, key, dict[str, int]) or {}
+    except notes.DamagedNoteError:
+        return None
+
+
+async def save(store: ObjectStore, key: str, since_ms: Mapping[str, int]) -> None:
+    await (notes.write(store, key, since_ms) if since_ms else store.delete(key))
+
+
 async def record(
     store: ObjectStore, folder: str, names: Iterable[str], wall_ms: int
 ) -> dict[str, int]:
     """Notes the folder's unknown names, and returns when each of them was first noted."""
-    before: dict[str, int] | None
-    try:
-        before = await notes.read(store, folder + NOTE, dict[str, int]) or {}
-    except notes.DamagedNoteError:
-        before = None
+    before = await load(store, folder + NOTE)
     since_ms = {name: (before or {}).get(name, wall_ms) for name in names}
-    if since_ms and since_ms != before:
-        await notes.write(store, folder + NOTE, since_ms)
-    elif since_ms != before:
-        await store.delete(folder + NOTE)
+    if since_ms != before:
+        await save(store, folder + NOTE, since_ms)
     return since_ms
 
 

@@ -2,7 +2,7 @@
 
 The routes also show and change the store's owner. Only that change sends requests to the object
 store, so the other routes also work during an outage.
-Read next: `node.tiered_usage`.
+Read next: `node.tiering.usage`.
 """
 
 from __future__ import annotations

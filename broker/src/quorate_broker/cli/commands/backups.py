@@ -22,7 +22,7 @@ from quorate_broker.backup import catalog, formats, reading
 from quorate_broker.cli import output
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
-from quorate_broker.clock import SystemClock
+from quorate_broker.clock import MAX_CLOCK_SKEW_MS, SystemClock
 from quorate_broker.config.store_location import StoreLocation
 from quorate_broker.object_store.opening import open_store
 from quorate_broker.object_store.store import ObjectStore, StoreError
@@ -62,13 +62,15 @@ def create(session: Session, chosen: Namespace) -> None:
 
 
 def _delete_older(session: Session, new: Json, keep: int) -> None:
+    parse = datetime.datetime.fromisoformat
+    latest = parse(new["cut_at"]) + datetime.timedelta(milliseconds=MAX_CLOCK_SKEW_MS)
     others = [
         one["name"]
         for one in reversed(_list_in_cluster(session)["backups"])
         if one["cluster_id"] == new["cluster_id"]
         and one["name"] != new["name"]
         # A backup that a wrong clock has dated in the future must not displace newer ones.
-        and one["cut_at"] <= new["cut_at"]
+        and parse(one["cut_at"]) <= latest
     ]
     for name in list(filter(_GENERATED_NAME.fullmatch, others))[keep:]:
         output.note(_describe_deletion(name, session.admin.call("DELETE", _path(name))))

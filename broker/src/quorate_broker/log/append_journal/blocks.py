@@ -79,10 +79,11 @@ def find_blocks(content: bytes, token: int) -> Iterator[Block]:
 
 
 def has_invalid_end(content: bytes, token: int, end: int, sequence: int | None) -> bool:
-    """Whether the remains of a block follow `end`, where the file's valid blocks end.
+    """Whether an incomplete or damaged block follows the last valid block, which ends at `end`.
 
-    Old blocks of a reused file have other tokens and lower sequence numbers. A block is recognized
-    by its token, or, if the token is damaged, by its checksum or the expected `sequence` number.
+    A reused file also has old blocks there. They do not count, and differ in their token and their
+    lower sequence numbers. If a new block's token is damaged, the block is still recognized by its
+    checksum or by the expected `sequence` number.
     """
     mark = token.to_bytes(8)
     if content.find(mark, end) >= 0:

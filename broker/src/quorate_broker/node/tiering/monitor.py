@@ -1,7 +1,7 @@
 """Reports the state of a broker's uploads, reads and deletions as metrics and as one error text.
 
 Gossip carries the text to the other brokers. The text stays the same while one operation keeps
-failing, so that retries do not change the cluster's status. Read next: `node.tiered_usage`.
+failing, so that retries do not change the cluster's status. Read next: `node.tiering.usage`.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from collections.abc import Callable
 
 from quorate_broker.admin.view import TieredStorageReport
 from quorate_broker.cluster.topics.tiered_topics import is_tiered
-from quorate_broker.node import tiered_usage
 from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.tiering import usage
 from quorate_broker.node.tiering.cleaner import StoreCleaner
 from quorate_broker.node.tiering.service import TieredStorage
 
@@ -64,7 +64,7 @@ class TieringMonitor:
     def report(self) -> TieredStorageReport:
         uploads, reads, cleaner = self._uploads.status(), self._reader.stats, self._cleaner
         topics = self._parts.controller.image.topics.values()
-        led = tiered_usage.of_broker(self._parts, [one.name for one in topics if is_tiered(one)])
+        led = usage.of_broker(self._parts, [one.name for one in topics if is_tiered(one)])
         return TieredStorageReport(
             is_failing=bool(self._failing),
             remote_bytes={

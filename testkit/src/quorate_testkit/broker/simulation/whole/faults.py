@@ -40,7 +40,8 @@ KINDS = (
     "undelete",
 )
 _ALL_KINDS = (*KINDS, "damage")
-"""Only seeds that draw their world have the last kind."""
+"""`damage` is not in `KINDS`, because it has a weight only in the seeds that also choose their
+broker settings and hardware at random."""
 
 
 class Run(Protocol):
