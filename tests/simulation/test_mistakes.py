@@ -30,6 +30,10 @@ MUTATIONS = {
     mutations.a_rebuild_trusts_one_answer: (mistakes.recovery_without_replicas, "be rebuilt"),
     mutations.a_full_disk_drops_remote_records: (mistakes.full_disk_in_outage, LOST),
     mutations.a_full_disk_purges_tiered_topics: (mistakes.full_disk_in_outage, DELETED),
+    mutations.only_a_new_address_counts_as_a_move: (mistakes.clone_from_fresh_snapshots, CHANGED),
+    mutations.a_follower_needs_no_proof_of_its_own: (mistakes.return_without_store, SEGMENTS),
+    mutations.uploads_are_not_read_back: (mistakes.damaged_upload, LOST),
+    mutations.a_leader_trusts_its_clock: (mistakes.clock_far_ahead, LOST),
 }
 """For each mutation, the mistake that exposes it, and words from the error."""
 

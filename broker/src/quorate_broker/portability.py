@@ -335,3 +335,11 @@ def _has_open(pid: int, path: str) -> bool:
     except OSError:
         # The process may belong to another user, so check only that it exists.
         return os.path.exists(_PROC / str(pid))
+
+
+def boot_id() -> str:
+    """Identify the running machine. Without Linux's boot ID, the host name has to do."""
+    try:
+        return (_PROC / "sys/kernel/random/boot_id").read_text().strip()
+    except OSError:
+        return socket.gethostname()

@@ -66,7 +66,7 @@ class Part:
 
 class FakeReplicaManager(list[Part]):
     walks = 0
-    clock = types.SimpleNamespace(monotonic_ms=lambda: 0)
+    clock = types.SimpleNamespace(wall_ms=lambda: 0, monotonic_ms=lambda: 0)
 
     def __init__(self) -> None:
         self.health = BrokerHealth()

@@ -1,4 +1,4 @@
-"""Tiered storage with real brokers, real clients and SeaweedFS.
+"""Tiered storage with real brokers, real clients, SeaweedFS and Azurite.
 
 Needs root: in the last test, each broker has a small file system of its own.
 """
@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import os
 import shutil
 import signal
+import ssl
 import sys
 import time
 from collections.abc import Iterator
@@ -19,16 +21,18 @@ from typing import Any
 import httpx
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
+from quorate_broker.object_store.cloud import CloudStore
 from quorate_broker.wire.messages import list_offsets
-from quorate_testbed import binaries
-from quorate_testkit.broker import s3_server, usage
+from quorate_testbed import binaries, nodejs, paths
+from quorate_testkit.broker import azure_server, s3_server, usage
 from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.clients import clients, secure_clients
 from quorate_testkit.broker.clients.kafka_client import KafkaClient, fetch_request, set_client_quota
 from quorate_testkit.broker.processes import Cluster, eventually
 from quorate_testkit.broker.s3_server import S3Server
-from quorate_testkit.broker.sample_shop import Shop
+from quorate_testkit.broker.sample_shop import Shop, wait
 from quorate_testkit.broker.small_disk import mounted
 
 pytestmark = pytest.mark.process
@@ -148,7 +152,12 @@ class SecuredCluster(Cluster):
 
     def __init__(self, folder: Path, s3: S3Server) -> None:
         (folder / "users").write_text("".join(f"{':'.join(one)}\n" for one in (ALICE, BOB)))
+        self._authority = Authority(folder / "ca")
+        server = self._authority.issue("server")
         own = (
+            "admin.protocol=HTTP,HTTPS",
+            f"ssl.keystore.location={server.certificate}",
+            f"ssl.keystore.key.location={server.key}",
             "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users=User:ANONYMOUS",
             "proxy.records.enable=true",
@@ -156,8 +165,16 @@ class SecuredCluster(Cluster):
             f"bootstrap.users.location={folder / 'users'}",
         )
         super().__init__(folder, 3, settings=(*SETTINGS, *own, *s3.settings("secured")))
-        self._authority = Authority(folder / "ca")
-        self._secured = self.add_tls_listener("tls", "SASL_SSL", self._authority.issue("server"))
+        self._secured = self.add_tls_listener("tls", "SASL_SSL", server)
+
+    def request_as(self, user: secure_clients.User, method: str, path: str) -> int:
+        """Calls the Admin API over TLS, and returns the status."""
+        url = self.url(1).replace("http:", "https:") + path
+        trusted = ssl.create_default_context(cafile=self._authority.certificate)
+        login = user.name, user.password
+        return httpx.request(
+            method, url, json={}, auth=login, verify=trusted, timeout=PATIENCE_S
+        ).status_code
 
     def settings_of(self, user: secure_clients.User) -> dict[str, Any]:
         own = secure_clients.confluent(self._authority.certificate, user=user)
@@ -215,6 +232,49 @@ def test_acls_and_quotas_apply_to_old_records(old: Topic, brokers: SecuredCluste
             found = consumer.consume(2 * PER_MIB, PATIENCE_S)
             assert [one.value() for one in found] == list(map(value_of, range(2 * PER_MIB)))
             consumer.poll(0)
+
+
+def test_only_an_administrator_takes_the_store_and_restores_a_topic(
+    old: Topic, brokers: SecuredCluster
+) -> None:
+    def administer(method: str, path: str) -> None:
+        eventually(lambda: brokers.request_as(ALICE, method, path) < 300, path)
+        assert brokers.request_as(BOB, method, path) == 403
+
+    shop, restored = Shop(brokers.bootstrap, BEGAN_MS), copy.copy(old)
+    restored.name = "restored"
+    shop.allow(ALICE.name, "READ", "TOPIC", restored.name)
+    shop.allow(ALICE.name, "READ", "GROUP", "g")
+    shop.allow(ALICE.name, "ALTER", "BROKER", "kafka-cluster")
+    administer("POST", "/v1/object_store/owner")
+    administer("PUT", "/v1/backups/b")
+    eventually(lambda: (brokers.get(1, "/v1/backups/b") or {}).get("completed_at"), "b", PATIENCE_S)
+    administer("PUT", "/v1/restore/topics/restored?topic=old&request_id=1")
+    restored.wait_uploaded()
+    with restored.consumer(**brokers.settings_of(ALICE)) as consumer:
+        restored.expect(consumer)
+
+
+@pytest.mark.timeout(600)
+def test_records_move_to_azure_and_their_objects_are_deleted(tmp_path: Path) -> None:
+    program = nodejs.program(paths.REPOSITORY / "testbed" / "azurite")
+    with azure_server.running(program, tmp_path) as azure:
+
+        def count_objects() -> int:
+            listed = asyncio.run(CloudStore(azure.location("tiered")).list(""))
+            return sum(one.key.endswith(".batches") for one in listed)
+
+        settings = (*SETTINGS, *azure.settings("tiered"), "remote.log.cleanup.interval.ms=1000")
+        with running(Cluster(tmp_path / "broker", 1, settings=settings)) as brokers:
+            topic = Topic(brokers, "azure")
+            topic.write(7)
+            topic.wait_uploaded()
+            with topic.consumer() as consumer:
+                topic.expect(consumer)
+            assert count_objects()
+            admin = AdminClient(topic.client_settings())
+            wait(admin.delete_records([TopicPartition(topic.name, 0, topic.count)]))
+            eventually(lambda: count_objects() == 0, "the deletion of the objects", PATIENCE_S)
 
 
 def test_a_connection_moves_between_the_store_and_the_native_path(brokers: Cluster) -> None:

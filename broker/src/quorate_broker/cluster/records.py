@@ -406,8 +406,6 @@ class StoreClaim(msgspec.Struct, frozen=True, tag="store-claim"):
     """The random values that the cluster has last chosen for the store's marker, oldest first."""
     former_tokens: tuple[str, ...] = ()
     """The last tokens for the stores that the cluster has left."""
-    addresses: dict[int, tuple[str, int]] = {}
-    """The brokers' addresses when the newest token was chosen."""
     is_bound: bool = False
     """Whether the store may hold records, so that the cluster must not move to an empty store."""
     is_copy: bool = False

@@ -3,6 +3,7 @@
     LOCK                             held (flock) by the one process that may write here
     node.json                        format, cluster id, node id, incarnation, phase, genesis
     taken-over                       present until the metadata records that the cluster is a copy
+    location                         where a broker with an object store last used this directory
     raft/state.log                   terms and votes of all groups: `vote_journal`
     appends/                         small writes that the segments may lack: `append_journal`
     groups/<topic-uuid>-<partition>/ segments, indexes and checkpoint of one replica: `log`
@@ -57,6 +58,8 @@ _DAMAGED_JOURNAL = "damaged append journal"
 copy."""
 _LOCK = "LOCK"
 _TAKEN_OVER = "taken-over"
+_LOCATION = "location"
+_MAX_LOCATION_BYTES = 1024
 _NODE = "node.json"
 _GROUPS = "groups"
 _COPIED = "copied"
@@ -182,6 +185,20 @@ class DataDir:
             self._disk.unlink(f"{self.path}/{_TAKEN_OVER}")
         self._disk.sync_dir(self.path)
         self.is_taken_over = False
+
+    def mount_identity(self) -> str:
+        return self._disk.mount_identity(self.path)
+
+    def read_location(self) -> str:
+        """Returns the text of the last `save_location`, or an empty string. Blocking."""
+        if not self._disk.exists(path := f"{self.path}/{_LOCATION}"):
+            return ""
+        with opened(self._disk, path) as handle:
+            return bytes(self._disk.pread(handle, _MAX_LOCATION_BYTES, 0)).decode(errors="replace")
+
+    def save_location(self, location: str) -> None:
+        """Record where the directory is in use; see `node.tiering.relocation`. Blocking."""
+        replace_file(self._disk, self.path, _LOCATION, location.encode())
 
     def allow_append_journal(self) -> None:
         """Upgrade the format in node.json. Call this before creating the append journal.

@@ -159,6 +159,10 @@ class Disk(Protocol):
         """Return an id that differs between a file and its copies, or "" if that is unsupported."""
         ...
 
+    def mount_identity(self, path: str) -> str:
+        """Return an id that differs between a volume and its snapshots. A reboot changes it too."""
+        ...
+
     def free_bytes(self, path: str) -> int:
         """The space that is available to the broker on the file system of `path`."""
         ...
@@ -292,6 +296,9 @@ class OsDisk:
             return f"{os.fstat(handle).st_ino}.{portability.inode_generation(handle)}"
         finally:
             os.close(handle)
+
+    def mount_identity(self, path: str) -> str:
+        return f"{portability.boot_id()} {os.stat(path).st_dev}"
 
     def free_bytes(self, path: str) -> int:
         facts = os.statvfs(path)

@@ -132,6 +132,7 @@ class GossipService:
             (self._leaders.stopping, gossip.stopping),
             (self._leaders.starting, gossip.starting),
             (self._leaders.hung, gossip.hung),
+            (self._leaders.relocated, gossip.relocated is True),
         ):
             (brokers.add if is_one else brokers.discard)(sender)
         if gossip.standing is not None and gossip.standing != self._leaders.standings.get(sender):
@@ -142,6 +143,8 @@ class GossipService:
             self._changed()
         self._leaders.store_ids[sender] = gossip.store_id or ""
         manager = self._replica_manager
+        if gossip.wall_ms is not None:
+            self._leaders.clock_offsets_ms[sender] = gossip.wall_ms - manager.clock.monotonic_ms()
         manager.health.require_factor(gossip.timeout_factor, manager.clock.monotonic_ms())
         if gossip.full:
             self._wake_unclaimed(sender, gossip.leads)
@@ -195,5 +198,7 @@ class GossipService:
             self._leaders.store_errors.get(me) or msgspec.UNSET,
             self._leaders.store_ids.get(me) or msgspec.UNSET,
             starting=me in self._leaders.starting,
+            relocated=me in self._leaders.relocated or msgspec.UNSET,
+            wall_ms=self._replica_manager.clock.wall_ms(),
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

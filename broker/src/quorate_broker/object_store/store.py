@@ -7,11 +7,14 @@ the object. Read next: `opening`.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import itertools
 import re
 from collections.abc import AsyncIterator, Iterable
 from typing import Protocol
+
+from crc32c import crc32c
 
 MAX_OBJECT_BYTES = 256 << 20
 """The maximum size of an object. Each object is written with one request, and may be read into
@@ -19,6 +22,9 @@ memory as a whole."""
 MAX_KEY_LENGTH = 512
 PAGE_SIZE = 1000
 SMALL_PIECE_BYTES = 512 << 10
+CONFIRMED_ATTEMPTS = 2
+READ_BACK_BYTES = 4 << 20
+"""A new object is read back in ranges of this size, so that it is not in memory twice."""
 
 Piece = bytes | bytearray | memoryview
 
@@ -103,19 +109,27 @@ async def walk(store: ObjectStore, prefix: str) -> AsyncIterator[StoredObject]:
 
 
 async def put_confirmed(store: ObjectStore, key: str, *pieces: Piece) -> None:
-    """Write an object that is not empty, and read its last byte back. A store, or a gateway in
-    front of it, may acknowledge a write that it has lost or truncated."""
-    size = sum(map(len, pieces))
-    await store.put(key, *pieces)
-    try:
-        is_complete = len(await store.get_range(key, size - 1, 1)) == 1
-    except ObjectNotFoundError:
-        is_complete = False
-    if not is_complete:
-        raise StoreError(
-            f"the store has acknowledged the object {key}, but does not have all its {size} bytes: "
-            "check the store, and any proxy in front of it"
-        )
+    """Write an object that is not empty, and read it back. A store, or a gateway in front of it,
+    may acknowledge a write that it has lost, truncated or changed."""
+    size, expected = sum(map(len, pieces)), 0
+    for piece in pieces:
+        expected = crc32c(piece, expected)
+    for _ in range(CONFIRMED_ATTEMPTS):
+        await store.put(key, *pieces)
+        with contextlib.suppress(ObjectNotFoundError):
+            if await _read_checksum(store, key, size) == expected:
+                return
+    raise StoreError(
+        f"the store has acknowledged the object {key}, but does not return the {size} bytes that "
+        "were written: check the store, and any proxy in front of it"
+    )
+
+
+async def _read_checksum(store: ObjectStore, key: str, size: int) -> int:
+    found = 0
+    for start in range(0, size, READ_BACK_BYTES):
+        found = crc32c(await store.get_range(key, start, min(READ_BACK_BYTES, size - start)), found)
+    return found
 
 
 def join_small(pieces: Iterable[Piece]) -> list[Piece]:

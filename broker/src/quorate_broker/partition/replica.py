@@ -21,7 +21,7 @@ log back (`loan_gate`). Next: `derived_state`, `raft.core`.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -144,6 +144,15 @@ class Replica:
         self.checkpoints = CheckpointSchedule(member.group, log, settings)
         if corruption is not None:
             self.fail(CorruptReplica(corruption))
+
+    @keeps_loan
+    def require_store(self, sees_store: Callable[[], bool]) -> None:
+        """Keeps the local copies of uploaded records while `sees_store` returns False."""
+        self._followed.sees_store = sees_store
+
+    def store_found(self) -> None:
+        """Deletes the local records that `require_store` has kept."""
+        self._move_start()
 
     @keeps_loan
     def set_limits(self, lag_ms: int, producer_expiration_ms: int) -> None:
@@ -408,7 +417,12 @@ class Replica:
     ) -> bool:
         """Become the only voter after a permanent loss of quorum; see `raft.quorum_recovery`."""
         self._check_corruption()
-        return self._raft.recover_quorum(voting, known_term, now_ms, snapshot)
+        # This broker has just built the snapshot from the store's objects, so it sees the store.
+        sees_store, self._followed.sees_store = self._followed.sees_store, lambda: True
+        try:
+            return self._raft.recover_quorum(voting, known_term, now_ms, snapshot)
+        finally:
+            self._followed.sees_store = sees_store
 
     # ---------------------------------------------------------------------------------- outputs
 
@@ -600,6 +614,7 @@ class Replica:
         index = min(self._raft.commit_index, self.log.synced_index)
         self.log.commit_remote(index)
         due = [offset for entry_index, offset in self.log.starts if entry_index <= index]
+        due = [one for one in due if self._followed.may_delete_before(one, self.log.remote)]
         if self._settings.start_needs_state:  # deleted records could not be replayed on restart
             state = self.log.state
             covered = 0 if state is None else self.log.high_watermark(state[0])

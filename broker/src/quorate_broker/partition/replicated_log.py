@@ -6,7 +6,10 @@ This module also creates and installs snapshots, in the format of the module `sn
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from quorate_broker.log.log import Log
+from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.partition import snapshot
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.read_ahead import ReadAhead
@@ -35,6 +38,8 @@ class ReplicatedLog:
         self._derived = derived
         self.has_begun_anew = False
         """Whether a snapshot was installed since this flag was last cleared."""
+        self.sees_store: Callable[[], bool] = lambda: True
+        """Whether this broker has proven that it sees the cluster's object store."""
         self.ahead = ReadAhead(log)
         self.term_at = log.term_at
         self.end_of_term = log.end_of_term
@@ -95,6 +100,12 @@ class ReplicatedLog:
             return None
         return self._log.slice(first_index, max_bytes)
 
+    def may_delete_before(self, offset: int, remote: RemoteLog) -> bool:
+        """Whether the local records before `offset` may be deleted. Those that are still part of
+        the log stay on disk until this broker can read them from the store."""
+        first = max(remote.start_offset, self._log.start_offset)
+        return not remote.spans or offset <= first or self.sees_store()
+
     def pack(self) -> bytes:
         return snapshot.encode(self._log.prefix(), self._derived.snapshot(), self._log.state)
 
@@ -103,6 +114,8 @@ class ReplicatedLog:
         if (contents.index, contents.term) != (index, term):
             raise ValueError("the snapshot's index and term differ from those in its message")
         membership.decode(contents.membership)
+        if not self.may_delete_before(self._log.next_offset, contents.prefix.remote):
+            raise ValueError("the snapshot refers to an object store that this broker does not see")
         self._derived.begin(index, contents.producers)
         ours, theirs = self._log.state, contents.state
         if theirs is not None and (ours is None or ours[0] < theirs[0]):

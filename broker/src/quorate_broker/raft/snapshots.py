@@ -120,7 +120,7 @@ def _install(state: State, message: Snapshot, content: bytes) -> int:
     assert state.matched <= message.index, "a snapshot must not discard matching entries"
     try:
         state.log.unpack(message.index, message.last_term, content)
-    except ValueError:  # the snapshot has an unknown format version, and the log was not changed
+    except ValueError:  # the log has refused the snapshot, and the leader will send it again
         return 0
     state.read_members()
     following.mark_matched(state, message.index)

@@ -30,6 +30,16 @@ class AzureServer:
     endpoint: str
     credentials_dir: pathlib.Path
 
+    def settings(self, prefix: str) -> list[str]:
+        """The settings of a broker that uses this server."""
+        return [
+            f"object.store.url=az://{CONTAINER}/{prefix}",
+            f"object.store.endpoint={self.endpoint}",
+            f"object.store.account={ACCOUNT}",
+            "object.store.credentials.source=files",
+            f"object.store.credentials.dir={self.credentials_dir}",
+        ]
+
     def location(self, prefix: str) -> StoreLocation:
         return StoreLocation(
             url=f"az://{CONTAINER}/{prefix}",

@@ -158,7 +158,7 @@ async def test_a_backup_fails_if_uploads_hang_or_vanish_and_can_be_repeated(site
     put = site.store.put
     faults: dict[str, Callable[[], Awaitable[object]]] = {
         "no response": asyncio.Event().wait,
-        "the same store": lambda: until(lambda: True),
+        "has acknowledged": lambda: until(lambda: True),
     }
     async with site.serving(1):
         await site.write(await site.create("t"), b"a")

@@ -4,8 +4,9 @@ from unittest import mock
 
 import pytest
 
-from quorate_broker.object_store.store import Piece
+from quorate_broker.object_store.store import Piece, StoreError
 from quorate_broker.tiering import tree
+from quorate_testkit.broker.fakes.virtual_time import advance
 from quorate_testkit.broker.harnesses.tiered_cluster import until
 from quorate_testkit.broker.simulation.mistakes.run import on_site
 from quorate_testkit.broker.simulation.mistakes.site import Site
@@ -35,36 +36,60 @@ async def test_a_restart_and_a_new_or_copied_volume_delay_no_backup(site: Site) 
     await site.archive()
 
 
+@pytest.mark.parametrize("needs_snapshot", [False, True])
+def test_a_returning_broker_keeps_its_segments_until_it_sees_the_store(
+    needs_snapshot: bool,
+) -> None:
+    async def run(site: Site) -> None:
+        await site.create(local_retention_bytes=str(1 << 30))
+        await site.append(5)
+        await site.check_law()
+        await site.halt(3)
+        await site.has_leader()
+        await site.configure(local_retention_bytes="15000")
+        await site.append(8 if needs_snapshot else 1)
+        await until(lambda: site.led.state.local_start_offset >= site.kept.stop - 3)
+        site.mount(None, 3)
+        await site.start()
+        await advance(5)
+        assert await site.read(3) == list(range(5 if needs_snapshot else 6))
+        site.mount(site.store)
+        await until(lambda: site.replicas("t")[3].state.local_start_offset)
+        await site.check_law()
+
+    on_site(3)(run)()
+
+
 @on_site(3)
-async def test_a_broker_that_returns_with_the_wrong_store_loses_no_record(site: Site) -> None:
-    await site.create()
-    await site.archive()
-    await site.halt(3)
-    await site.archive()
-    site.mount(None, 3)
-    await site.start()
-    await until(lambda: "is mounted" in site.errors)
-    await site.append()
-    await until(lambda: site.replicas("t")[3].state.high_watermark == site.kept.stop)
-    assert not site.clients[3].objects
-    await site.halt(1)
-    site.wipe(1)
-    site.mount(site.store)
-    await site.start()
-    await site.check_law()
+async def test_only_a_relocated_majority_waits_for_an_original(site: Site) -> None:
+    async def restart_on_snapshots(*node_ids: int) -> None:
+        await site.halt()
+        site.disks |= {one: site.clone(is_snapshot=True).disks[one] for one in node_ids}
+        await site.start()
+
+    await restart_on_snapshots(1)
+    await site.broker(1).parts.store_owner.check()
+    await advance(3)
+    for node_ids in ((2, 3), ()):  # another restart does not end the wait
+        await restart_on_snapshots(*node_ids)
+        with pytest.raises(StoreError, match="wait about two minutes"):
+            await site.broker(1).parts.store_owner.check()
+    await site.broker(1).parts.store_owner.take(force=False)
+    await site.broker(2).parts.store_owner.check()
 
 
 @pytest.mark.parametrize("suffix", [".batches", ".list"])
-@pytest.mark.parametrize("fault", ["lost", "truncated"])
-def test_an_acknowledged_but_incomplete_upload_is_repeated(suffix: str, fault: str) -> None:
+@pytest.mark.parametrize("fault", ["lost", "truncated", "changed"])
+def test_an_acknowledged_but_damaged_upload_is_repeated(suffix: str, fault: str) -> None:
     async def run(site: Site) -> None:
         put, faults = site.clients[1].put, [fault]
 
         async def put_badly(key: str, *pieces: Piece) -> None:
             if not (faults and key.endswith(suffix)):
                 await put(key, *pieces)
-            elif faults.pop() == "truncated":
-                await put(key, b"".join(pieces)[:-1])
+            elif faults.pop() != "lost":
+                data = b"".join(pieces)
+                await put(key, data[:-1] if fault == "truncated" else data[::-1])
 
         with mock.patch.object(site.clients[1], "put", put_badly):
             await site.create()

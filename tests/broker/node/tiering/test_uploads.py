@@ -283,7 +283,8 @@ async def main():
         await single_node.produce((await node.topic("t"))[1], (b"k", b"v"))
 
 virtual_time.run(main())
-print([name for name in sys.modules if {"tiering", "obstore"} & set(name.split("."))])
+always = {"quorate_broker.node.tiering", "quorate_broker.node.tiering.usage"}
+print([one for one in set(sys.modules) - always if {"tiering", "obstore"} & set(one.split("."))])
 """
 
 

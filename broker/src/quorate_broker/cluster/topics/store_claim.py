@@ -51,11 +51,15 @@ def judge(claim: StoreClaim, marker: Marker | None) -> StoreState:
     return StoreState.OWNER if marker.token in claim.tokens else StoreState.NOT_OWNER
 
 
+def is_same_store(claim: StoreClaim, marker: Marker | None) -> bool:
+    """Whether the marker is that of the cluster's store, whoever owns it. After a recovery, the
+    metadata may be older than the store's ID."""
+    return marker is not None and (marker.store_id == claim.store_id or not claim.is_bound)
+
+
 def renewed(image: Image, token: str) -> StoreClaim:
     tokens = (*image.store_claim.tokens, token)[-KEPT_TOKENS:]
-    return replace(
-        image.store_claim, tokens=tokens, addresses=dict(sorted(image.addresses.items()))
-    )
+    return replace(image.store_claim, tokens=tokens)
 
 
 def taken(image: Image, marker: Marker) -> StoreClaim:

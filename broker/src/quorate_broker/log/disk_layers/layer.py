@@ -85,6 +85,9 @@ class DiskLayer:
     def file_identity(self, path: str) -> str:
         return self.inner.file_identity(path)
 
+    def mount_identity(self, path: str) -> str:
+        return self.inner.mount_identity(path)
+
     def free_bytes(self, path: str) -> int:
         return self.inner.free_bytes(path)
 

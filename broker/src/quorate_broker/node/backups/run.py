@@ -25,7 +25,7 @@ from quorate_broker.node.backups.attempt import Attempt, Send, Taken, Uploads
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.resources import BrokerResources
 from quorate_broker.node.workers import WorkQueue
-from quorate_broker.object_store.store import ObjectStore, StoreError, walk
+from quorate_broker.object_store.store import ObjectStore, StoreError, put_confirmed, walk
 
 log = logging.getLogger(__name__)
 
@@ -86,8 +86,8 @@ class BackupRun:
             except (BackupError, StoreError):
                 await self._discard_uploads()
                 raise
-            await self._store.put(
-                formats.manifest_key(self.name), formats.encode_manifest(manifest)
+            await put_confirmed(
+                self._store, formats.manifest_key(self.name), formats.encode_manifest(manifest)
             )
             return manifest
 
@@ -205,7 +205,7 @@ class BackupRun:
                 )
         key = f"{self.uploads.folder}contents"
         data = await self._parts.disks.call(lambda: formats.encode_contents(contents))
-        await self._store.put(key, data)
+        await put_confirmed(self._store, key, data)
         topics = [one for one in snapshot.decode(contents.metadata).topics if not one.internal]
         return Manifest(
             name=self.name,

@@ -17,7 +17,7 @@ from quorate_broker.backup.formats import BackupError, Extent
 from quorate_broker.errors import KafkaError
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.workers import WorkQueue
-from quorate_broker.object_store.store import ObjectStore
+from quorate_broker.object_store.store import ObjectStore, put_confirmed
 from quorate_broker.partition.partition import Partition
 from quorate_broker.wire import batch
 from quorate_broker.wire.batch import Buffer
@@ -132,7 +132,7 @@ class Uploader:
         pieces, packed = await self._disks.call(lambda: extents.pack(key, runs), WorkQueue.UPLOADS)
         runs.clear()
         if packed:
-            await self._store.put(key, *pieces)
+            await put_confirmed(self._store, key, *pieces)
         return Uploaded(packed, unreadable)
 
     async def matches(self, source: Source, extent: Extent, is_whole: bool) -> bool:

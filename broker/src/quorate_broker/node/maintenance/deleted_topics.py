@@ -30,6 +30,7 @@ from quorate_broker.cluster.topics import tiered_topics
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.maintenance import expiry_clock
 from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
 
 log = logging.getLogger(__name__)
@@ -121,7 +122,7 @@ class DeletedTopicFiles:
         deleted = parts.controller.image.deleted_topics
         if parts.controller.leads:
             retention_ms = parts.settings.topic_delete_retention_ms
-            expired = find_expired(deleted, parts.clock.wall_ms(), retention_ms)
+            expired = find_expired(deleted, expiry_clock.now_ms(parts), retention_ms)
             await self._purge(expired, "topic.delete.retention.ms has passed")
         sizes = await self._measure()
         if self._disk_space.total_bytes:

@@ -54,6 +54,8 @@ class Gossip(msgspec.Struct, frozen=True):
     - `timeout_factor`: the multiplier for Raft's timeouts that the broker requests.
     - `store_error`: why the broker's tiered storage fails. It is sent only during a failure.
     - `store_id`: the object store in which the broker has found the cluster's marker, if any.
+    - `relocated`: whether the broker may run on a snapshot (`node.tiering.relocation`).
+    - `wall_ms`: the time on the broker's clock (`node.maintenance.expiry_clock`).
     """
 
     leads: tuple[LeaderClaim, ...] = ()
@@ -70,6 +72,8 @@ class Gossip(msgspec.Struct, frozen=True):
     store_error: str | msgspec.UnsetType = msgspec.UNSET
     store_id: str | msgspec.UnsetType = msgspec.UNSET
     starting: bool = False
+    relocated: bool | msgspec.UnsetType = msgspec.UNSET
+    wall_ms: int | None = None
 
 
 _NO_LEADER = Leadership()
@@ -114,6 +118,10 @@ class Leaders:
         """Why each broker's tiered storage fails. The text is empty or missing if it works."""
         self.store_ids: dict[int, str] = {}
         """The `store_id` of each broker's last gossip."""
+        self.relocated: set[int] = set()
+        """Brokers that may run on snapshots of another cluster's volumes."""
+        self.clock_offsets_ms: dict[int, int] = {}
+        """The wall clock of each other broker, minus this broker's monotonic clock."""
 
     def __len__(self) -> int:
         return len(self._table)

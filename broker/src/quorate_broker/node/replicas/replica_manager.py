@@ -162,6 +162,7 @@ class ReplicaManager:
         """The partitions by `topic_id.int` and index. Hashing the UUID itself is slow."""
         self._wanted: dict[str, ReplicaSpec] = {}
         self._write_caching: Mapping[uuid.UUID, WriteCaching] = {}
+        self._sees_store = False
         self._folders = asyncio.Lock()
         """Held while a replica's directory is removed or reopened."""
         self.unopened: set[str] = set()
@@ -310,8 +311,17 @@ class ReplicaManager:
             member = dataclasses.replace(member, contacts=contacts, queues_elections=True)
         replica = Replica(member, opened, parts.disks.hard_state(group), wanted.raft, parts.random)
         if group != METADATA_GROUP:
+            replica.require_store(lambda: self._sees_store)
             replica.checkpoints.count_logs = self._partitions.__len__
         return replica
+
+    def set_sees_store(self, sees_store: bool) -> None:
+        """Record whether this broker sees the cluster's object store. Until it does, its replicas
+        keep their copies of uploaded records."""
+        before, self._sees_store = self._sees_store, sees_store
+        for partition in tuple(self) if sees_store and not before else ():
+            if partition.replica.log.starts and not partition.is_stopped:
+                partition.feed(partition.replica.store_found)
 
     async def remove(self, topic_id: uuid.UUID, index: int) -> None:
         """Close a replica that is no longer assigned to this broker, and delete its files."""

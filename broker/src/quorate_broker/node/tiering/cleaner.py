@@ -26,6 +26,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.remote_log import UNUSED
 from quorate_broker.log_rate_limit import LogRateLimit
 from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.maintenance import expiry_clock
 from quorate_broker.node.tiering.service import TieredStorage, is_disabled
 from quorate_broker.object_store.store import StoreError
 from quorate_broker.partition.partition import Partition
@@ -160,7 +161,7 @@ class StoreCleaner:
 
     async def _find_expired(self, folder: str, names: list[str], objects: int) -> list[str]:
         """Report a folder's unknown objects or topics, and return those that may be deleted."""
-        wall_ms = self._parts.clock.wall_ms()
+        wall_ms = expiry_clock.now_ms(self._parts)
         since_ms = await unknown_objects.record(self._uploads.store, folder, names, wall_ms)
         self._unknown.pop(folder, None)
         if names:
@@ -176,7 +177,7 @@ class StoreCleaner:
 
     def _is_expired(self, since_ms: int) -> bool:
         retention_ms = self._parts.settings.remote_log_unknown_object_retention_ms
-        return unknown_objects.is_expired(since_ms, retention_ms, self._parts.clock.wall_ms())
+        return unknown_objects.is_expired(since_ms, retention_ms, expiry_clock.now_ms(self._parts))
 
     def _has_expired(self, folder: str) -> bool:
         return folder in self._unknown and self._is_expired(self._unknown[folder].since_ms)

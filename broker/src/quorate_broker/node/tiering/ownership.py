@@ -22,6 +22,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.datadir import DataDir
 from quorate_broker.node.environment import OpenStore
 from quorate_broker.node.tiering.parts import Parts
+from quorate_broker.node.tiering.relocation import Relocation
 from quorate_broker.object_store.store import ObjectStore, StoreError
 from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, notes
@@ -37,10 +38,13 @@ NOT_OWNER = (
     "cluster or the store is a copy, or has returned to an earlier state. If no other cluster "
     "with this ID uses the store, run `quorate store take-ownership`"
 )
-MOVED = (
-    "the address of this broker has changed, so it waits up to two minutes to see whether another "
-    "cluster with this ID uses the object store"
+RELOCATED = (
+    "most brokers have a new machine, volume or address, or their machines have rebooted. They "
+    "wait about two minutes to see whether another cluster with this ID uses the object store. If "
+    "none does, `quorate store take-ownership` ends the wait"
 )
+GOSSIP_WAIT_S = 1.0
+"""After this time, a starting broker has heard whether the other brokers are relocated."""
 
 
 class StoreOwner:
@@ -54,7 +58,8 @@ class StoreOwner:
         self._claim_changed = asyncio.Event()
         self._known = (0, 0)
         """The feature level and the claim's version in the metadata that was applied last."""
-        self._started_ms = self._renewed_ms = self._verified_ms = parts.clock.monotonic_ms()
+        self._relocation = Relocation(parts, datadir)
+        self._renewed_ms = self._verified_ms = parts.clock.monotonic_ms()
         self._created_id = ""
         """The ID that this process has chosen for a store without a marker."""
         self._foreign: Marker | None = None
@@ -99,6 +104,9 @@ class StoreOwner:
 
         A store that nobody has claimed passes, because it may be too full for a marker."""
         marker = await self.verify()
+        if self.message == RELOCATED:
+            await asyncio.sleep(GOSSIP_WAIT_S)
+            marker = await self.verify()
         is_free = store_claim.judge(self._image.store_claim, marker) is StoreState.UNVERIFIED
         if not (is_free and self.state is StoreState.UNVERIFIED):
             self.require_owner()
@@ -115,7 +123,8 @@ class StoreOwner:
         return self.state is StoreState.OWNER and 2 * seeing > len(voters)
 
     def may_delete_segments(self, partition: Partition) -> bool:
-        """Whether all running voters see the store too, so that they need no local copies."""
+        """Whether all running voters see the store too, so that they need no local copies. A voter
+        that is down follows only after its own proof (`ReplicaManager.set_sees_store`)."""
         node_ids = (one.node_id for one in partition.state.members.voters)
         running = filter(self._parts.peers.alive, node_ids)
         is_proven = partition in self.continued and self.may_upload(partition)
@@ -141,7 +150,11 @@ class StoreOwner:
 
     async def verify(self) -> Marker | None:
         """Reads the marker, and updates `state`. Raises StoreError."""
-        marker = await self._read_marker()
+        try:
+            marker = await self._read_marker()
+        except StoreError:
+            self._relocation.marker_is_unreadable()
+            raise
         is_unknown = store_claim.judge(self._image.store_claim, marker) is StoreState.NOT_OWNER
         if is_unknown and marker != self._foreign:
             try:
@@ -149,7 +162,9 @@ class StoreOwner:
             except KafkaError as error:
                 raise StoreError(f"the owner of the store cannot be verified: {error}") from error
             self._foreign = marker
-        self._publish(*self._judge(marker))
+        if store_claim.judge(self._image.store_claim, marker) is StoreState.OWNER:
+            self._relocation.marker_is_own(self._renewal_ms)
+        self._publish(marker)
         return marker
 
     async def _read_marker(self) -> Marker | None:
@@ -171,8 +186,8 @@ class StoreOwner:
         state = store_claim.judge(claim, marker)
         if state is StoreState.NOT_OWNER or (self._is_copy and state is not StoreState.WRONG_STORE):
             return StoreState.NOT_OWNER, NOT_OWNER
-        if state is StoreState.OWNER and self._has_moved:
-            return StoreState.UNVERIFIED, MOVED
+        if state is StoreState.OWNER and not self._relocation.is_cleared:
+            return StoreState.UNVERIFIED, RELOCATED
         if state is StoreState.OWNER or not self._has_claims:
             return StoreState.OWNER, ""
         return state, self._explain_missing()
@@ -189,14 +204,8 @@ class StoreOwner:
     def _is_copy(self) -> bool:
         return self._datadir.is_taken_over or self._image.store_claim.is_copy
 
-    @property
-    def _has_moved(self) -> bool:
-        """Whether this broker may run on a snapshot of a volume, beside the original broker."""
-        settings = self._parts.settings
-        address = settings.rpc_advertised.host, settings.rpc_advertised.port
-        return self._image.store_claim.addresses.get(settings.node_id, address) != address
-
-    def _publish(self, state: StoreState, message: str) -> None:
+    def _publish(self, marker: Marker | None) -> None:
+        state, message = self._judge(marker)
         if state is not self.state and state in (StoreState.NOT_OWNER, StoreState.WRONG_STORE):
             log.warning("Tiered storage and backups are suspended: %s", message)
         if self.state is not StoreState.UNVERIFIED:
@@ -204,6 +213,10 @@ class StoreOwner:
         self.state, self.message = state, message
         seen = self._image.store_claim.store_id if state is StoreState.OWNER else ""
         self._parts.leaders.store_ids[self._parts.settings.node_id] = seen
+        # A cluster that is not the owner can still read its records from the store.
+        self._parts.replica_manager.set_sees_store(
+            store_claim.is_same_store(self._image.store_claim, marker) or not self._has_claims
+        )
 
     # -- the background task
 
@@ -243,6 +256,7 @@ class StoreOwner:
             async with self._changing:
                 if claim == self._image.store_claim and not self._datadir.is_taken_over:
                     await self._lead(claim, marker)
+        await self._relocation.save()
 
     async def _lead(self, claim: records.StoreClaim, marker: Marker | None) -> None:
         """Takes one step. After a commit, the next step reads the marker again before it writes."""
@@ -260,20 +274,12 @@ class StoreOwner:
                 self._created_id = self._new_token()
                 new = Marker(self._created_id, self._new_token())
                 await self._commit(store_claim.taken(self._image, new))
-        elif state is StoreState.OWNER and marker is not None and not self._waits_for_original():
+        elif state is StoreState.OWNER and marker is not None and self._relocation.is_cleared:
             is_due = self._parts.clock.monotonic_ms() - self._renewed_ms >= self._renewal_ms
-            if claim.addresses != self._image.addresses:
-                addresses = dict(sorted(self._image.addresses.items()))
-                await self._commit(replace(claim, addresses=addresses))
-            elif marker.token != claim.tokens[-1]:
+            if marker.token != claim.tokens[-1]:
                 await self._write_marker()
             elif is_due:
                 await self._commit(store_claim.renewed(self._image, self._new_token()))
-
-    def _waits_for_original(self) -> bool:
-        """If the original cluster runs, it renews the marker within this time."""
-        age_ms = self._parts.clock.monotonic_ms() - self._started_ms
-        return self._has_moved and age_ms < 2 * self._renewal_ms
 
     # -- changing the claim
 
@@ -330,7 +336,8 @@ class StoreOwner:
         claim = self._image.store_claim
         marker = Marker(claim.store_id, claim.tokens[-1])
         await notes.write(self.store, keys.marker(self._image.cluster_id), marker)
-        self._publish(*self._judge(marker))
+        self._relocation.clear()
+        self._publish(marker)
 
     def _new_token(self) -> str:
         return f"{self._parts.random.getrandbits(64):016x}"

@@ -315,6 +315,9 @@ class SimDisk:
             raise _error(errno.ENOENT, path)
         return self._names[path].file_identity
 
+    def mount_identity(self, path: str) -> str:
+        return f"copy-{self._copies}"
+
     def free_bytes(self, path: str) -> int:
         self._before("free_bytes", path)
         return max(0, self.capacity - self.foreign_bytes - self._used())

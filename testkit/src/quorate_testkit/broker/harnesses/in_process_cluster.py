@@ -13,6 +13,7 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 
 from quorate_broker import config
+from quorate_broker.clock import Clock
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import Handler, PeerLost
@@ -186,11 +187,14 @@ class InProcessCluster:
         chosen = [seeds, "log.preallocate.bytes=0", at_once, *overrides]
         self.nodes = {i: self._node(i, chosen) for i in self.disks}
 
+    def _clock_of(self, node_id: int) -> Clock:
+        return self.clock
+
     def _node(self, node_id: int, chosen: list[str]) -> Node:
         listener = 'listeners=[{name="plain", host="127.0.0.1", port=1, authentication="none"}]'
         own = [f"node.id={node_id}", "data.dir=/data", listener, *chosen]
         world = Environment(
-            clock=self.clock,
+            clock=self._clock_of(node_id),
             random=random.Random(node_id),
             disk=self.disks[node_id],
             workers=InlineWorkers,

@@ -18,6 +18,7 @@ from quorate_broker.log.disk import FULL
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.disks import Disks
+from quorate_broker.node.maintenance import expiry_clock
 from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
 from quorate_broker.node.maintenance.log_maintenance.task import (
     CHECK_INTERVAL_S,
@@ -90,7 +91,7 @@ class LogCompaction(MaintenanceTask):
         found = partition.replica.log
         policy = topic_cleaner(self._settings, topic.effective_config(self._settings))
         stable = min(partition.state.last_stable_offset, found.next_offset)
-        wall_ms = self._parts.clock.wall_ms()
+        wall_ms = expiry_clock.now_ms(self._parts)
         held = self._parts.leaders.held.get(partition.group, 0)
         if partition.is_leader:
             held = partition.state.held_by_all

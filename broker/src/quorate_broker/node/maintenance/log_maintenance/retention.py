@@ -17,12 +17,14 @@ import logging
 import uuid
 from collections.abc import Mapping
 
+from quorate_broker.clock import MAX_CLOCK_SKEW_MS
 from quorate_broker.cluster.image import Topic
 from quorate_broker.config import TopicConfig
 from quorate_broker.errors import KafkaError
 from quorate_broker.log.settings import LogSettings
+from quorate_broker.log_rate_limit import LogRateLimit
 from quorate_broker.node.components import BrokerComponents
-from quorate_broker.node.maintenance import retention_hold
+from quorate_broker.node.maintenance import expiry_clock, retention_hold
 from quorate_broker.node.maintenance.disk_space import DiskSpaceMonitor
 from quorate_broker.node.maintenance.dropped_records import DROP_OLDEST
 from quorate_broker.node.maintenance.log_maintenance.task import CHECK_INTERVAL_S, MaintenanceTask
@@ -48,6 +50,7 @@ class LogRetention(MaintenanceTask):
     def __init__(self, parts: BrokerComponents, disk_space: DiskSpaceMonitor) -> None:
         super().__init__(parts)
         self._disk_space = disk_space
+        self._budget = LogRateLimit(2, 60_000)
         self._configs: dict[uuid.UUID, Mapping[str, str]] = {}
         self._segments: dict[Partition, int] = {}
         self._most_segment_bytes = NO_LIMIT
@@ -67,6 +70,8 @@ class LogRetention(MaintenanceTask):
             due_ms = min(self._due_ms, now_ms + interval_ms)  # the interval may have shrunk
             check_all = now_ms >= due_ms
             self._due_ms = now_ms + interval_ms if check_all else due_ms
+            if check_all:
+                self._report_wrong_clock()
             self.apply(check_all)
             await self._wait(CHECK_INTERVAL_S)
 
@@ -139,28 +144,43 @@ class LogRetention(MaintenanceTask):
     def _waits_for_backup(self, partition: Partition) -> bool:
         return self._is_pinned(partition) and not self._disk_space.is_scarce
 
-    def _is_held(self, config: TopicConfig, partition: Partition) -> bool:
-        """Whether the topic was restored recently. A nearly full disk has priority, because the
-        records have expired and are in a backup, unless uploads can free the disk."""
+    def _is_held(self, partition: Partition, now_ms: int) -> bool:
+        """Whether the topic was restored recently. The hold applies even on a full disk, because
+        the backup may have been deleted since."""
         spec = self._parts.replica_manager.spec_of(partition)
         topic = self._parts.controller.image.topics_by_id.get(spec.topic_id) if spec else None
-        if topic is None or (self._disk_space.is_scarce and not config.remote_storage_enable):
+        if topic is None or now_ms >= retention_hold.held_until_ms(topic, self._settings):
             return False
-        return self._parts.clock.wall_ms() < retention_hold.held_until_ms(topic, self._settings)
+        if self._disk_space.is_scarce and self._budget.take(self._parts.clock.monotonic_ms()):
+            log.warning(
+                "Disk space is short, but retention deletes nothing in the restored topic %s yet. "
+                "To end this hold, set restore.retention.hold.ms=0",
+                topic.name,
+            )
+        return True
+
+    def _report_wrong_clock(self) -> None:
+        ahead_ms = self._parts.clock.wall_ms() - expiry_clock.now_ms(self._parts)
+        if ahead_ms > MAX_CLOCK_SKEW_MS and self._budget.take(self._parts.clock.monotonic_ms()):
+            log.warning(
+                "This broker's clock is %d s ahead of all other brokers, so retention follows "
+                "their time. Synchronize the clocks",
+                ahead_ms // 1000,
+            )
 
     def check(self, config: TopicConfig, partition: Partition, by_age: bool) -> int | None:
         """Move the log start as far as retention allows. Returns the new start, or None."""
-        limits = topic_retention(config)
+        limits, now_ms = topic_retention(config), expiry_clock.now_ms(self._parts)
         if (
             not limits.deletes
             or self._waits_for_backup(partition)
-            or self._is_held(config, partition)
+            or self._is_held(partition, now_ms)
         ):
             return None
         found = partition.replica.log
         age_ms = limits.ms if by_age else NO_LIMIT
         start = found.total_retention_start(
-            self._parts.clock.wall_ms(), age_ms, limits.bytes, partition.state.high_watermark
+            now_ms, age_ms, limits.bytes, partition.state.high_watermark
         )
         if start <= min(found.planned_start, found.planned_remote.start_offset):
             return None

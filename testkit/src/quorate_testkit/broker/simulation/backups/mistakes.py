@@ -92,7 +92,7 @@ async def damaged_upload(story: Story) -> None:
             story.store.after_put = str
 
     story.store.after_put = damage
-    await story.keep_backup(verifies=True)
+    await story.keep_backup()
 
 
 async def deleted_topic(story: Story) -> None:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from quorate_broker.backup import catalog, choice, cut, leases, reading, restored_settings
 from quorate_broker.backup.cut import Action, Step, Subject
 from quorate_broker.config import dynamic_config
-from quorate_broker.node.backups import participant
+from quorate_broker.node.backups import participant, uploader
 from quorate_broker.node.backups.participant import Participant
 from quorate_broker.node.backups.run import BackupRun
 from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
@@ -145,7 +145,7 @@ def purges_ignore_backups(patch: Patch) -> None:
 
 
 def uploads_are_not_verified(patch: Patch) -> None:
-    patch.setattr(BackupRun, "_verify", _do_nothing)
+    patch.setattr(uploader, "put_confirmed", lambda store, *written: store.put(*written))
 
 
 def the_owner_is_not_checked(patch: Patch) -> None:

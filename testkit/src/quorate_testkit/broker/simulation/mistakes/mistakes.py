@@ -8,7 +8,7 @@ import asyncio
 from quorate_broker.cluster import commands
 from quorate_testkit.broker.harnesses.tiered_cluster import VALUE_BYTES, GatedStore
 from quorate_testkit.broker.simulation.checkers import must
-from quorate_testkit.broker.simulation.mistakes.site import LIES, Site
+from quorate_testkit.broker.simulation.mistakes.site import DAMAGED_WRITE, LIES, Site
 
 SWEEPS_S = 6
 """Enough time for a new leader to find and delete garbage."""
@@ -46,8 +46,24 @@ async def clone_from_old_snapshots(site: Site) -> None:
 
 async def clone_from_fresh_snapshots(site: Site) -> None:
     clone = site.clone(is_snapshot=True)
-    clone.domain = "staging"
+    clone.domain = site.dice.choice(("staging", site.domain, site.domain))
     await _use_clone(clone)
+
+
+async def snapshots_of_stopped_cluster(site: Site) -> None:
+    """The copy is the same as a restart on other machines, so it becomes the owner."""
+    await site.halt()
+    clone, stored = site.clone(is_snapshot=True), site.store.stored
+    async with clone.running():
+        await clone.archive()
+        await asyncio.sleep(2 * SWEEPS_S)
+        await site.start()
+        await _expect_report(site, TAKE_OWNERSHIP)
+        await site.check_law()
+        await clone.check_law()
+    site.check_objects(stored)
+    await site.broker().parts.store_owner.take(force=False)
+    await site.archive(clone.kept.stop - site.kept.stop + 2)
 
 
 async def clone_takes_ownership(site: Site) -> None:
@@ -112,6 +128,26 @@ async def unshared_store(site: Site) -> None:
     await site.start()
     await _write_to_wrong_store(site, "lacks the cluster's marker")
     site.mount(site.store)
+
+
+async def return_without_store(site: Site) -> None:
+    """The others delete segments while a broker is down. It then needs an entry or a snapshot."""
+    await site.configure(local_retention_bytes=str(1 << 30))
+    await site.append()
+    await site.check_law()
+    node_id = site.dice.choice(sorted(site.disks))
+    start = site.replicas("t")[node_id].state.local_start_offset
+    await site.halt(node_id)
+    await site.has_leader()
+    await site.configure(local_retention_bytes="1")
+    await site.dice.choice((site.drained, site.archive))()
+    site.mount(None, node_id)
+    await site.start()
+    await asyncio.sleep(SWEEPS_S)
+    state = site.replicas("t")[node_id].state
+    must(state.local_start_offset <= start, "O: a returning broker has deleted segments")
+    site.mount(site.store)
+    await site.expect(lambda: state.local_start_offset > start, "O: uploaded segments stay")
 
 
 async def unmounted_store(site: Site) -> None:
@@ -185,6 +221,19 @@ async def wrong_answers_during_deletion(site: Site) -> None:
     await asyncio.sleep(SWEEPS_S)
 
 
+async def damaged_upload(site: Site) -> None:
+    for client in site.clients.values():
+        client.lie(DAMAGED_WRITE)
+    await site.archive()
+
+
+async def clock_far_ahead(site: Site) -> None:
+    clock = site.clocks[site.led.state.leader_id]
+    clock.ahead_ms = 365 * 86_400_000
+    await asyncio.sleep(2 * SWEEPS_S)
+    clock.ahead_ms = 0
+
+
 ALL = (
     clone_of_stopped_cluster,
     clone_from_old_snapshots,
@@ -199,4 +248,11 @@ ALL = (
     recovery_from_stale_replica,
     full_disk_in_outage,
     wrong_answers_during_deletion,
+    snapshots_of_stopped_cluster,
+    return_without_store,
+    damaged_upload,
+    clock_far_ahead,
+)
+NEED_THREE_BROKERS = frozenset(
+    {recovery_from_stale_replica, unshared_store, return_without_store, clock_far_ahead}
 )

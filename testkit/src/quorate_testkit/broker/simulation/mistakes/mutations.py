@@ -8,14 +8,16 @@ from unittest import mock
 from msgspec.structs import replace
 
 from quorate_broker.cluster.topics import store_claim
+from quorate_broker.log.datadir import DataDir
 from quorate_broker.log.remote_log import UNUSED
 from quorate_broker.node.broker import Broker
-from quorate_broker.node.maintenance import deleted_topics, dropped_records
+from quorate_broker.node.maintenance import deleted_topics, dropped_records, expiry_clock
 from quorate_broker.node.replicas import quorum_recovery
-from quorate_broker.node.tiering import cleaner, recovery
+from quorate_broker.node.tiering import cleaner, copier, recovery, relocation
 from quorate_broker.node.tiering.leadership import Leadership
 from quorate_broker.node.tiering.ownership import StoreOwner
 from quorate_broker.node.tiering.service import TieredStorage
+from quorate_broker.partition.replicated_log import ReplicatedLog
 from quorate_broker.tiering import garbage, rebuilding, unknown_objects
 
 if TYPE_CHECKING:
@@ -31,7 +33,7 @@ def the_marker_is_not_renewed(patch: Patch) -> None:
 
 
 def a_moved_broker_does_not_wait(patch: Patch) -> None:
-    patch.setattr(StoreOwner, "_has_moved", False)
+    patch.setattr(relocation, "WATCHED_RENEWALS", 0)
 
 
 def a_copy_deletes(patch: Patch) -> None:
@@ -97,3 +99,19 @@ def a_full_disk_drops_remote_records(patch: Patch) -> None:
 
 def a_full_disk_purges_tiered_topics(patch: Patch) -> None:
     patch.setattr(deleted_topics, "list_local", list)
+
+
+def only_a_new_address_counts_as_a_move(patch: Patch) -> None:
+    patch.setattr(DataDir, "mount_identity", lambda _: "")
+
+
+def a_follower_needs_no_proof_of_its_own(patch: Patch) -> None:
+    patch.setattr(ReplicatedLog, "may_delete_before", lambda *_: True)
+
+
+def uploads_are_not_read_back(patch: Patch) -> None:
+    patch.setattr(copier, "put_confirmed", lambda store, *written: store.put(*written))
+
+
+def a_leader_trusts_its_clock(patch: Patch) -> None:
+    patch.setattr(expiry_clock, "now_ms", lambda parts: parts.clock.wall_ms())

@@ -53,7 +53,7 @@ class MistakesSimulation:
         self._dice = dice = random.Random(seed)
         turn, first = divmod(seed, len(mistakes.ALL))
         drawn = mistakes.ALL[first], *dice.choices(mistakes.ALL, k=turn % 3)
-        needs_three = {mistakes.recovery_from_stale_replica, mistakes.unshared_store} & set(drawn)
+        needs_three = mistakes.NEED_THREE_BROKERS & set(drawn)
         nodes = 3 if needs_three else dice.choice((1, 1, 3))
         self.options = Options(nodes, dice.choice((2, 3, 16)), drawn)
         self._scheduler = Scheduler()

@@ -8,6 +8,7 @@ import random
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
 
+from quorate_broker.clock import Clock
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.membership.quorum_loss import Recoverability
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -17,6 +18,7 @@ from quorate_broker.object_store.retrying import RetryingStore
 from quorate_broker.object_store.store import ObjectNotFoundError, Piece, StoredObject
 from quorate_broker.wire import batch
 from quorate_testkit.broker.fakes.simdisk import SimDisk
+from quorate_testkit.broker.fakes.virtual_time import LoopClock
 from quorate_testkit.broker.harnesses import tiered_cluster
 from quorate_testkit.broker.harnesses.tiered_cluster import GatedStore, TieredCluster, value_at
 from quorate_testkit.broker.simulation.checkers import must
@@ -29,6 +31,16 @@ SETTINGS = (
 )
 PATIENCE_S = 90
 FALSE_404, SHORT_LISTING, WRONG_BYTE = LIES = ("false 404", "short listing", "wrong byte")
+DAMAGED_WRITE = "damaged write"
+
+
+class WrongClock(LoopClock):
+    """The clock of one machine, which may be ahead of the true time."""
+
+    ahead_ms = 0
+
+    def wall_ms(self) -> int:
+        return super().wall_ms() + self.ahead_ms
 
 
 class LyingStore(GatedStore):
@@ -56,6 +68,8 @@ class LyingStore(GatedStore):
 
     async def put(self, key: str, *pieces: Piece) -> None:
         self.changes.append(key)
+        if key.endswith(".batches") and self._lies(DAMAGED_WRITE):
+            pieces = (b"".join(pieces).replace(b"   ", b" ! ", 1),)
         await super().put(key, *pieces)
 
     async def delete(self, key: str) -> None:
@@ -79,6 +93,7 @@ class Site(TieredCluster):
     """`nodes` holds only the running brokers. The topic `t` must have the offsets in `kept`."""
 
     def __init__(self, count: int, dice: random.Random, seen: Counter[str]) -> None:
+        self.clocks = {one: WrongClock() for one in range(1, count + 1)}
         super().__init__(count)
         self.dice, self.seen = dice, seen
         self.clients = {one: LyingStore(self.store, seen) for one in self.disks}
@@ -89,6 +104,9 @@ class Site(TieredCluster):
         self._running: dict[int, tuple[asyncio.Event, asyncio.Task[None]]] = {}
 
     # -- processes
+
+    def _clock_of(self, node_id: int) -> Clock:
+        return self.clocks[node_id]
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:

@@ -41,7 +41,7 @@ KINDS = (
 )
 _ALL_KINDS = (*KINDS, "damage")
 """`damage` is not in `KINDS`, because it has a weight only in the seeds that also choose their
-broker settings and hardware at random."""
+number of brokers, replication factor and payload at random."""
 
 
 class Run(Protocol):
