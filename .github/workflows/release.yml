@@ -29,12 +29,16 @@ jobs:
     needs: version
     uses: ./.github/workflows/test.yml
 
+  test-full:
+    needs: version
+    uses: ./.github/workflows/test-full.yml
+
   audit:
     needs: version
     uses: ./.github/workflows/audit.yml
 
   publish:
-    needs: [test, audit]
+    needs: [test, test-full, audit]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:

@@ -25,3 +25,21 @@ jobs:
         run: |
           sudo git config --system --add safe.directory '*'
           sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" QUORATE_PROVIDER=local .ci/run
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - name: Run the README's first commands
+        run: .ci/first-minute
+      - name: Test the broker, the quorate command and the pytest plugin
+        run: |
+          make setup
+          .venv/bin/pytest tests/broker/test_portability.py tests/broker/dev/test_without_linux.py \
+            tests/plugin/test_kafka.py

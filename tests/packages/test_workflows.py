@@ -9,6 +9,7 @@ import yaml
 from quorate_testbed import binaries, paths
 from quorate_testbed.release import version
 from quorate_testbed.shell import CommandError, run
+from quorate_testbed.suite import parts
 
 ROOT = paths.REPOSITORY
 FOLDER = ROOT / ".github" / "workflows"
@@ -32,7 +33,15 @@ def test_actionlint_finds_no_problem():
 def test_nothing_is_published_before_tests_and_audits_pass():
     jobs = read_jobs("release.yml")
     called = {jobs[name]["uses"].rpartition("/")[2] for name in jobs["publish"]["needs"]}
-    assert called == {"test.yml", "audit.yml"}
+    assert called == {"test.yml", "test-full.yml", "audit.yml"}
+
+
+def test_the_scheduled_workflow_runs_every_part_of_the_tests_once():
+    assert "\n  schedule:" in (FOLDER / "test-full.yml").read_text()
+    jobs = read_jobs("test-full.yml")["test-full"]["strategy"]["matrix"]["parts"]
+    assert sorted(" ".join(jobs).split()) == sorted({part.name for part in parts.PARTS})
+    printed = run_step("test-full.yml", "test-full", "Test", 'sudo() { echo "$@"; }', PARTS="a b")
+    assert printed.endswith("make test-full PARTS=a b\n")
 
 
 def test_a_tag_must_name_the_version():
