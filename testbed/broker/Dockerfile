@@ -30,5 +30,7 @@ RUN python3 -m compileall -q --invalidation-mode unchecked-hash \
 ENV PATH=/opt/quorate/bin:/usr/local/bin:/usr/bin:/bin PYTHONUNBUFFERED=1
 USER 10001:10001
 WORKDIR /var/lib/quorate
-EXPOSE 9092 9644 8082 33145
+EXPOSE 9092 19092 9644 8081 8082 33145
+HEALTHCHECK --interval=5s --timeout=10s --start-period=60s CMD ["python3", "-m", "quorate_broker.cli.ready"]
 ENTRYPOINT ["quorate-broker"]
+CMD ["dev", "--container"]

@@ -47,6 +47,10 @@ EXIT_MISTAKES = 1
 _STDERR = 2
 EXIT_CONFIG = 2
 MAX_NODES = 99
+CONTAINER_DEFAULTS = (
+    *("--nodes=1", "--host=0.0.0.0", "--advertise=localhost", "--internal-port=19092"),
+    "--data=/var/lib/quorate",
+)
 
 Add = Callable[..., object]
 """`ArgumentParser.add_argument` of one command."""
@@ -183,6 +187,8 @@ def dev(chosen: argparse.Namespace) -> NoReturn:
         preferred_registry_port=8081 + chosen.port_offset if has_usual_ports else 0,
         host=chosen.host,
         advertise=chosen.advertise or _name_of_machine(chosen.host),
+        internal_port=chosen.internal_port and chosen.internal_port + chosen.port_offset,
+        internal_host=chosen.internal_host or _internal_host(chosen),
         data=chosen.data,
         restart=chosen.restart,
         overrides=tuple(chosen.overrides),
@@ -214,6 +220,17 @@ def processor(chosen: argparse.Namespace) -> NoReturn:
 def _name_of_machine(host: str) -> str:
     """The default of --advertise if --host is a wildcard."""
     return socket.gethostname() if host in ("0.0.0.0", "::", "") else ""
+
+
+def _internal_host(chosen: argparse.Namespace) -> str:
+    """The default of --internal-host. Docker's default network resolves no names of containers."""
+    name = _name_of_machine(chosen.host)
+    if not (name and chosen.internal_port):
+        return str(chosen.host)
+    try:
+        return socket.gethostbyname(name)
+    except OSError:
+        return name
 
 
 def show_settings(chosen: argparse.Namespace) -> None:
@@ -542,6 +559,15 @@ def _add_dev(add: Add) -> None:
     )
     advertised += "HOST:PORT if the port of node 1 is mapped to another one."
     add("--advertise", metavar="HOST", default="", help=advertised)
+    internal = (
+        "Open a second Kafka listener on this port of node 1, for clients in other containers; "
+        "each further node uses the next port."
+    )
+    add("--internal-port", metavar="PORT", type=int, default=0, help=internal)
+    internal = "Host that the second listener advertises (default: this machine's IP address)."
+    add("--internal-host", metavar="HOST", default="", help=internal)
+    container = f"Use the defaults for a container: {' '.join(CONTAINER_DEFAULTS)}."
+    add("--container", action="store_true", help=container)
     keep = "Directory for all data (default: a temporary directory)."
     add("--data", metavar="DIR", type=pathlib.Path, help=keep)
     add("--restart", action="store_true", help="Restart nodes automatically when they exit.")
@@ -561,9 +587,12 @@ def main(arguments: Sequence[str] | None = None) -> None:
     prepare_output()
     with printing("quorate-broker"):
         parser = _parser()
-        if not (sys.argv[1:] if arguments is None else arguments):
+        words = sys.argv[1:] if arguments is None else arguments
+        if not words:
             parser.print_help(sys.stderr)  # argparse's error would not list the commands
-        chosen = parser.parse_args(arguments)
+        chosen = parser.parse_args(words)
+        if chosen.handler is dev and chosen.container:
+            chosen = parser.parse_args([words[0], *CONTAINER_DEFAULTS, *words[1:]])
         if chosen.handler not in (run, dev, processor, recover, list_deleted_topics, undelete):
             chosen.handler(chosen)
             return

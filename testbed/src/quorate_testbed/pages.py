@@ -46,6 +46,7 @@ ON_THEIR_OWN = {
     "disaster-recovery": "tests/kube/test_backups.py",
     "tiered-storage": "tests/broker/cli/test_topic_storage.py",
     "command-line": "tests/broker/cli/test_with_brokers.py",
+    "containers": "tests/packages/test_containers.py",
     "dashboard": "tests/broker/dashboard/test_in_browser.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",
     "read-over-http": "tests/broker/proxy/reading/test_on_nodes.py",

@@ -67,6 +67,10 @@ class Options:
     advertise: str = ""
     """The advertised `host` or `host:port`, where the port is node 1's port. If empty, the bind
     address is used."""
+    internal_port: int = 0
+    """If not 0, the first port of a second Kafka listener, for clients in other containers."""
+    internal_host: str = HOST
+    """The advertised host of that listener."""
     data: pathlib.Path | None = None
     restart: bool = False
     overrides: tuple[str, ...] = ()
@@ -127,6 +131,16 @@ def bootstrap(options: Options) -> str:
     return ",".join(str(advertised(options, index)) for index in range(options.nodes))
 
 
+def internal_bootstrap(options: Options) -> str:
+    """The advertised addresses of all internal listeners, or "" if there are none."""
+    brokers = range(options.nodes) if options.internal_port else ()
+    return ",".join(_internal_address(options, index) for index in brokers)
+
+
+def _internal_address(options: Options, index: int) -> str:
+    return str(config.Address(options.internal_host, options.internal_port + index))
+
+
 def advertised(options: Options, index: int) -> config.Address:
     """The advertised address of a broker."""
     if options.advertise.startswith("[") or options.advertise.count(":") == 1:
@@ -149,6 +163,8 @@ def check_hosts(options: Options) -> list[str]:
         return [f"--advertise: {error}"]
     if host in LOOPBACKS:
         return [f"--advertise: clients cannot connect to {host}; give a name or an address"]
+    if options.internal_port and options.internal_host in LOOPBACKS:
+        return [f"--internal-host: clients cannot connect to {options.internal_host}; give a name"]
     return []
 
 
@@ -162,7 +178,7 @@ def processors(options: Options, directory: pathlib.Path) -> list[processor_opti
             one,
             registry=",".join(urls) if one.decode else "",
             source=(one.source or pathlib.Path()).absolute(),
-            bootstrap_servers=bootstrap(options),
+            bootstrap_servers=internal_bootstrap(options) or bootstrap(options),
             create_topics=PROCESSOR_PARTITIONS,
             status_dir=directory / STATUS_FOLDER / one.name,
         )
@@ -260,6 +276,10 @@ def _broker(options: Options, base: pathlib.Path, index: int) -> Node:
     listener = {"name": "PLAINTEXT", "host": options.host, "port": ports["port"]}
     listener |= {"authentication": "none", "advertised": str(advertised(options, index))}
     text += "\n[[listeners]]\n" + _toml(listener)
+    if options.internal_port:
+        listener["port"] = ports["internal-port"] = options.internal_port + index
+        listener |= {"name": "INTERNAL", "advertised": _internal_address(options, index)}
+        text += "\n[[listeners]]\n" + _toml(listener)
     return Node(node_id=node_id, directory=directory, text=text, ports=ports, host=options.host)
 
 
@@ -273,7 +293,8 @@ def _flanking(options: Options, base: pathlib.Path, index: int) -> Node:
     if options.registry_port:
         ports["registry-port"] = registry_port(options, options.nodes + index)
     reached_at = LOOPBACKS.get(options.host, options.host)
-    brokers = [config.Address(reached_at, options.port + other) for other in range(options.nodes)]
+    port = options.internal_port or options.port  # a mapped port is not reachable from inside
+    brokers = [config.Address(reached_at, port + other) for other in range(options.nodes)]
     urls = [
         f"http://{config.Address(reached_at, options.admin_port + other)}"
         for other in range(options.nodes)

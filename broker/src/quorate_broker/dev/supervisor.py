@@ -179,6 +179,8 @@ class Supervisor:
             f" data={self._base} seconds={seconds:.1f}\n"
         )
         write(sys.stdout, line)
+        if internal := plan.internal_bootstrap(options):
+            report(f"clients in other containers connect to {internal}")
         report(f"dashboard: http://{config.Address(host, options.admin_port)}/ui/")
 
 
