@@ -11,7 +11,7 @@ NODES ?= 1
 # Without cached bytecode, every broker that a test starts compiles all its modules first.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help setup demo demo-down cluster cluster-down kubeconfig images test test-all test-changed \
+.PHONY: help setup dev demo demo-down cluster cluster-down kubeconfig images test test-all test-changed \
 	test-unit test-sim \
 	test-process test-charts test-e2e test-conformance test-suites test-full lint generate bench \
 	bench-commits bench-quick sim sim-replay sim-operator sim-operator-replay chaos
@@ -23,8 +23,12 @@ help: ## List the targets
 setup: ## Install uv and the Python environment, and build the native extension (other targets do this automatically)
 	@testbed/setup
 
+dev: ## Start three brokers and their dashboard, without root, Docker or Rust: make dev [ARGUMENTS="--data DIR"]
+	@testbed/setup --broker-only
+	@exec .venv/bin/quorate-broker dev $(ARGUMENTS)
+
 demo: ## Run the demo on a local Kubernetes cluster: produce, consume, raise alerts from logs, kill the leader
-	@echo "The demo starts its own Kubernetes. On two cores, it takes about three minutes the first time, and one minute after that."
+	@echo "The demo starts its own Kubernetes. On two cores, it takes three to six minutes the first time, and one minute after that."
 	@since=$$(date +%s) && testbed/setup --without-extension && $(BED) demo --since $$since
 
 demo-down: setup ## Remove everything that the demo created
@@ -46,10 +50,10 @@ images: setup ## Build the images whose inputs changed
 release: setup ## Build wheels, images, charts, the manifest, SBOMs and checksums in dist/: make release [REGISTRY=ghcr.io/OWNER]
 	@$(BED) release $(REGISTRY:%=--registry %) $(ARGUMENTS)
 
-test: setup ## Run before a commit (up to 15 minutes): lint, and unit, simulation, process, chaos and Kubernetes tests
+test: setup ## Run before a commit (about 15 minutes): lint, and unit, simulation, process, chaos and Kubernetes tests
 	@$(BED) test --tier test
 
-test-all: setup ## Run before a merge (up to 33 minutes): the tests that `make test` omits, except the long ones
+test-all: setup ## Run before a merge (about 33 minutes): the tests that `make test` omits, except the long ones
 	@$(BED) test --tier test-all
 
 test-changed: setup ## Run the tests that the changes since main can affect, for two minutes [BASE=main]

@@ -1,4 +1,4 @@
-# Zensical's settings for `make docs`, which adds the folders and derives the navigation from the README.
+# Zensical's settings for `make docs`, which adds the folders and derives the navigation from docs/README.md.
 site_name: Quorate
 site_description: A Kafka-compatible message broker and its Kubernetes operator
 theme:

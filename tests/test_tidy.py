@@ -247,7 +247,7 @@ def test_no_work_is_left_in_comments() -> None:
     assert found == [], "do it, or write it into docs/reference/limits.md"
 
 
-@pytest.mark.parametrize("file", [".ci/run", "Makefile", "testbed/setup"])
+@pytest.mark.parametrize("file", [".ci/run", ".ci/first-minute", "Makefile", "testbed/setup"])
 def test_what_a_newcomer_runs_is_there(file: str) -> None:
     assert (ROOT / file).is_file()
 

@@ -48,7 +48,7 @@ class Reader:
         command = ["sh", "-ec", self._adapt(block(beginning))]
         done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
         assert done.returncode == 0 or not check, done.stdout + done.stderr
-        return done.stdout
+        return "" if done.returncode else done.stdout
 
     @contextmanager
     def worker(self) -> Iterator[None]:
@@ -60,7 +60,7 @@ class Reader:
 
             def is_healthy() -> bool:
                 assert process.poll() is None, "the worker has exited"
-                return bool(self.run("curl --fail http", check=False))
+                return bool(self.run("curl --fail-with-body http", check=False))
 
             try:
                 eventually(is_healthy, "a healthy worker", PATIENCE_S)
@@ -70,7 +70,9 @@ class Reader:
                 process.wait(PATIENCE_S)
 
     def task_states(self) -> list[str]:
-        connectors = json.loads(self.run("curl --fail 'http", check=False) or "{}").values()
+        connectors = json.loads(
+            self.run("curl --fail-with-body 'http", check=False) or "{}"
+        ).values()
         tasks = [task for connector in connectors for task in connector["status"]["tasks"]]
         assert [task["trace"] for task in tasks if "trace" in task] == []
         return [task["state"] for task in tasks]

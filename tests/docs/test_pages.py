@@ -28,7 +28,8 @@ ROOT = paths.REPOSITORY
 EXAMPLES = sorted(
     path
     for path in (ROOT / "examples").rglob("*")
-    if path.is_file() and "invalid" not in path.relative_to(paths.REPOSITORY).parts
+    if path.is_file()
+    and not {"invalid", "target", "__pycache__"} & set(path.relative_to(ROOT).parts)
 )
 KINDS = {
     "brokercluster",
@@ -125,10 +126,10 @@ def test_clients_find_the_files_that_a_guide_names_in_the_secret_of_their_user(p
     assert named - there == set()
 
 
-def test_the_readme_leads_to_every_guide():
-    text = (ROOT / "README.md").read_text(encoding="utf-8")
+def test_the_first_page_of_the_manual_leads_to_every_guide():
+    text = (pages.DOCS / "README.md").read_text(encoding="utf-8")
     guides = [*pages.GUIDES, *pages.ON_THEIR_OWN]
-    assert [page for page in guides if f"(docs/guides/{page}.md)" not in text] == []
+    assert [page for page in guides if f"(guides/{page}.md)" not in text] == []
 
 
 @cache

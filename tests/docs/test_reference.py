@@ -65,7 +65,10 @@ def test_an_api_is_served_in_all_versions_of_kafka() -> None:
 def test_headline_figures_are_those_of_the_reference() -> None:
     readme = (pages.DOCS.parent / "README.md").read_text(encoding="utf-8")
     _, _, section = readme.partition("\n## Figures\n")
-    rows = re.findall(r"^\| .+ \| (.+) \|$", section.partition("\n## ")[0], re.MULTILINE)
-    figures = re.findall(r"[\d.]+", (FOLDER / "benchmarks.md").read_text(encoding="utf-8"))
+    rows = re.findall(r"^\| .+ \| (.+ \| .+) \|$", section.partition("\n## ")[0], re.MULTILINE)
+    lines = (FOLDER / "benchmarks.md").read_text(encoding="utf-8").splitlines()
+    measured = [set(re.findall(r"[\d.]+", line)) for line in lines]
     assert len(rows) > 2
-    assert [row for row in rows if not set(re.findall(r"[\d.]+", row)) <= set(figures)] == []
+    for row in rows:
+        figures = set(re.findall(r"[\d.]+", row))
+        assert any(figures <= one for one in measured), f"no row of benchmarks.md has {row}"

@@ -10,7 +10,7 @@ import pytest
 
 from quorate_testbed import docs_site, pages, paths
 
-PAGES = sorted(page.relative_to(paths.REPOSITORY) for page in pages.DOCS.rglob("*.md"))
+PAGES = sorted(page.relative_to(paths.REPOSITORY) for page in pages.DOCS.glob("*/**/*.md"))
 
 
 @pytest.fixture(scope="module")
@@ -27,7 +27,7 @@ def html_of(site: Path, page: Path) -> str:
 
 def test_every_page_is_in_the_navigation() -> None:
     menu = json.dumps(docs_site.navigation(paths.REPOSITORY))
-    assert [page for page in PAGES if f'"{page}"' not in menu] == [], "list them in the README"
+    assert [page for page in PAGES if f'"{page}"' not in menu] == [], "list them in docs/README.md"
 
 
 def test_every_page_is_in_the_search_index(site: Path) -> None:
@@ -50,6 +50,8 @@ def test_a_list_or_table_is_separated_from_the_text_before_it_except_in_code() -
 
 def test_broken_links_fail_the_build(tmp_path: Path) -> None:
     (tmp_path / "README.md").write_text("# Home\n\n[page](gone.md) and [anchor](other.md#gone)\n")
+    (tmp_path / "docs").mkdir()
+    (tmp_path / docs_site.INDEX).write_text("# Manual\n")
     (tmp_path / "other.md").write_text("# Other\n")
     built = docs_site.build(tmp_path, tmp_path / "output")
     assert built.returncode != 0

@@ -26,10 +26,12 @@ CLUSTER = "walk"
 WALK_S = 1800
 """Some hundred commands, beside other tests, on two slow cores."""
 ELSEWHERE = {
+    "make dev": ".ci/first-minute",
+    ".venv/bin/quorate ": ".ci/first-minute",
+    "http://127.0.0.1:8082/topics/orders/records": ".ci/first-minute",
     "make demo": "the first step of this test",
     "make test": "this test is part of make test-full",
     "python3 -m venv": "tests/docs/test_without_kubernetes.py",
-    "~/quorate/bin/": "tests/docs/test_without_kubernetes.py",
     "quorate-broker inspect DIR": "tests/broker/inspection",
     "quorate-broker topics undelete": "tests/broker/processes/test_undelete.py",
     "kubectl apply --server-side -f examples/gitops": "tests/gitops, with Argo CD's own code",

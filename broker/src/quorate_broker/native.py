@@ -16,6 +16,7 @@ ADVICE = (
     "the native data path needs less CPU time and runs on Linux. To get it, install the "
     "quorate-native wheel of this release; or install a C compiler and Rust (https://rustup.rs), "
     "and run `pip install ./native` in a clone of the repository, with the pip of this environment"
+    " (for `make dev`, run `make setup` instead)"
 )
 
 

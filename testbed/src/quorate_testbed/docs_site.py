@@ -1,8 +1,8 @@
 """Builds the manual as a static site with Zensical, the successor of Material for MkDocs.
 
-The pages are written for GitHub, so they link to files outside docs/, and the README is their table
-of contents. `stage` copies the README and every file that can be reached from it into one folder,
-and `navigation` turns the README's tables into the site's menu.
+The pages are written for GitHub, so they link to files outside docs/. `stage` copies the README and
+every file that can be reached from it into one folder, and `navigation` turns the tables of the
+manual's first page into the site's menu.
 """
 
 import os
@@ -22,7 +22,7 @@ OUTPUT = paths.REPOSITORY / "build" / "docs"
 SETTINGS = paths.REPOSITORY / "docs" / "site.yaml"
 STYLES = paths.REPOSITORY / "docs" / "site.css"
 HOME = "README.md"
-DESIGN = "docs/design"
+INDEX = "docs/README.md"
 
 _LINK = re.compile(r"\]\(([^)\s#:]+)(?:#[^)\s]*)?\)")
 _LIST_ITEM = re.compile(r"(?:[-*]|\d+\.) ")
@@ -64,10 +64,10 @@ def separate_blocks(text: str) -> str:
 
 
 def navigation(repository: Path) -> Menu:
-    """Each README section with tables of pages is a tab. Its tables are the groups of that tab."""
-    readme = (repository / HOME).read_text(encoding="utf-8")
-    menu: Menu = [{"Home": HOME}]
-    for section in readme.split("\n## ")[1:]:
+    """Each section of the index is a tab. Its tables are the groups of that tab."""
+    index = (repository / INDEX).read_text(encoding="utf-8")
+    menu: Menu = [{"Home": HOME}, {"Contents": INDEX}]
+    for section in index.split("\n## ")[1:]:
         groups = dict(_tables_of_pages(section))
         entries: Menu = [
             {name.capitalize(): [{_title(repository / page): page} for page in pages]}
@@ -77,9 +77,12 @@ def navigation(repository: Path) -> Menu:
             (entries,) = entries[0].values()
         if entries:
             menu.append({section.partition("\n")[0]: entries})
-        if f"({DESIGN}/" in section and entries:
-            others = sorted(f"{DESIGN}/{page.name}" for page in (repository / DESIGN).glob("*.md"))
-            entries[1:1] = [{_title(repository / one): one} for one in others if one not in section]
+        if "(design/" in section and entries:
+            entries[1:1] = [
+                {_title(page): f"docs/design/{page.name}"}
+                for page in sorted(repository.glob("docs/design/*.md"))
+                if f"(design/{page.name}" not in section
+            ]
     return menu
 
 
@@ -88,7 +91,7 @@ def _tables_of_pages(section: str) -> Iterator[tuple[str, list[str]]]:
     for table in re.findall(r"(?:^\|.*\n)+", section, re.MULTILINE):
         heading, *cells = (row.split("|")[1].strip() for row in table.splitlines())
         if pages := [link for cell in cells for link in _LINK.findall(cell)]:
-            yield heading, pages
+            yield heading, [os.path.normpath(f"docs/{page}") for page in pages]
 
 
 def _title(page: Path) -> str:
