@@ -31,6 +31,7 @@ REPEATS_KEY_EVERY = 4
 """Compaction removes one in this many records, which leaves gaps in every batch."""
 READS = 8
 """How often a topic is read in each round. One read takes too little CPU time to measure."""
+FLUSHED = {"flush.messages": "1"}
 SEGMENT_BYTES = 16 << 20
 
 
@@ -55,11 +56,13 @@ class Broker:
             if is_first:
                 self._fill_and_compact(case)
             return {f"{topic}_s_per_gb": self._read_cost(topic) for topic in (ORDINARY, COMPACTED)}
-        variants: dict[str, Mapping[str, str]] = {"mb_per_s": {}}
-        if isinstance(self._system, systems.Kafka):
-            variants["flushed_mb_per_s"] = {"flush.messages": "1"}
-        for _ in range(2 if is_first else 1):  # the first pass warms up the JVMs
-            values = {name: self._write_rate(case, each) for name, each in variants.items()}
+        is_kafka = isinstance(self._system, systems.Kafka)
+        if is_first:  # warms up the JVMs of the client and of Kafka
+            for settings in ({}, {}, {}, FLUSHED) if is_kafka else ({},):
+                self._write_rate(case, settings)
+        values = {"mb_per_s": self._write_rate(case, {})}
+        if is_kafka:
+            values["flushed_mb_per_s"] = self._write_rate(case, FLUSHED)
         step, total = IN_FLIGHT * case.batch_kib << 10, self._records * RECORD_BYTES // 2
         return values | {"disk_mb_per_s": synced_rate(self._folder / "probe", step, total)}
 

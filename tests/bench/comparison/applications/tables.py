@@ -19,7 +19,8 @@ INTRODUCTION = (
     " Quorate. One cluster of three brokers serves the loads in turn, and each load is measured in"
     " {scope.rounds} consecutive rounds of {scope.window_s} s. Apache Kafka warms up for at most"
     " {scope.first_warm_up_s} s under the first load, and {scope.warm_up_s} s under each other"
-    " load. The [results file]({folder}/applications.json) contains every measurement."
+    " load. The options `--system`, `--load`, `--rounds`, `--seconds` and `--warm-up` shorten a"
+    " run. The [results file]({folder}/applications.json) contains every measurement."
 )
 NOTES = {
     "compiler": "A JVM that still compiles is not fully warm. Where this share is above about 5 %,"
