@@ -92,9 +92,12 @@ class Report:
     loan: int
     summary: Summary | None
     batches: list[bytes]
-    """The batches after the summary. Only a recall includes uncommitted or unsynced ones."""
+    """The batches after the summary. They can be uncommitted or unsynced only in a recall, or with
+    write caching."""
     synced_index: int
     commit_index: int
+    received_index: int
+    """With write caching, the last reported index that a majority has in memory. Otherwise -1."""
     progress: list[FollowerProgress]
     allocated: int
     has_appended: bool
@@ -117,6 +120,8 @@ class Waiter:
     last_index: int
     needs_commit: bool
     """Whether the request has acks=all. Otherwise the batch waits only for the leader's sync."""
+    is_cached: bool
+    """Whether a copy in memory counts as synced, because of write caching."""
     deadline_ms: int
 
 class Recalled:
@@ -214,7 +219,7 @@ class Borrower:
         """Returns the reports of all loans that need Python. Call it regularly.
 
         It also returns the reports of about `quiet_loans` other loans with changes, in rotation.
-        The next `end_turn` sends the commit indexes to the followers.
+        The next `end_turn` sends the commit indexes to the followers, and starts the cached writes.
         """
 
     def take_report(self, loan: int) -> Report | None:

@@ -19,6 +19,7 @@ use wire::produce::{self, BatchError, Grant, LeaderHint, Offsets, Response};
 use wire::{fetch, records, rpc};
 
 const RULES: Rules = Rules {
+    log_append_time: false,
     max_message_bytes: usize::MAX,
     needs_keys: false,
     max_behind_ms: i64::MAX,

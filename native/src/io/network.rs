@@ -3,17 +3,16 @@
 #![forbid(unsafe_code)]
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::{BTreeSet, BinaryHeap, HashMap};
 use std::io;
 use std::mem;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::Duration;
 
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
-use rustix::event::{EventfdFlags, Timespec, eventfd};
+use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::io::Errno;
 
 use super::buffers::Received;
@@ -89,6 +88,8 @@ pub struct Network {
     shard: usize,
     pub inbox: Arc<Inbox>,
     connections: HashMap<SocketId, Connection>,
+    /// The connections to other brokers.
+    links: BTreeSet<SocketId>,
     timers: BinaryHeap<Reverse<(i64, SocketId)>>,
     clients: usize,
     client_bytes: usize,
@@ -111,6 +112,7 @@ impl Network {
             shard,
             inbox: Arc::new(Inbox::new()?),
             connections: HashMap::new(),
+            links: BTreeSet::new(),
             timers: BinaryHeap::new(),
             clients: 0,
             client_bytes: 0,
@@ -144,8 +146,49 @@ impl Network {
                     id => self.handle_event(id, flags),
                 }
             }
-            self.end_turn(events.len() < events.capacity());
+            let resume_us = self.end_turn(events.len() < events.capacity());
+            if !self.pause(resume_us) {
+                return;
+            }
         }
+    }
+
+    /// Reads no request of a client until `resume_us`. Other brokers and waiting consumers are still
+    /// served, so a record waits for only one pause. Returns false if the thread has to exit.
+    fn pause(&mut self, resume_us: i64) -> bool {
+        while let Some(ready) = self.poll_links(resume_us - monotonic_us()) {
+            for id in ready {
+                match id {
+                    INBOX if !self.run_commands() => return false,
+                    INBOX => {}
+                    id => self.handle_event(id, EventFlags::IN),
+                }
+            }
+            self.tools.shared.act(Borrower::end_due_turns);
+            if self.tools.pacing.detect_bulk(monotonic_us()) {
+                break;
+            }
+        }
+        true
+    }
+
+    /// Waits for the inbox and the links. Returns the readable ones, or None after `wait_us`.
+    fn poll_links(&self, wait_us: i64) -> Option<Vec<SocketId>> {
+        let timeout = Timespec::try_from(Duration::from_micros(wait_us.try_into().ok()?)).ok()?;
+        let links = self.links.iter().map(|id| &self.connections[id]);
+        let sockets = links.filter(|it| !is_paused(it.stop)).map(|it| &it.socket);
+        let (ids, mut polled): (Vec<_>, Vec<_>) = (sockets.map(|it| (it.id, it.handle())))
+            .chain([(INBOX, self.inbox.event.as_fd())])
+            .map(|(id, handle)| (id, PollFd::from_borrowed_fd(handle, PollFlags::IN)))
+            .unzip();
+        poll(&mut polled, Some(&timeout))
+            .ok()
+            .filter(|&count| count > 0)?;
+        let ready = ids
+            .into_iter()
+            .zip(polled)
+            .filter(|it| !it.1.revents().is_empty());
+        Some(ready.map(|(id, _)| id).collect())
     }
 
     fn find_timeout(&self) -> Option<Timespec> {
@@ -188,7 +231,8 @@ impl Network {
         true
     }
 
-    fn end_turn(&mut self, may_pause: bool) {
+    /// Returns the time until which the thread pauses, or 0.
+    fn end_turn(&mut self, may_pause: bool) -> i64 {
         let now_ms = monotonic_ms();
         while let Some(&Reverse((_, id))) = self.timers.peek().filter(|it| it.0.0 <= now_ms) {
             self.timers.pop();
@@ -205,17 +249,17 @@ impl Network {
         let shared = &self.tools.shared;
         let interval_us = shared.find_interval_us() * i64::from(may_pause);
         let pause_us = self.tools.pacing.end_turn(interval_us, monotonic_us());
-        if may_pause && self.tools.pacing.is_light(interval_us) {
-            return shared.act(Borrower::end_due_turns);
+        let resume_us = if pause_us == 0 {
+            0
+        } else {
+            monotonic_us() + pause_us as i64
+        };
+        if pause_us > 0 || (may_pause && self.tools.pacing.is_light(interval_us)) {
+            shared.act(Borrower::end_due_turns);
+        } else {
+            shared.end_turns(self.shard);
         }
-        if pause_us == 0 {
-            return shared.end_turns(self.shard);
-        }
-        // The other threads pause too, so this thread also does the work that it has given them.
-        let resume_us = monotonic_us() + pause_us as i64;
-        shared.act(Borrower::end_due_turns);
-        let left_us = (resume_us - monotonic_us()).max(0);
-        thread::sleep(Duration::from_micros(left_us as u64));
+        resume_us
     }
 
     fn adopt(&mut self, socket: Arc<Socket>, kind: Kind, unread: &[u8]) {
@@ -234,6 +278,7 @@ impl Network {
         connection.add_bytes(&mut self.tools.buffers, unread);
         self.client_bytes += count_client_bytes(&connection);
         self.clients += usize::from(connection.is_client());
+        self.links.extend((!connection.is_client()).then_some(id));
         self.connections.insert(id, connection);
         match is_polled {
             true => self.serve(id, false),
@@ -279,6 +324,7 @@ impl Network {
             return;
         };
         self.client_bytes -= count_client_bytes(&connection);
+        self.links.remove(&id);
         self.clients -= usize::from(connection.is_client());
         let shared = &self.tools.shared;
         let requests = shared.remove_socket(id);
@@ -330,9 +376,8 @@ impl Network {
 
     /// While the event loop is only late, the other brokers must not replace the leaders here.
     fn send_heartbeats(&self) {
-        let links = self.connections.iter().filter(|(_, it)| !it.is_client());
         (self.tools.shared).act(|_, outputs| {
-            links.for_each(|(&id, _)| outputs.send(id, rpc::encode_replies(&[])));
+            (self.links.iter()).for_each(|&id| outputs.send(id, rpc::encode_replies(&[])));
         });
     }
 }

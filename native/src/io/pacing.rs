@@ -3,6 +3,7 @@
 //! With many partitions and small batches, wake-ups and system calls cost more than the records. A
 //! short pause lets one turn handle several requests, as interrupt coalescing does in a network
 //! card. All threads resume at the same moments, so that their writes share one journal block.
+//! Only the clients' requests wait, because what other brokers send is already batched.
 
 #![forbid(unsafe_code)]
 
@@ -51,12 +52,17 @@ impl Pacing {
         interval_us == 0 && self.moved_bytes < LIGHT_BYTES
     }
 
-    /// Returns the pause in microseconds. An `interval_us` of 0 disables pauses.
-    pub fn end_turn(&mut self, interval_us: i64, now_us: i64) -> u64 {
+    /// Returns whether the thread has recently had bulk traffic.
+    pub fn detect_bulk(&mut self, now_us: i64) -> bool {
         if self.moved_bytes >= BULK_BYTES {
             self.bulk_until_us = now_us + BULK_US;
         }
-        if interval_us == 0 || now_us < self.bulk_until_us {
+        now_us < self.bulk_until_us
+    }
+
+    /// Returns the pause in microseconds. An `interval_us` of 0 disables pauses.
+    pub fn end_turn(&mut self, interval_us: i64, now_us: i64) -> u64 {
+        if self.detect_bulk(now_us) || interval_us == 0 {
             return 0;
         }
         let next_us = (self.began_us / interval_us + 1) * interval_us;

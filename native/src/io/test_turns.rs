@@ -1,6 +1,8 @@
-//! Counts the system calls with which one turn of a network thread sends to another broker.
+//! When a network thread sends to another broker, and with how many system calls.
 
-use std::os::unix::net::UnixDatagram;
+use std::io::{Read, Write};
+use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
@@ -73,4 +75,27 @@ fn the_replies_of_a_turn_leave_in_one_frame() {
     });
     let replies = Frame::parse(&frames[0]).unwrap().read_replies().unwrap();
     assert_eq!((frames.len(), replies.len()), (1, LOGS));
+}
+
+#[test]
+fn a_thread_answers_other_brokers_while_it_pauses() {
+    let (handle, mut peer) = UnixStream::pair().unwrap();
+    handle.set_nonblocking(true).unwrap();
+    peer.set_read_timeout(Some(Duration::from_secs(60)))
+        .unwrap();
+    let engine = Engine::new(1, 1, 1).unwrap();
+    let link = engine
+        .adopt(make_stream(handle.into()), Kind::Link, Vec::new())
+        .unwrap();
+    let (borrower, spec) = (&engine.shared.borrower, make_spec(Role::Follower(link)));
+    borrower.renew(600_000);
+    (0..LOGS as u64).for_each(|loan| borrower.lend(loan, make_spec(Role::Follower(link))));
+    borrower.run_round(0);
+    engine.shared.linger_us.store(1 << 50, Relaxed);
+    let head = make_append(spec.last_index, spec.commit_index, Vec::new()).head;
+    for _ in 0..3 {
+        peer.write_all(&rpc::encode_append(&spec.group, head, Vec::new()).concat())
+            .unwrap();
+        assert!(peer.read(&mut [0; 1_000]).unwrap() > 0);
+    }
 }

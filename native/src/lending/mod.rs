@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 pub mod allowance;
+mod caching;
 mod clients;
 mod directory;
 pub mod journal;
@@ -25,6 +26,7 @@ pub mod summary;
 mod test_journal;
 #[cfg(test)]
 pub mod test_loans;
+pub mod transactions;
 pub mod writes;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -293,6 +295,7 @@ impl Borrower {
                     },
                     last_index: loan.spec.last_index,
                     needs_commit: request.acks == -1,
+                    is_cached: loan.caches(&batch.header),
                     deadline_ms: now_ms + i64::from(request.timeout_ms),
                 });
             });

@@ -1,10 +1,8 @@
-//! The producer state of a lent log on its leader: the open transactions, and the next sequence
-//! number of each producer that the loan checks itself (`vouched`). A producer that neither Python
-//! nor the loan knows may begin with sequence number 0. The references are
-//! `quorate_broker.partition.producers` and `transaction_table`.
+//! The producer state of a lent log on its leader: the next sequence number of each producer that
+//! the loan checks itself (`vouched`). A producer that neither Python nor the loan knows may begin
+//! with sequence number 0. The reference is `quorate_broker.partition.producers`.
 
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::HashMap;
 
 use super::spec::Leader;
 use crate::wire::batch::{Header, Kind, Sequence};
@@ -22,17 +20,10 @@ pub struct Producers {
     vouched: HashMap<i64, Vouched>,
     /// Python may know producers up to this id that are not in `vouched`.
     withheld_id: i64,
-    /// The first offset of each open transaction, by producer id.
-    open: HashMap<i64, i64>,
-    /// The first offsets of the transactions whose marker is not committed and synced yet.
-    begun: BTreeSet<i64>,
-    /// The marker's index and the first offset of each transaction in `begun` that has ended.
-    ended: VecDeque<(i64, i64)>,
 }
 
 impl Producers {
     pub fn new(leader: &Leader) -> Self {
-        let open = &leader.open_transactions;
         let vouch = |&next: &Sequence| {
             let known = Vouched {
                 next,
@@ -44,9 +35,6 @@ impl Producers {
         Self {
             vouched: leader.producers.iter().map(vouch).collect(),
             withheld_id: leader.withheld_producer_id,
-            open: open.iter().copied().collect(),
-            begun: open.iter().map(|&(_, first)| first).collect(),
-            ended: VecDeque::new(),
         }
     }
 
@@ -88,30 +76,11 @@ impl Producers {
         } else {
             self.withhold_unless_known(id);
         }
-        match (kind, self.open.entry(id)) {
-            (Kind::Transactional, Entry::Vacant(place)) => {
-                self.begun.insert(*place.insert(header.base_offset));
-            }
-            (Kind::Marker, Entry::Occupied(it)) => self.ended.push_back((last_index, it.remove())),
-            _ => {}
-        }
     }
 
     /// Leaves the producer's next batch to Python. Returns the last index of its previous batch.
     pub fn release(&mut self, producer_id: i64) -> Option<i64> {
         self.withheld_id = self.withheld_id.max(producer_id);
         self.vouched.remove(&producer_id).map(|it| it.last_index)
-    }
-
-    pub fn settle(&mut self, index: i64) {
-        let count = self.ended.partition_point(|&(marker, _)| marker <= index);
-        for (_, first_offset) in self.ended.drain(..count) {
-            self.begun.remove(&first_offset);
-        }
-    }
-
-    /// Returns the offset at which `read_committed` consumers have to stop. Call `settle` first.
-    pub fn first_unstable_offset(&self) -> Option<i64> {
-        self.begun.first().copied()
     }
 }

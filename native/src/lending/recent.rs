@@ -51,16 +51,20 @@ pub struct Recent {
     keep_until_ms: Option<i64>,
     /// Consumers that wait for the next commit.
     waiting: BTreeSet<SocketId>,
-    /// The high watermark that the waiting consumers have seen.
-    seen_offset: i64,
+    /// The high watermark and the last stable offset that the waiting consumers have seen.
+    seen_ends: (i64, i64),
     changes: Arc<AtomicU64>,
     /// The total number of bytes that were appended to all logs.
     pub serial: u64,
 }
 
 impl Recent {
+    pub fn has_consumers(&self) -> bool {
+        self.keep_until_ms.is_some() || !self.waiting.is_empty()
+    }
+
     pub fn add(&mut self, header: Header, data: &Bytes, position: u64, now_ms: i64) {
-        if self.keep_until_ms.is_some() || !self.waiting.is_empty() {
+        if self.has_consumers() {
             self.batches.push_back(Cached {
                 header,
                 data: data.clone(),
@@ -84,10 +88,10 @@ impl Recent {
         self.batches.drain(..count);
     }
 
-    /// Registers a consumer to be resumed when the high watermark advances.
-    pub fn add_waiting(&mut self, socket: SocketId, high_watermark: i64) -> Watch {
+    /// Registers a consumer to be resumed when one of the log's `ends` advances.
+    pub fn add_waiting(&mut self, socket: SocketId, ends: (i64, i64)) -> Watch {
         if self.waiting.is_empty() {
-            self.seen_offset = high_watermark;
+            self.seen_ends = ends;
         }
         self.waiting.insert(socket);
         Watch {
@@ -102,8 +106,8 @@ impl Recent {
     }
 
     /// The consumers that have something to read now.
-    pub fn take_waiting(&mut self, high_watermark: i64, now_ms: i64) -> BTreeSet<SocketId> {
-        if high_watermark <= self.seen_offset || self.waiting.is_empty() {
+    pub fn take_waiting(&mut self, ends: (i64, i64), now_ms: i64) -> BTreeSet<SocketId> {
+        if ends <= self.seen_ends || self.waiting.is_empty() {
             return BTreeSet::new();
         }
         self.end_watches();

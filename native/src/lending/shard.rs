@@ -195,7 +195,7 @@ impl Shard {
 
     fn take_report_if(&mut self, id: LoanId, is_due: impl Fn(&Loan) -> bool) -> Option<Report> {
         let loan = self.loans.get_mut(&id).filter(|loan| is_due(loan))?;
-        Some(self.totals.count(loan, |it| it.take_report(self.now_ms)))
+        Some(self.totals.count(loan, |it| it.take_visible(self.now_ms)))
     }
 
     /// Returns the reports of all changed loans if `of_all`, and otherwise only the urgent ones.
@@ -205,14 +205,14 @@ impl Shard {
             ids = self.loans.keys().copied().collect();
         }
         let reports = ids.into_iter();
-        (reports.filter_map(|id| self.take_report_if(id, |loan| loan.has_news))).collect()
+        (reports.filter_map(|id| self.take_report_if(id, Loan::has_unreported))).collect()
     }
 
-    /// Evicts old batches, schedules the commit indexes for the followers, and reports the loans
+    /// Evicts old batches, schedules the cached writes and commit indexes, and reports the loans
     /// that need Python. It also reports a few of the other changed loans, in rotation.
     pub fn run_round(&mut self, quiet_loans: usize) -> Vec<Report> {
         let (now_ms, synced_ms) = (self.now_ms, self.totals.synced_ms.load(Relaxed));
-        let (mut reports, mut quiet, mut committed) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut reports, mut quiet, mut delayed) = (Vec::new(), Vec::new(), Vec::new());
         self.active_loans = 0;
         for (&id, loan) in &mut self.loans {
             self.active_loans += usize::from(loan.is_active(now_ms));
@@ -227,16 +227,17 @@ impl Shard {
             } else if loan.has_news {
                 quiet.push(id);
             }
-            committed.extend(loan.has_unsent_commit().then_some(id));
+            delayed.extend(loan.has_delayed_work().then_some(id));
         }
         let first = quiet.partition_point(|&id| id <= self.reported_id);
         quiet.rotate_left(first);
         for id in quiet.into_iter().take(quiet_loans) {
             self.reported_id = id;
-            reports.extend(self.take_report_if(id, |_| true));
+            let loan = self.loans.get_mut(&id).expect("it was just listed");
+            reports.push(self.totals.count(loan, |it| it.take_report(now_ms)));
         }
-        for id in committed {
-            self.change(id, Loan::announce_commit);
+        for id in delayed {
+            self.change(id, Loan::end_delays);
         }
         reports
     }

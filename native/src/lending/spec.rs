@@ -18,6 +18,10 @@ pub struct LoanSpec {
     pub commit_index: i64,
     pub next_offset: i64,
     pub role: Role,
+    /// The producer id and the first offset of each open transaction.
+    pub open_transactions: Vec<(i64, i64)>,
+    /// With write caching, a write is delayed while fewer bytes than this are pending.
+    pub flush_bytes: Option<u64>,
     pub segment: Segment,
     pub limits: Limits,
 }
@@ -36,8 +40,6 @@ pub struct Leader {
     pub majority: usize,
     /// Whether at least `min.insync.replicas` replicas are in sync.
     pub takes_acks_all: bool,
-    /// The producer id and the first offset of each open transaction.
-    pub open_transactions: Vec<(i64, i64)>,
     /// The next sequence number of each producer that the loan may check without Python.
     pub producers: Vec<Sequence>,
     /// The greatest id of the other producers that Python knows; -1 if there are none.
@@ -53,6 +55,23 @@ pub struct Follower {
     pub matched: i64,
     /// Whether the follower has replied since the last report.
     pub has_replied: bool,
+    /// The index whose commit the follower's consumers wait for, or -1.
+    pub awaited: i64,
+    /// The last commit index that the follower was sent.
+    pub sent_commit: i64,
+}
+
+impl Follower {
+    pub fn new(link: SocketId, received: i64, matched: i64) -> Self {
+        Self {
+            link,
+            received,
+            matched,
+            has_replied: false,
+            awaited: -1,
+            sent_commit: -1,
+        }
+    }
 }
 
 /// The active segment. Only Python rolls segments.
@@ -100,10 +119,12 @@ pub struct Report {
     pub loan: LoanId,
     /// A summary of new *settled* entries, which are committed and synced on this broker.
     pub summary: Option<Summary>,
-    /// The entries after the summary. Only a recall includes entries that are not settled.
+    /// The entries after the summary. They are settled, except in a recall or with write caching.
     pub batches: Vec<Bytes>,
     pub synced_index: i64,
     pub commit_index: i64,
+    /// With write caching, the last index that a majority has in memory. Otherwise -1.
+    pub received_index: i64,
     pub followers: Vec<Follower>,
     pub allocated: u64,
     pub has_appended: bool,
@@ -133,6 +154,8 @@ pub struct Waiter {
     pub last_index: i64,
     /// Whether the request has acks=all. Otherwise the batch waits only for the local sync.
     pub needs_commit: bool,
+    /// Whether a copy in memory counts as synced, because of write caching.
+    pub is_cached: bool,
     pub deadline_ms: i64,
 }
 

@@ -12,7 +12,8 @@ use bytes::Bytes;
 use super::Borrower;
 use super::recent::Watch;
 use super::spec::{LoanId, SocketId};
-use crate::wire::batch::{self, HEADER_SIZE, Header};
+use super::transactions::{Aborted, Aborts};
+use crate::wire::batch::{self, HEADER_SIZE, Header, Stored};
 use crate::wire::fetch::{self, Answer, FIRST_EPOCH, NO_SESSION, Partition, Request, Wanted};
 use crate::wire::fields::{TopicName, require};
 
@@ -32,18 +33,12 @@ pub struct Source {
     pub stable_offset: i64,
     pub aborted_since: i64,
     /// The aborted transactions that end at or after `aborted_since`, or None if there are too many.
-    /// The list cannot become outdated, because an abort recalls the loan.
+    /// The list is complete up to `high_watermark`, and the loan knows the later ones.
     pub aborted: Option<Vec<Aborted>>,
     pub loan: Option<LoanId>,
     pub cursor: Option<Cursor>,
     /// The end of the lent log at the time when the consumer began to wait.
     pub quiet: Option<End>,
-}
-
-pub struct Aborted {
-    pub producer_id: i64,
-    pub first_offset: i64,
-    pub last_offset: i64,
 }
 
 /// The start of a batch in a segment, at or before the consumer's offset.
@@ -79,7 +74,8 @@ pub struct Subscription {
     /// The API version of the session's requests.
     pub version: i16,
     pub max_bytes: usize,
-    pub ignores_racks: bool,
+    /// The rack for which Python has chosen the sources, or None if the broker ignores racks.
+    pub rack: Option<String>,
     /// The read rate from which a disk counts as fast, or None if direct I/O is disabled.
     pub fast_disk_bytes_per_s: Option<u64>,
 }
@@ -146,6 +142,10 @@ pub struct End {
     pub stable_offset: i64,
     /// The position of the high watermark in the active segment.
     pub position: u64,
+    /// With write caching, the bytes before `position` that the file may still lack.
+    pub unwritten_bytes: u64,
+    /// The loan's aborts from the fetch offset on, if the consumer has to skip any records.
+    pub aborts: Aborts,
     /// The header, bytes and position of each cached batch from the fetch offset on.
     pub batches: Vec<(Header, Bytes, u64)>,
     /// Set if the next commit will resume the consumer.
@@ -158,6 +158,8 @@ impl End {
             high_watermark,
             stable_offset,
             position,
+            unwritten_bytes: 0,
+            aborts: Aborts::default(),
             batches: Vec::new(),
             watch: None,
         }
@@ -193,7 +195,7 @@ impl Subscription {
         files: &mut impl Files,
     ) -> Option<Outcome> {
         let mut request = fetch::parse(frame, self.client_id.as_deref(), &self.topics)?;
-        require(self.ignores_racks || !request.has_rack)?;
+        require(self.rack.as_ref().is_none_or(|rack| *rack == request.rack))?;
         let members = self.list_members(&request)?;
         request.session.0 = self.session.as_ref().map_or(0, |it| it.id);
         let asked_bytes = usize::try_from(request.max_bytes).ok();
@@ -315,7 +317,7 @@ impl Subscription {
                     high_watermark: end.high_watermark,
                     stable_offset: end.stable_offset.max(source.start_offset),
                     start_offset: source.start_offset,
-                    aborted: source.list_aborted(query, &found)?,
+                    aborted: source.list_aborted(query, &found, &end.aborts)?,
                     records: found.records,
                 });
             }
@@ -397,21 +399,25 @@ impl Source {
             Some(_) if !end.batches.is_empty() => Some(self.take_cached(end)),
             Some(limit) => {
                 let cursor = self.cursor?;
-                let end_position = cursor.end.unwrap_or(end.position);
+                let end_position = cursor.end.unwrap_or(end.position - end.unwritten_bytes);
                 read_file(cursor, end_position, offsets, limit, files)
             }
         }
     }
 
     /// Lists the aborted transactions in these records. Returns None if only Python knows them.
-    fn list_aborted(&self, query: Query, found: &Found) -> Option<Vec<(i64, i64)>> {
+    fn list_aborted(&self, query: Query, found: &Found, lent: &Aborts) -> Option<Vec<(i64, i64)>> {
         if !query.reads_committed || found.records.is_empty() {
             return Some(Vec::new());
         }
         require(self.aborted_since <= query.offset)?;
+        require(lent.since_offset <= query.offset.max(self.high_watermark))?;
+        let known = self.aborted.as_ref()?;
+        let known_offset = known.last().map_or(-1, |it| it.last_offset);
+        let newer = lent.list.iter().filter(|it| it.last_offset > known_offset);
         let overlaps =
             |it: &&Aborted| it.first_offset < found.next_offset && it.last_offset >= query.offset;
-        let aborted = self.aborted.as_ref()?.iter().filter(overlaps);
+        let aborted = known.iter().chain(newer).filter(overlaps);
         Some(
             aborted
                 .map(|it| (it.producer_id, it.first_offset))
@@ -464,21 +470,21 @@ fn read_file(
                 least = size.max(HEADER_SIZE);
                 break;
             };
-            let is_next = |header: &Header| {
-                (header.base_offset, header.leader_epoch) == (cursor.offset, cursor.term)
-                    && header.next_offset() <= offsets.end
+            let is_next = |it: &Stored| {
+                (it.base_offset, it.leader_epoch) == (cursor.offset, cursor.term)
+                    && it.next_offset <= offsets.end
             };
             let fits = found.size == 0 || found.size + size <= limit;
-            let Some(header) = fits.then(|| Header::verify(data)).flatten().filter(is_next) else {
+            let Some(stored) = fits.then(|| Stored::verify(data)).flatten().filter(is_next) else {
                 require(found.size > 0)?;
                 break;
             };
             at += size;
-            (cursor.position, cursor.offset) =
-                (cursor.position + size as u64, header.next_offset());
-            if cursor.offset > offsets.start {
+            (cursor.position, cursor.offset) = (cursor.position + size as u64, stored.next_offset);
+            // Some clients make no progress if a response has only batches without records.
+            if cursor.offset > offsets.start && (found.size > 0 || !stored.is_empty) {
                 found.size += size;
-                found.has_zstd |= header.is_zstd();
+                found.has_zstd |= stored.is_zstd;
             }
         }
         if found.size > 0 {

@@ -54,19 +54,13 @@ impl Outputs for Recorded {
 }
 
 pub fn lead() -> Role {
-    let follower = |link| Follower {
-        link,
-        received: LENT_INDEX,
-        matched: LENT_INDEX,
-        has_replied: false,
-    };
+    let follower = |link| Follower::new(link, LENT_INDEX, LENT_INDEX);
     Role::Leader(Leader {
         topic: [1; 16],
         partition: 0,
         start_offset: 0,
         majority: 2,
         takes_acks_all: true,
-        open_transactions: Vec::new(),
         producers: vec![VOUCHED],
         withheld_producer_id: WITHHELD_ID,
         followers: LINKS.map(follower).into(),
@@ -82,6 +76,8 @@ pub fn make_spec(role: Role) -> LoanSpec {
         commit_index: LENT_INDEX,
         next_offset: LENT_INDEX + 1,
         role,
+        open_transactions: Vec::new(),
+        flush_bytes: None,
         segment: Segment {
             size: 1_000,
             allocated: 1 << 20,
@@ -171,6 +167,7 @@ impl Lent {
             term: TERM.into(),
             received: LENT_INDEX + 1,
             matched: LENT_INDEX + 1,
+            awaited: -1,
         };
         assert!(self.0.record_reply(LOAN, link, reply));
     }
@@ -320,6 +317,7 @@ fn python_gets_a_waiting_request_before_its_timeout() {
     let mut lent = Lent::new(lead());
     lent.write(&[]);
     let waiter = Waiter {
+        is_cached: false,
         ticket: Ticket {
             client: 1,
             request: 0,
@@ -458,4 +456,77 @@ fn a_consumer_that_has_left_is_not_resumed() {
     lent.0.remove_consumer(LOAN, CONSUMER);
     lent.write(&LINKS);
     assert!(lent.end_turn().resumed.is_empty());
+}
+
+#[test]
+fn only_a_follower_with_a_consumer_gets_the_commit_index_at_once() {
+    let (mut leader, mut follower) = (Lent::new(lead()), Lent::new(Role::Follower(LINKS[0])));
+    let pass = |frame: &Bytes, to: &mut Lent| {
+        let append = Frame::parse(frame).unwrap().read_append().unwrap();
+        assert!(to.0.accept_append(LOAN, LINKS[0], append));
+        to.end_turn()
+    };
+    follower.read().unwrap();
+    leader.append(-1, -1);
+    pass(&leader.end_turn().frames[0].1, &mut follower);
+    follower.sync();
+    let synced = follower.end_turn();
+    assert!(synced.resumed.is_empty());
+    let replies = Frame::parse(&synced.frames[0].1).unwrap().read_replies();
+    leader.0.record_reply(LOAN, LINKS[0], replies.unwrap()[0].1);
+    leader.acknowledge(LINKS[1]);
+    assert!(
+        leader.end_turn().frames.is_empty(),
+        "the leader does not serve the record yet"
+    );
+    leader.sync();
+    let frames = leader.end_turn().frames;
+    assert_eq!((frames.len(), frames[0].0), (1, LINKS[0]));
+    let committed = pass(&frames[0].1, &mut follower);
+    assert_eq!(
+        (committed.resumed, committed.frames.len()),
+        (vec![CONSUMER], 0)
+    );
+}
+
+fn cache_writes(role: Role) -> Lent {
+    let mut lent = Lent::new(role);
+    lent.0
+        .change(LOAN, |it| it.spec.flush_bytes = Some(1 << 20));
+    lent
+}
+
+#[test]
+fn a_cached_batch_is_visible_in_the_memory_of_a_majority_and_written_by_the_round() {
+    let mut lent = cache_writes(lead());
+    lent.append(-1, -1);
+    assert!(lent.end_turn().writes.is_empty());
+    assert!(lent.read().unwrap().batches.is_empty());
+    let reply = Reply {
+        term: TERM.into(),
+        received: LENT_INDEX + 1,
+        matched: LENT_INDEX,
+        awaited: -1,
+    };
+    lent.0.record_reply(LOAN, LINKS[0], reply);
+    assert_eq!(lent.end_turn().resumed, [CONSUMER]);
+    assert_eq!(lent.read().unwrap().batches.len(), 1);
+    let report = lent.0.take_report(LOAN).unwrap();
+    assert_eq!((report.batches.len(), report.commit_index), (1, LENT_INDEX));
+    lent.run_round(100, 0);
+    assert_eq!(lent.end_turn().writes.len(), 1);
+    assert!(lent.0.recall(LOAN).unwrap().report.batches.is_empty());
+}
+
+#[test]
+fn a_follower_that_caches_writes_replies_before_its_sync() {
+    let mut lent = cache_writes(Role::Follower(LINKS[0]));
+    let append = make_append(LENT_INDEX, LENT_INDEX, vec![make_batch(-1, -1)]);
+    lent.0.accept_append(LOAN, LINKS[0], append);
+    let frames = lent.end_turn().frames;
+    let (_, reply) = Frame::parse(&frames[0].1).unwrap().read_replies().unwrap()[0];
+    assert_eq!(
+        (reply.received, reply.matched),
+        (LENT_INDEX + 1, LENT_INDEX)
+    );
 }

@@ -95,12 +95,7 @@ impl Borrower {
         received: i64,
         matched: i64,
     ) -> PyResult<Option<i64>> {
-        let follower = Follower {
-            link,
-            received,
-            matched,
-            has_replied: false,
-        };
+        let follower = Follower::new(link, received, matched);
         let sent_index = Cell::new(None);
         self.0.act(py, &|borrower, outputs| {
             // The frames are queued under the lock, so that no later append overtakes them.

@@ -75,6 +75,7 @@ pub struct Report {
     batches: Vec<Py<PyBytes>>,
     synced_index: i64,
     commit_index: i64,
+    received_index: i64,
     progress: Vec<Py<FollowerProgress>>,
     allocated: u64,
     has_appended: bool,
@@ -104,6 +105,7 @@ impl Report {
             batches: report.batches.iter().map(|it| copy(py, it)).collect(),
             synced_index: report.synced_index,
             commit_index: report.commit_index,
+            received_index: report.received_index,
             progress: wrap_all(py, followers)?,
             allocated: report.allocated,
             has_appended: report.has_appended,
@@ -135,6 +137,7 @@ impl Recalled {
             client: it.ticket.client,
             last_index: it.last_index,
             needs_commit: it.needs_commit,
+            is_cached: it.is_cached,
             deadline_ms: it.deadline_ms,
         });
         Ok(Self {
@@ -156,6 +159,8 @@ pub struct Waiter {
     last_index: i64,
     #[pyo3(get)]
     needs_commit: bool,
+    #[pyo3(get)]
+    is_cached: bool,
     #[pyo3(get)]
     deadline_ms: i64,
 }

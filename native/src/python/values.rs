@@ -8,8 +8,9 @@ use pyo3::prelude::*;
 
 use crate::lending::journal;
 use crate::lending::spec::{Follower, Leader, Limits, LoanSpec, Role, Segment};
-use crate::lending::subscription::{Aborted, Cursor, Session, Source, Subscription};
+use crate::lending::subscription::{Cursor, Session, Source, Subscription};
 use crate::lending::summary::IndexTail;
+use crate::lending::transactions::Aborted;
 use crate::wire::batch::{Rules, Sequence};
 use crate::wire::fetch::Wanted;
 use crate::wire::fields::TopicName;
@@ -37,30 +38,25 @@ pub fn read_spec(spec: &Object) -> PyResult<(LoanSpec, i32)> {
         (get!(spec, raft), get!(spec, log), get!(spec, limits));
     let links: Vec<u64> = get!(spec, links);
     let is_leader: bool = get!(raft, is_leader);
+    let producers: Object = get!(spec, producers);
+    let read_open = |it: &Object| Ok((get!(it, producer_id), get!(it, first_offset)));
     let role = match (is_leader, links.first()) {
         (false, Some(&link)) => Role::Follower(link),
         _ => {
             let read_progress = |it: &Object| Ok((get!(it, received), get!(it, matched)));
             let progress = read_all(get!(raft, progress), read_progress)?;
             let followers = links.into_iter().zip(progress);
-            let producers: Object = get!(spec, producers);
-            let read_open = |it: &Object| Ok((get!(it, producer_id), get!(it, first_offset)));
             Role::Leader(Leader {
                 topic: get!(spec, topic_id),
                 partition: get!(spec, partition),
                 start_offset: get!(log, start_offset),
                 majority: get!(raft, majority),
                 takes_acks_all: get!(spec, takes_acks_all),
-                open_transactions: read_all(get!(producers, open_transactions), read_open)?,
                 producers: read_all(get!(producers, vouched), read_sequence)?,
                 withheld_producer_id: get!(producers, withheld_id),
-                followers: (followers.map(|(link, (received, matched))| Follower {
-                    link,
-                    received,
-                    matched,
-                    has_replied: false,
-                }))
-                .collect(),
+                followers: followers
+                    .map(|(link, end)| Follower::new(link, end.0, end.1))
+                    .collect(),
             })
         }
     };
@@ -74,6 +70,8 @@ pub fn read_spec(spec: &Object) -> PyResult<(LoanSpec, i32)> {
         commit_index: get!(raft, commit_index),
         next_offset: get!(log, next_offset),
         role,
+        open_transactions: read_all(get!(producers, open_transactions), read_open)?,
+        flush_bytes: get!(spec, flush_bytes),
         segment: Segment {
             size: get!(log, size),
             allocated: get!(log, allocated),
@@ -134,6 +132,7 @@ pub fn read_grant(grant: &Object) -> PyResult<Grant> {
         let rules = Rules {
             max_message_bytes: get!(rules, max_message_bytes),
             needs_keys: get!(rules, needs_keys),
+            log_append_time: get!(rules, log_append_time),
             max_behind_ms: get!(rules, max_behind_ms),
             max_ahead_ms: get!(rules, max_ahead_ms),
             codec: get!(topic, codec),
@@ -221,7 +220,7 @@ pub fn read_subscription(given: &Object) -> PyResult<(Subscription, Vec<i32>)> {
         declines_sessions: get!(given, declines_sessions),
         version: get!(given, version),
         max_bytes: get!(given, max_bytes),
-        ignores_racks: get!(given, ignores_racks),
+        rack: get!(given, rack),
         fast_disk_bytes_per_s: get!(given, fast_disk_bytes_per_s),
     };
     Ok((subscription, handles))
@@ -244,6 +243,10 @@ pub fn read_reply(reply: &Object) -> PyResult<Reply> {
         term: get!(reply, term),
         received: get!(reply, received),
         matched: get!(reply, match),
+        awaited: match reply.getattr_opt(pyo3::intern!(reply.py(), "hint_index"))? {
+            Some(index) => index.extract()?,
+            None => -1,
+        },
     })
 }
 

@@ -1,13 +1,16 @@
 //! Record batches. The references are `quorate_broker.wire.batch` and `partition.admission`.
 
+use super::fields::require;
 use super::reader::Reader;
 use super::{compression, records};
 
 pub const HEADER_SIZE: usize = 61;
 const LENGTH_END: usize = 12;
 const CRC_FROM: usize = 21;
+const MAX_TIMESTAMP_AT: usize = 35;
 const MAGIC: u8 = 2;
 const CODEC: i16 = 0x07;
+const LOG_APPEND_TIME: i16 = 0x08;
 const CODEC_AND_TIMESTAMP_TYPE: i16 = 0x0F;
 const TRANSACTIONAL: i16 = 0x10;
 /// A control batch of a transaction.
@@ -38,6 +41,8 @@ pub struct Header {
     /// A marker has `NO_TIME` here: indexes and segments ignore its time.
     pub max_timestamp: i64,
     pub kind: Kind,
+    /// Whether the batch is the marker of an aborted transaction.
+    pub is_abort: bool,
     /// The producer id, which is negative if the producer is not idempotent.
     pub producer_id: i64,
     /// The first sequence number, or None if the batch has no sequence numbers.
@@ -58,6 +63,7 @@ pub struct Sequence {
 pub struct Rules {
     pub max_message_bytes: usize,
     pub needs_keys: bool,
+    pub log_append_time: bool,
     pub max_behind_ms: i64,
     pub max_ahead_ms: i64,
     /// The codec that `compression.type` requires, or None if any codec is accepted.
@@ -107,6 +113,7 @@ impl Header {
             base_timestamp,
             max_timestamp: if is_marker { NO_TIME } else { max_timestamp },
             kind,
+            is_abort: is_marker && read_is_abort(fields.0)?,
             producer_id: sequence.producer_id,
             sequence: is_numbered.then_some(sequence),
             count,
@@ -126,6 +133,32 @@ impl Header {
         self.attributes & CODEC == compression::ZSTD
     }
 
+    /// Returns the broker's timestamp, if the batch uses LogAppendTime.
+    pub fn find_append_time(&self) -> Option<i64> {
+        (self.attributes & LOG_APPEND_TIME != 0).then_some(self.max_timestamp)
+    }
+
+    /// Changes the header to LogAppendTime, with the checksum that `batch` has after `stamp`.
+    fn with_append_time(mut self, batch: &[u8], wall_ms: i64) -> Option<Self> {
+        (self.attributes, self.max_timestamp) = (self.attributes | LOG_APPEND_TIME, wall_ms);
+        let (&(mut front), records) = batch.split_first_chunk::<HEADER_SIZE>()?;
+        self.stamp(&mut front);
+        self.crc = crc32c::crc32c_append(crc32c::crc32c(&front[CRC_FROM..]), records);
+        Some(self)
+    }
+
+    /// Writes the fields that the leader assigns into the batch.
+    pub fn stamp(&self, batch: &mut [u8]) {
+        let mut put = |at: usize, field: &[u8]| batch[at..][..field.len()].copy_from_slice(field);
+        put(0, &self.base_offset.to_be_bytes());
+        put(LENGTH_END, &self.leader_epoch.to_be_bytes());
+        if let Some(time_ms) = self.find_append_time() {
+            put(CRC_FROM - 4, &self.crc.to_be_bytes());
+            put(CRC_FROM, &self.attributes.to_be_bytes());
+            put(MAX_TIMESTAMP_AT, &time_ms.to_be_bytes());
+        }
+    }
+
     /// The producer and its epoch, for records of a transaction.
     pub fn find_transaction(&self) -> Option<(i64, i16)> {
         let sequence = self.sequence.filter(|_| self.kind == Kind::Transactional);
@@ -141,6 +174,43 @@ impl Header {
     }
 }
 
+/// Reads the type from the key of a marker's only record.
+fn read_is_abort(record: &[u8]) -> Option<bool> {
+    match record {
+        // The size, no attributes or deltas, and a key of four bytes with version 0.
+        [_, 0, 0, 0, 8, 0, 0, 0, kind @ (0 | 1), ..] => Some(*kind == 0),
+        _ => None,
+    }
+}
+
+/// A batch in a segment, as a consumer reads it. Compaction may have removed any of its records.
+pub struct Stored {
+    pub base_offset: i64,
+    pub next_offset: i64,
+    pub leader_epoch: i32,
+    pub is_empty: bool,
+    pub is_zstd: bool,
+}
+
+impl Stored {
+    /// Returns None for a corrupt batch, and for Raft's internal entries, which have no offset.
+    pub fn verify(batch: &[u8]) -> Option<Self> {
+        let mut fields = Reader(batch);
+        let (base_offset, _length) = (fields.read_i64()?, fields.read_i32()?);
+        let (leader_epoch, magic) = (fields.read_i32()?, fields.read_u8()?);
+        let (crc, attributes) = (fields.read_u32()?, fields.read_i16()?);
+        let last_offset_delta = u32::try_from(fields.read_i32()?).ok()?;
+        let stored = Self {
+            base_offset,
+            next_offset: base_offset.checked_add(i64::from(last_offset_delta) + 1)?,
+            leader_epoch,
+            is_empty: batch.get(..HEADER_SIZE)?.ends_with(&[0; 4]),
+            is_zstd: attributes & CODEC == compression::ZSTD,
+        };
+        (magic == MAGIC && crc32c::crc32c(&batch[CRC_FROM..]) == crc).then_some(stored)
+    }
+}
+
 /// The size of the batch that begins with these bytes.
 pub fn read_size(begin: &[u8]) -> Option<usize> {
     let mut fields = Reader(begin);
@@ -148,8 +218,8 @@ pub fn read_size(begin: &[u8]) -> Option<usize> {
     Some(LENGTH_END + fields.read_u32()? as usize)
 }
 
-/// Validates a produced batch, and returns its header if it can be stored unchanged. The batch's
-/// decompressed size is added to `unpacked`.
+/// Validates a produced batch, and returns its header if its records can be stored unchanged. The
+/// batch's decompressed size is added to `unpacked`.
 pub fn admit(batch: &[u8], rules: &Rules, wall_ms: i64, unpacked: &mut usize) -> Option<Header> {
     if batch.len() > rules.max_message_bytes || *unpacked > MAX_UNPACKED_BYTES {
         return None;
@@ -166,16 +236,13 @@ pub fn admit(batch: &[u8], rules: &Rules, wall_ms: i64, unpacked: &mut usize) ->
     })??;
     let oldest_ms = header.base_timestamp.checked_add(seen.least_delta)?;
     let newest_ms = header.base_timestamp.checked_add(seen.greatest_delta)?;
-    let is_admitted = newest_ms == header.max_timestamp
+    require(!(rules.needs_keys && seen.has_keyless))?;
+    require(header.producer_id < 0 || header.sequence.is_some())?;
+    if rules.log_append_time {
+        return header.with_append_time(batch, wall_ms);
+    }
+    let is_in_time = newest_ms == header.max_timestamp
         && oldest_ms >= wall_ms.saturating_sub(rules.max_behind_ms)
-        && newest_ms <= wall_ms.saturating_add(rules.max_ahead_ms)
-        && (header.producer_id < 0 || header.sequence.is_some())
-        && !(rules.needs_keys && seen.has_keyless);
-    is_admitted.then_some(header)
-}
-
-/// Writes the base offset and the leader epoch, which the checksum does not cover.
-pub fn stamp(batch: &mut [u8], base_offset: i64, leader_epoch: i32) {
-    batch[..8].copy_from_slice(&base_offset.to_be_bytes());
-    batch[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
+        && newest_ms <= wall_ms.saturating_add(rules.max_ahead_ms);
+    is_in_time.then_some(header)
 }

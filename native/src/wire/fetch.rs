@@ -45,7 +45,7 @@ pub struct Request {
     pub session: (i32, i32),
     pub wanted: Vec<(Partition, Wanted)>,
     pub forgotten: Vec<Partition>,
-    pub has_rack: bool,
+    pub rack: String,
 }
 
 /// Parses a request. `frame` includes the length prefix.
@@ -62,7 +62,7 @@ pub fn parse(frame: &[u8], client_id: Option<&[u8]>, topics: &[TopicName]) -> Op
         session: NO_SESSION,
         wanted: Vec::new(),
         forgotten: Vec::new(),
-        has_rack: false,
+        rack: String::new(),
     };
     if version >= SESSIONS_SINCE {
         request.session = (fields.rest.read_i32()?, fields.rest.read_i32()?);
@@ -74,7 +74,7 @@ pub fn parse(frame: &[u8], client_id: Option<&[u8]>, topics: &[TopicName]) -> Op
         request.forgotten = read_partitions(&mut fields, topics, |_, partition| Some(partition))?;
     }
     if version >= RACKS_SINCE {
-        request.has_rack = !std::str::from_utf8(fields.read_string()?).ok()?.is_empty();
+        request.rack = std::str::from_utf8(fields.read_string()?).ok()?.into();
     }
     fields.read_end()?;
     Some(request)

@@ -150,7 +150,7 @@ impl Response {
                 let begin = fields.bytes.len();
                 fields.bytes.put_i16(0);
                 fields.bytes.put_i64(offsets.base);
-                fields.bytes.put_i64(-1); // log_append_time_ms
+                (fields.bytes).put_i64(batch.header.find_append_time().unwrap_or(batch::NO_TIME));
                 if version >= START_OFFSET_SINCE {
                     fields.bytes.put_i64(offsets.log_start);
                 }

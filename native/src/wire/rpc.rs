@@ -37,6 +37,8 @@ pub struct Reply {
     pub term: i64,
     pub received: i64,
     pub matched: i64,
+    /// The index whose commit the follower's consumers wait for, or -1.
+    pub awaited: i64,
 }
 
 /// A frame whose checksum is not verified yet.
@@ -125,16 +127,21 @@ fn read_message<'a>(rest: &mut &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
 fn read_reply(mut message: &[u8]) -> Option<Reply> {
     let fields = &mut message;
     read_tag(fields, REPLY_FIELDS, APPEND_REPLY)?;
+    let (term, received, matched) = (read_int(fields)?, read_int(fields)?, read_int(fields)?);
+    *fields = fields.strip_prefix(ACCEPTED)?;
     let reply = Reply {
-        term: read_int(fields)?,
-        received: read_int(fields)?,
-        matched: read_int(fields)?,
+        term,
+        received,
+        matched,
+        awaited: read_int(fields)?,
     };
-    (*fields == ACCEPTED).then_some(reply)
+    (*fields == HEALTHY).then_some(reply)
 }
 
-/// The remaining fields of a successful reply: no rejection, no hints, no nonce, disk not full.
-const ACCEPTED: &[u8] = &[0xFF, 0, 0xFF, 0, 0xC2];
+/// The fields of a successful reply before `hint_index`: no rejection, and no `hint_term`.
+const ACCEPTED: &[u8] = &[0xFF, 0];
+/// The fields after `hint_index`: no nonce, and a disk that is not full.
+const HEALTHY: &[u8] = &[0, 0xC2];
 
 fn read_tag(fields: &mut &[u8], count: u32, tag: i64) -> Option<()> {
     (decode::read_array_len(fields).ok()? == count && read_int(fields)? == tag).then_some(())
@@ -172,6 +179,8 @@ pub fn encode_replies(replies: &[(Bytes, Reply)]) -> Vec<Bytes> {
             message.put_int(number);
         }
         message.0.as_mut_vec().put_slice(ACCEPTED);
+        message.put_int(reply.awaited);
+        message.0.as_mut_vec().put_slice(HEALTHY);
         packed.put_message(group, message);
     }
     encode_frame(BEATS, packed, Vec::new())

@@ -15,7 +15,7 @@ def test_small_entries_count_with_their_overhead_in_memory() -> None:
         data = memoryview(bytes(PAYLOAD))
         cache.append(Entry(i, i, i, i + 1, segment, i * PAYLOAD, data))
     assert cache.pending_bytes == 10_000 * PAYLOAD
-    cache.take_pending()
+    cache.take_pending(2**40)
     cache.evict(LIMIT, written_index=9_999)
     assert len(cache) * (PAYLOAD + ENTRY_BYTES) <= LIMIT
     assert cache.covers_index(9_999)
@@ -26,7 +26,7 @@ def test_what_is_not_written_yet_is_never_dropped() -> None:
     segment = Segment(0, 0, SparseIndex(4096))
     for i in range(1_000):
         cache.append(Entry(i, i, i, i + 1, segment, i, memoryview(bytes(PAYLOAD))))
-    cache.take_pending()
+    cache.take_pending(2**40)
     cache.evict(0, written_index=499)
     assert not cache.covers_index(499)
     assert cache.covers_index(500)

@@ -94,7 +94,7 @@ class ReadGrant(NamedTuple):
 
 
 class Source(NamedTuple):
-    """The state of one partition that the consumer reads. This broker is the partition's leader."""
+    """The state of one partition that the consumer reads from this leader or follower."""
 
     topic: int
     """The topic's index in the grant."""
@@ -119,7 +119,8 @@ class Subscription(NamedTuple):
 
     topics: list[ReadableTopic]
     max_bytes: int
-    ignores_racks: bool
+    rack: str | None
+    """The rack that each request must name, or None if the broker ignores racks."""
     fast_disk_bytes_per_s: int | None
     client_id: str | None
     version: int
@@ -132,18 +133,14 @@ class Subscription(NamedTuple):
 def grant_writes(
     context: ProduceContext, call: Call, wanted: Iterable[uuid.UUID], transactional_id: str | None
 ) -> Grant:
-    """Build the grant for the topics that the client may write to.
-
-    Topics that use LogAppendTime are left out, because the broker has to modify their batches.
-    """
+    """Build the grant for the topics that the client may write to."""
     if transactional_id is not None and not _may_use(context, call, transactional_id):
         return Grant(call.client_id, [])
     topics = []
     for topic in _list_granted(context, call, Operation.WRITE, wanted):
         rules = context.batch_appender.rules_of(context.settings, topic)
-        if not rules.log_append_time:
-            codec = admission.required_codec(rules)
-            topics.append(WritableTopic(topic.name, topic.id.bytes, codec, rules))
+        codec = admission.required_codec(rules)
+        topics.append(WritableTopic(topic.name, topic.id.bytes, codec, rules))
     return Grant(call.client_id, topics, transactional_id)
 
 

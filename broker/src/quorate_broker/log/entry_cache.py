@@ -74,11 +74,11 @@ class EntryCache:
         """Whether the cache reaches back to the record at `offset`."""
         return bool(self._entries) and self._entries[0].base_offset <= offset
 
-    def take_pending(self) -> list[Entry]:
-        """Returns the entries that no job has received yet, and marks them as handed to a job."""
-        pending = self._entries[self._handed :]
-        self._handed = len(self._entries)
-        self.pending_bytes = 0
+    def take_pending(self, index: int) -> list[Entry]:
+        """Returns the entries up to `index` that no job has received, and marks them as handed."""
+        pending = self._entries[self._handed : bisect_right(self._last_indexes, index)]
+        self._handed += len(pending)
+        self.pending_bytes -= sum(len(entry.data) for entry in pending)
         return pending
 
     def entry_of_index(self, index: int) -> Entry | None:

@@ -10,7 +10,11 @@ The extension reports entries once they are on disk, either as whole batches or 
 the records. At the recall, it reports all remaining entries. During the loan, the log serves reads
 and writes checkpoints as usual, but only the extension may change the end of the log. The extension
 may still be writing entries when the loan ends. Python waits for that write to finish, and then
-writes the same entries again. Next: `partition.lending`.
+writes the same entries again.
+
+With write caching, a leader's extension also reports entries that it has acknowledged but not yet
+synced. They stay pending in the log, which starts no job until they are synced. Next:
+`partition.lending`.
 """
 
 from __future__ import annotations

@@ -375,7 +375,9 @@ class Log(LogView):
             return None
         if self._lent_write_runs or self._lent_error is not None:
             return None
-        pending = self._cache.take_pending()
+        if self.is_lent and self.pending_entries:  # a checkpoint would cover unsynced entries
+            return None
+        pending = self._cache.take_pending(self.last_index)
         self.has_urgent_entry = False
         if not (pending or self._flusher.has_other_work):
             return None
@@ -492,13 +494,20 @@ class Log(LogView):
         self._flusher.synced_index = self.last_index
         self._flusher.bytes_since_checkpoint += summary.size
 
-    def record_synced(self) -> None:
-        """Records that the extension has synced all pending entries."""
+    def record_synced(self, index: int) -> None:
+        """Records that the extension has synced the pending entries up to `index`."""
+        if not self.pending_entries or not (synced := self._cache.take_pending(index)):
+            return
         segment = self._layout.active
-        entries, size = len(self._cache.take_pending()), segment.size - segment.handed
-        segment.handed = segment.written = segment.size
-        self._flusher.synced_index = self.last_index
-        self._limit_cache(entries, size)
+        size = segment.size - self.pending_bytes - segment.handed
+        segment.handed = segment.written = segment.handed + size
+        self._flusher.synced_index = synced[-1].last_index
+        self._limit_cache(len(synced), size)
+
+    @property
+    def delays_job(self) -> bool:
+        """Whether the next job waits until the extension has synced the pending entries."""
+        return self.is_lent and self.pending_entries > 0 and self._flusher.has_other_work
 
     def end_loan(self, writing_to: int | None) -> None:
         """Ends the loan, after the log has received all of the extension's entries.

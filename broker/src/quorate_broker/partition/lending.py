@@ -15,8 +15,7 @@ request. For any other input, the replica recalls the loan immediately, and then
 in Python.
 
 Python decides where a transaction begins and ends. It appends the transaction's first batch and
-commit marker through the extension. An abort marker recalls the loan. Next: `raft.lending`,
-`log.lending`, `node.data_path.data_path`.
+marker through the extension. Next: `raft.lending`, `log.lending`, `node.data_path.data_path`.
 """
 
 from __future__ import annotations
@@ -30,7 +29,8 @@ from quorate_broker.errors import ErrorCode
 from quorate_broker.log.log import Log, LogSettings
 from quorate_broker.partition import loan_spec
 from quorate_broker.partition.derived_state import DerivedState
-from quorate_broker.partition.loan_spec import Offer, Producers
+from quorate_broker.partition.loan_spec import Offer
+from quorate_broker.partition.write_caching import WriteCaching
 from quorate_broker.raft.core import NEVER_MS, Raft
 from quorate_broker.raft.lending import RaftLoan, Reply
 from quorate_broker.raft.messages import (
@@ -42,7 +42,7 @@ from quorate_broker.raft.messages import (
 )
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.raft.state import FOREVER_MS
-from quorate_broker.wire import batch, transaction_marker
+from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader
 
 if TYPE_CHECKING:
@@ -58,6 +58,9 @@ LEAST_PAUSE_MS, MOST_PAUSE_MS = 20, 5_000
 """The minimum and maximum pause between two loans. The pause doubles after each short loan, because
 lending and recalling cost more work than a short loan saves."""
 NO_LINK_PAUSE_MS = 100
+MAX_JOB_DELAY_MS = 1_000
+"""With write caching, a checkpoint waits until the extension has synced all entries that Python
+knows. If Python keeps asking for newer entries for this long, it recalls the loan instead."""
 READER_MS = 2_000
 """For this long after Python has read the log, the extension's reports include the complete
 batches, so that Python can cache them."""
@@ -71,6 +74,8 @@ class ReturnedWaiter(NamedTuple):
     last_index: int
     needs_commit: bool
     """Whether the request has acks=all. Otherwise the batch waits only for the leader's sync."""
+    is_cached: bool
+    """Whether the batch may be acknowledged once a majority has it in memory."""
     deadline_ms: int
     answer: Callable[[int], None]
     """The callback that answers the request. Call it once, with the error code."""
@@ -119,6 +124,8 @@ class Loan:
     advice: Advice = field(default_factory=Advice)
     has_input: bool = False
     """Whether Python has called the extension since the last `end_turn`."""
+    job_deadline_ms: int = FOREVER_MS
+    """When a job that waits for the extension's sync ends the loan; see `MAX_JOB_DELAY_MS`."""
 
 
 class Lender:
@@ -166,13 +173,15 @@ class Lender:
         """Prevents a new loan for at least `pause_ms`."""
         self._paused_until_ms = max(self._paused_until_ms, self._raft.now_ms + pause_ms)
 
-    def lend(self, offer: Offer, settings: RaftSettings) -> Loan | None:
+    def lend(
+        self, offer: Offer, settings: RaftSettings, caching: WriteCaching | None
+    ) -> Loan | None:
         """Lends the log, or returns None if it cannot be lent now.
 
         Call this method only after starting the I/O that `Replica.drain` returned.
         """
         log_end = self._log.offer_loan()
-        if log_end is None:
+        if log_end is None or self._derived.transactions.is_ahead_of(log_end.last_index):
             return None
         raft = self._raft.offer_loan(offer.has_link)
         if raft is None:
@@ -182,9 +191,12 @@ class Lender:
         limits = loan_spec.make_limits(self._log.settings, settings, offer.block_bytes)
         limits = limits._replace(idle_ms=raft.scale(limits.idle_ms))
         place = (self._group, offer.topic_id, offer.partition, offer.takes_acks_all)
-        known = loan_spec.describe_producers(self._derived) if raft.is_leader else Producers()
+        known = loan_spec.describe_producers(self._derived, raft.is_leader)
         name = None if offer.journal is None else offer.journal.add_segment(self._log.active_path)
-        spec = loan_spec.LoanSpec(*place, raft, [*links.values()], log_end, limits, known, name)
+        flush_bytes = loan_spec.choose_flush_bytes(caching)
+        spec = loan_spec.LoanSpec(
+            *place, raft, [*links.values()], log_end, limits, known, name, flush_bytes
+        )
         offer.borrower.renew(raft.scale(loan_spec.choose_lease_ms(settings)))
         try:
             loan_id = offer.borrower.lend(spec)
@@ -241,7 +253,7 @@ class Lender:
             return None
         placed = loan.offer.borrower.append(loan.id, buf, is_checked)
         loan.has_input = True
-        if placed is None and (is_checked or not _may_check(loan, buf, header)):
+        if placed is None and (is_checked or not _may_check(loan, header)):
             self.recall()
         elif placed is not None and is_checked and header.is_transactional:
             boundary = Boundary(header.producer_epoch, not header.is_control, placed.last_index)
@@ -317,6 +329,10 @@ class Lender:
             self._has_appended, self._appended_ms = False, now_ms
         if loan is None:
             return
+        if self._log.delays_job:
+            loan.job_deadline_ms = min(loan.job_deadline_ms, now_ms + MAX_JOB_DELAY_MS)
+        else:
+            loan.job_deadline_ms = FOREVER_MS
         keeps_batches = now_ms - self._read_ms < READER_MS or loan.raft.serves_followers
         is_direct = loan.offer.allows_direct_io and now_ms - self._missed_ms >= CACHE_MISS_MS
         advice = Advice(keeps_batches, is_direct, loan.raft.shares_heartbeats)
@@ -373,7 +389,9 @@ class Lender:
             if index <= (report.commit_index if needs_commit else report.synced_index):
                 answer(0)
             else:
-                returned = ReturnedWaiter(index, needs_commit, waiter.deadline_ms, answer)
+                returned = ReturnedWaiter(
+                    index, needs_commit, waiter.is_cached, waiter.deadline_ms, answer
+                )
                 self._find_outputs().waiters.append(returned)
         if self._log.corrupt is None:  # a corrupt log stays marked as lent, so it is not written
             self._append_entries(loan, report)
@@ -415,6 +433,7 @@ class Lender:
         if report.has_appended:
             self._appended_ms = self._raft.now_ms
         log.record_allocated(report.allocated)
+        log.record_synced(report.synced_index)
         if (summary := report.summary) is not None:
             log.append_summary(summary)
             for one in summary.producers_batches:
@@ -427,10 +446,8 @@ class Lender:
             derived.record(header, data, header.base_offset, last_index)
             if last_index > report.commit_index:
                 loan.raft.record_uncommitted(last_index, len(data))
-            if last_index == report.synced_index:
-                log.record_synced()
-        if report.batches and log.last_index < report.synced_index:
-            log.record_synced()
+        log.record_synced(report.synced_index)
+        loan.raft.record_received(report.received_index)
 
 
 def _answer(offer: Offer, waiter: Waiter, code: int) -> None:
@@ -438,23 +455,13 @@ def _answer(offer: Offer, waiter: Waiter, code: int) -> None:
     offer.borrower.answer(waiter, code, offer.find_leader(waiter.client) if has_moved else None)
 
 
-def _may_check(loan: Loan, buf: Buffer, header: BatchHeader) -> bool:
+def _may_check(loan: Loan, header: BatchHeader) -> bool:
     """Whether the replica can check this batch without a recall.
 
     The check is possible only if the replica's producer table has all earlier batches of the
     producer.
     """
     producer_id = header.producer_id
-    if producer_id < 0 or producer_id in loan.boundaries or _is_abort(buf, header):
+    if producer_id < 0 or producer_id in loan.boundaries:
         return False
     return not loan.offer.borrower.withhold_unless_known(loan.id, producer_id)
-
-
-def _is_abort(buf: Buffer, header: BatchHeader) -> bool:
-    """Whether the batch is an abort marker.
-
-    An abort needs a recall, because consumers that the extension serves would otherwise not know
-    which records to skip.
-    """
-    marker = transaction_marker.parse(buf) if header.is_control else None
-    return marker is not None and not marker.committed

@@ -14,6 +14,7 @@ from quorate_broker.log.lending import LogEnd
 from quorate_broker.log.settings import LogSettings
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.transaction_table import TransactionalProducer
+from quorate_broker.partition.write_caching import MAX_SYNC_DELAY_MS, WriteCaching
 from quorate_broker.raft.lending import RaftLoan
 from quorate_broker.raft.messages import Peer
 from quorate_broker.raft.settings import RaftSettings
@@ -86,7 +87,7 @@ class NextBatch(NamedTuple):
 
 
 class Producers(NamedTuple):
-    """The leader's producer state at the start of a loan. `vouched` lists the producers whose
+    """The replica's producer state at the start of a loan. `vouched` lists the producers whose
     sequence numbers the extension may check without Python."""
 
     vouched: Sequence[NextBatch] = ()
@@ -111,13 +112,25 @@ class LoanSpec(NamedTuple):
     producers: Producers
     journal_name: str | None
     """The name by which the append journal refers to this log's active segment."""
+    flush_bytes: int | None
+    """With write caching, the extension delays a write until the next round, unless this many bytes
+    are pending. Without write caching, the value is None."""
 
 
-def describe_producers(derived: DerivedState) -> Producers:
+def choose_flush_bytes(caching: WriteCaching | None) -> int | None:
+    """Returns `LoanSpec.flush_bytes`. If `flush.ms` is shorter than a round, no write waits."""
+    if caching is None:
+        return None
+    return caching.flush_bytes if caching.flush_ms >= MAX_SYNC_DELAY_MS else 0
+
+
+def describe_producers(derived: DerivedState, is_leader: bool) -> Producers:
     """Returns the producer state for a loan.
 
     `vouched` includes no transactional producer, because Python decides where a transaction begins.
     """
+    if not is_leader:
+        return Producers(open_transactions=derived.transactions.list_open())
     ids, transactional = derived.sequences.list_ids(), derived.transactions.producers
     withheld, vouched = [*ids[:-MAX_VOUCHED], *transactional], []
     for producer_id in ids[-MAX_VOUCHED:]:

@@ -24,6 +24,7 @@ import asyncio
 import contextlib
 import itertools
 import logging
+import sys
 from collections.abc import Callable, Collection, Iterator
 from typing import TypeVar, TypeVarTuple
 
@@ -157,7 +158,7 @@ class Partition:
         if replica.write_caching is not None and not header.is_transactional:
             return (
                 self._received,
-                replica.log.last_index if acks == 1 else replica.state.visible_index,
+                sys.maxsize if acks == 1 else replica.state.visible_index,
             )
         if acks == 1:
             return self._synced, replica.log.synced_index
@@ -538,6 +539,7 @@ class Partition:
         if (outputs := self.replica.take_loan_outputs()) is not None:
             for returned in outputs.waiters:
                 waiters = self._committed if returned.needs_commit else self._synced
+                waiters = self._received if returned.is_cached else waiters
                 waiter = make_answering_waiter(returned.answer, returned.deadline_ms)
                 waiters.add(returned.last_index, waiter)
             traffic = self._ports.traffic
@@ -557,7 +559,8 @@ class Partition:
             # The extension may have synced the batches of these waiters. This check must run after
             # `_fail_waiters`, which removes the waiters of an earlier term.
             self._synced.reached(self.replica.log.synced_index)
-        if any(self._watchers.values()) or self._committed.waiting or self._synced.waiting:
+        is_awaited = self._committed.waiting or self._synced.waiting or self._received.waiting
+        if is_awaited or any(self._watchers.values()):
             self.replica.watch_commit()
 
     def _let_followers_read(self) -> None:

@@ -94,7 +94,7 @@ def _pauses(replica: Replica, loan: Loan, is_paused: bool) -> bool:
 
 
 def _is_outdated(replica: Replica, loan: Loan, now_ms: int) -> bool:
-    return loan.settings != replica.log.settings
+    return loan.settings != replica.log.settings or now_ms >= loan.job_deadline_ms
 
 
 @recalls_by_default
@@ -223,7 +223,7 @@ class Replica:
 
     def lend(self, offer: Offer) -> Loan | None:
         """Lends the log to the native extension. Call it if `state.wants_loan` is true."""
-        return self._lender.lend(offer, self._settings)
+        return self._lender.lend(offer, self._settings, self.write_caching)
 
     @keeps_loan
     def add_lent_followers(self) -> None:

@@ -126,6 +126,10 @@ class TransactionTable:
                 return min(first_offset, high_watermark)
         return high_watermark
 
+    def is_ahead_of(self, index: int) -> bool:
+        """Whether the table came from a snapshot that covers entries after `index`."""
+        return self._covered_index > index
+
     def list_open(self) -> list[TransactionalProducer]:
         """Returns the producers that have an open transaction."""
         known = self._producers.values() if self._begun else ()

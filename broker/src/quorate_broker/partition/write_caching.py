@@ -43,7 +43,7 @@ class FlushDelay:
     def is_due(self, log: Log, now_ms: int) -> bool:
         """Whether the next write and sync may begin. The result stays True until `reset`."""
         caching = self.caching
-        if caching is not None and log.pending_entries and not self._is_due:
+        if caching is not None and log.pending_entries and not (self._is_due or log.is_lent):
             self.deadline_ms = min(self.deadline_ms, now_ms + caching.flush_ms)
             self._is_due = (
                 now_ms >= self.deadline_ms

@@ -2,8 +2,8 @@
 
 During a *loan*, the extension (the *borrower*) appends, replicates and commits entries instead of
 Python. A loan is valid for one term and one set of voters. Meanwhile, the Python code sees only the
-committed and synced part of the log, which is enough to replicate to lagging followers. Every other
-operation needs the exact end of the log, so Python must first take the log back (a *recall*).
+part of the log that consumers may read, which is enough to replicate to lagging followers. Every
+other operation needs the exact end of the log, so Python first takes the log back (a *recall*).
 
 Read next: `shared_heartbeats` for the heartbeats during a loan, and `partition.lending` for the
 recall.
@@ -219,6 +219,11 @@ class RaftLoan:
             follower.record_reply(*ends, last_index, state.now_ms)
             follower.last_reply_ms = replied_ms
 
+    def record_received(self, index: int) -> None:
+        """Records that a majority has the entries up to `index` in memory (write caching)."""
+        if (leader := self._state.leading) is not None:
+            leader.received_index = max(leader.received_index, index)
+
     def record_lag(self, has_lagging_follower: bool) -> None:
         """Records whether a follower lags. The leader then needs heartbeat replies, to learn which
         entries the follower lacks."""
@@ -249,7 +254,7 @@ def is_steady(state: State) -> bool:
     if (
         state.leader is None
         or state.log.last_term != state.term
-        or (state.failed or state.paused or state.caches_writes or state.log.recovering)
+        or (state.failed or state.paused or state.log.recovering)
         or not state.durable.covers(state.hard)
     ):
         return False

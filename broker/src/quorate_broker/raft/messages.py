@@ -138,7 +138,8 @@ class AppendReply(msgspec.Struct, frozen=True, array_like=True, tag=6):
     - `match`: the last matching index that is on disk.
     - `rejected`: the `prev_index` of a rejected append, or -1 if the append was accepted.
     - `hint_term`: after a rejection, the follower's latest term that is at most `prev_term`.
-    - `hint_index`: the last index of `hint_term` in the follower's log.
+    - `hint_index`: the last index of `hint_term` in the follower's log. Without a rejection, the
+      native extension names the index whose commit its consumers wait for. A leader may ignore it.
     - `full`: the follower's disk is full, so it currently accepts no records.
     """
 

@@ -62,7 +62,9 @@ fn a_producer_cannot_write_a_transaction_marker() {
 #[test]
 fn the_checksum_survives_the_assignment_of_offsets() {
     let mut batch = make_batch(0, RECORDS);
-    batch::stamp(&mut batch, 40, 3);
+    let mut header = Header::parse(&batch).unwrap();
+    (header.base_offset, header.leader_epoch) = (40, 3);
+    header.stamp(&mut batch);
     let header = Header::verify(&batch).unwrap();
     assert_eq!((header.next_offset(), header.leader_epoch), (42, 3));
 }

@@ -49,6 +49,7 @@ fn a_damaged_batch_in_an_intact_frame_is_refused() {
 #[test]
 fn one_frame_carries_the_replies_of_several_groups() {
     let reply = |matched| Reply {
+        awaited: -1,
         term: 3,
         received: 9,
         matched,

@@ -10,6 +10,7 @@ use super::batch::Rules;
 
 const NOW_MS: i64 = 1_000;
 const RULES: Rules = Rules {
+    log_append_time: false,
     max_message_bytes: 1 << 20,
     needs_keys: false,
     max_behind_ms: 100,

@@ -26,18 +26,27 @@ def find_nearest(
 ) -> int:
     """Return the id of a follower in the consumer's rack, or -1 to keep reading from this
     broker."""
+    if not rack or not view.state.start_offset <= offset <= view.state.high_watermark:
+        return NO_REPLICA
+    if not (near := _list_nearer(context, call, view, rack)):
+        return NO_REPLICA
+    return min(near & view.state.followers_with(offset) & context.live_brokers, default=NO_REPLICA)
+
+
+def keeps_consumer(context: PartitionContext, call: Call, view: PartitionView, rack: str) -> bool:
+    """Whether this replica serves the consumer itself, whatever the fetch offset."""
+    if not view.is_leader:
+        return bool(rack) and view.follows
+    return not rack or _list_nearer(context, call, view, rack).isdisjoint(view.state.in_sync)
+
+
+def _list_nearer(context: PartitionContext, call: Call, view: PartitionView, rack: str) -> set[int]:
+    """On a leader outside the consumer's rack, return the brokers in that rack."""
     brokers = context.image.brokers
-    if (
-        not rack
-        or not view.is_leader
-        or not view.state.start_offset <= offset <= view.state.high_watermark
-    ):
-        return NO_REPLICA
-    if context.me in brokers and brokers[context.me].rack == rack:
-        return NO_REPLICA
-    near = (
+    if not view.is_leader or (context.me in brokers and brokers[context.me].rack == rack):
+        return set()
+    return {
         node_id
-        for node_id in view.state.followers_with(offset) & context.live_brokers
-        if brokers[node_id].rack == rack and brokers[node_id].endpoint(call.listener) is not None
-    )
-    return min(near, default=NO_REPLICA)
+        for node_id, broker in brokers.items()
+        if broker.rack == rack and broker.endpoint(call.listener) is not None
+    }

@@ -6,7 +6,8 @@ returns the connection. A log can be lent too, which means that the extension ap
 When a consumer's connection is lent, the extension gets a copy of each partition's state. If
 that state changes, this module revokes the loan in the same event loop iteration. The state
 consists of the leader, the start offsets and the current loan of the log. If the log is not
-lent, the state also includes the high watermark and the last stable offset. Next:
+lent, the state also includes the high watermark and the last stable offset. A leader also revokes
+the loan when a follower in the consumer's rack becomes able to serve it. Next:
 `net.clients.connection_loan`, `api.grants`.
 """
 
@@ -22,7 +23,7 @@ from quorate_broker import native
 from quorate_broker.api import grants
 from quorate_broker.api.context import is_remote
 from quorate_broker.api.current_leaders import CurrentLeaders
-from quorate_broker.api.fetch import fetch_sessions
+from quorate_broker.api.fetch import fetch_sessions, replica_selection
 from quorate_broker.net.clients.connection_loan import ConnectionLoan, Offsets
 from quorate_broker.net.file_budget import FileBudget
 from quorate_broker.net.lent_sockets import LentSockets
@@ -122,6 +123,15 @@ class ClientLending:
         """Takes back each connection whose permissions, quotas or topic settings have changed."""
         for loan in self._lent:
             loan.review()
+        for loan, consumer in self._consumers.items():
+            if consumer.subscription.rack and not all(
+                self._keeps(loan, partition) for partition in consumer.partitions
+            ):
+                loan.revoke()
+
+    def _keeps(self, loan: ConnectionLoan, partition: Partition) -> bool:
+        rack = self._consumers[loan].subscription.rack or ""
+        return replica_selection.keeps_consumer(self._context, loan.call, partition, rack)
 
     def review_partition(self, partition: Partition) -> None:
         """Takes back the connections of this partition's consumers if the partition's state has
@@ -129,7 +139,7 @@ class ClientLending:
         if readers := self._readers.get(partition):
             state = _read_state(partition)
             for loan, lent_state in readers.items():
-                if lent_state != state:
+                if lent_state != state or not self._keeps(loan, partition):
                     loan.revoke()
 
     def find_leader(self, topic_id: uuid.UUID, index: int, socket_id: int) -> LeaderHint | None:
@@ -156,9 +166,12 @@ class ClientLending:
         Python has to answer `request`."""
         numbers = {uuid.UUID(bytes=topic_id): at for at, (_, topic_id) in enumerate(grant.topics)}
         sources, partitions = [], []
+        rack = replica_selection.rack_of(self._context, request)
         for (topic_id, index), offset in offsets.items():
             partition = self._context.partition(topic_id, index) if topic_id in numbers else None
-            if partition is None or not partition.is_leader:
+            if partition is None or not replica_selection.keeps_consumer(
+                self._context, loan.call, partition, rack
+            ):
                 continue
             # The extension returns a request to Python if it names a partition without a source.
             if not is_remote(partition.state, offset):
@@ -176,7 +189,10 @@ class ClientLending:
                 return None
         client = (loan.call.client_id, loan.call.version)
         is_declined = is_first and session is None
-        subscription = grants.Subscription(*grant, *client, sources, session, is_declined)
+        limits = grant.max_bytes, None if grant.ignores_racks else rack, grant.fast_disk_bytes_per_s
+        subscription = grants.Subscription(
+            grant.topics, *limits, *client, sources, session, is_declined
+        )
         self._consumers[loan] = _Consumer(subscription, partitions, files)
         for partition in partitions:
             self._readers.setdefault(partition, {})[loan] = _read_state(partition)

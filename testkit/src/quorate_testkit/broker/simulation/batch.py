@@ -186,6 +186,14 @@ def run_lending(seed: int, write_line: LineWriter | None = None) -> Outcome:
     return attempt(seed, Simulation(seed, write_line, lends=True))
 
 
+def run_lent_caching(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed like `run_lending`, with `write.caching=true`."""
+    flush_ms, journals = (100, 100, 10)[seed % 3], seed % 2 == 1
+    return attempt(
+        seed, Simulation(seed, write_line, flush_ms=flush_ms, lends=True, journals=journals)
+    )
+
+
 def run_journal(seed: int, write_line: LineWriter | None = None) -> Outcome:
     """Runs one seed like `run_lending`, with the append journal enabled."""
     return attempt(seed, Simulation(seed, write_line, lends=True, journals=True))
@@ -209,6 +217,8 @@ LENDING_TROUBLES = (
     "Append taken natively",
     "AppendReply taken natively",
     "read natively",
+    "read natively on a follower",
+    "commit index requested",
     "direct write",
     "buffered write",
     "summary",
@@ -225,6 +235,9 @@ LENDING_TROUBLES = (
     "commit index sent natively",
 )
 LENDING = Layer(run_lending, {170: LENDING_TROUBLES, **TROUBLES})
+LENT_CACHING = Layer(
+    run_lent_caching, {20: ("acknowledged natively from memory", "read natively from memory")}
+)
 JOURNAL = Layer(run_journal, {100: JOURNAL_TROUBLES})
 CORE = Layer(run_core, TROUBLES)
 CACHING = Layer(run_caching, {20: ("ahead of the commit", "elected with cached entries")})

@@ -183,6 +183,7 @@ LAYERS = {
     "core": batch.CORE,
     "caching": batch.CACHING,
     "lending": batch.LENDING,
+    "lent-caching": batch.LENT_CACHING,
     "journal": batch.JOURNAL,
     "whole": WHOLE,
     "transactions": TRANSACTIONS,

@@ -5,10 +5,12 @@ running while only Python is paused. Logs are lent at any moment that a replica 
 In addition to the invariants of `checkers`, these hold (K):
 
 - a leader knows of every record that its borrower has acknowledged, once it has refreshed the loan;
+- a follower's borrower serves only committed records to consumers;
 - a leader that transfers its leadership takes no further batch;
 - the borrower does nothing for a recalled loan, nor after its lease has expired;
 - no follower shares heartbeats with an unreachable broker for longer than an election time-out.
 
+With write caching, the borrower's acknowledgements and reads are checked by `cached_writes`.
 Next: `lending_mutations`.
 """
 
@@ -40,6 +42,7 @@ from quorate_broker.partition.effects import Effects, ProposeResult
 from quorate_broker.partition.lending import Loan
 from quorate_broker.raft import encoding
 from quorate_broker.raft.contacts import BrokerContacts
+from quorate_broker.raft.membership import VoterSets
 from quorate_broker.raft.messages import Append, AppendReply, Message, Peer
 from quorate_broker.raft.settings import RaftSettings
 from quorate_broker.wire import batch, frames
@@ -112,6 +115,7 @@ class _Lent:
     handle: int
     internals: int
     """The difference between an entry's index and its offset."""
+    voter_sets: VoterSets
 
 
 class LendingProcess(Process):
@@ -173,6 +177,8 @@ class LendingProcess(Process):
         if not self.borrower.produce(client, frame, GRANT, self._host.clock.wall_ms()):
             return False
         must(self.replica._raft.may_propose, f"K: node {self._node} appends during a transfer")
+        if self.replica.write_caching is not None:
+            answer = functools.partial(self._await_commit, self._lent, answer)
         self._requests[client] = version, content, answer
         self._world.seen["request taken natively"] += 1
         self._run_borrower()
@@ -184,6 +190,8 @@ class LendingProcess(Process):
         if self._world.dice.random() < 0.2:  # the message arrives on a connection that Python reads
             return False
         is_taken = self.borrower.receive(self._find_link(sender), encode_frame(message))
+        if is_taken:
+            self._record_held(message)
         self._world.seen[f"{type(message).__name__} taken natively"] += is_taken
         self._run_borrower()
         return is_taken
@@ -215,6 +223,9 @@ class LendingProcess(Process):
                     self._check_entries(list(map(bytes, message.entries)))
                 self._world.seen["commit index sent natively"] += not message.entries
                 self._check_commit(message.commit)
+                self._record_held(message)
+            elif isinstance(message, AppendReply):
+                self._world.seen["commit index requested"] += message.hint_index >= 0
             self.transmit(to, message)
 
     def transmit(self, to: Peer, message: Message) -> None:
@@ -229,11 +240,24 @@ class LendingProcess(Process):
             return
         assert self._lent is not None
         last_offset = result.base_offset + batch.parse_header(content).last_offset_delta
-        if result.base_offset not in self._world.checkers.canon_offsets:
+        is_cached = self.replica.write_caching is not None
+        if not is_cached and result.base_offset not in self._world.checkers.canon_offsets:
             self._check_commit(last_offset + self._lent.internals)
         self._acked_offset = max(self._acked_offset, last_offset + 1)
         self._world.seen["acknowledged natively"] += 1
         answer(ProposeResult(result.base_offset, last_offset, -1))
+
+    def _await_commit(self, lent: _Lent, answer: Answer, result: object) -> None:
+        """Checks an acknowledgement from memory. The client gets it only after the commit."""
+        state = self.replica.state
+        if not (isinstance(result, ProposeResult) and state.serving and state.term == lent.term):
+            answer(None)
+        elif (index := result.last_offset + lent.internals) <= self._commit_index:
+            answer(result)
+        else:
+            self._check_cached(lent, index)
+            self._world.seen["acknowledged natively from memory"] += 1
+            self._waiters.append((index, result, answer))
 
     def _start_write(self, write: SegmentWrite) -> None:
         assert self._lent is not None
@@ -279,7 +303,10 @@ class LendingProcess(Process):
 
     def receive(self, sender: Peer, message: Message) -> None:
         self.record_contact(sender.node_id)
+        loan = self.replica.state.loan
         super().receive(sender, message)
+        if loan is not None and loan is self.replica.state.loan:
+            self._record_held(message)
 
     def peer_lost(self, node: int) -> None:
         self._seen_ms.pop(node, None)
@@ -307,17 +334,22 @@ class LendingProcess(Process):
 
     def _read_natively(self, dice: random.Random) -> None:
         loan = self.replica.state.loan
-        if loan is None or not loan.raft.is_leader or self._lent is None:
+        if loan is None or self._lent is None:
             return
         offset = dice.randint(max(0, self.log.next_offset - 3), self.log.next_offset + 3)
         read = self.borrower.read(loan.id, offset, dice.choice((1, 1 << 20)))
-        if read is not None and read.batches:
-            end, batches = read.high_watermark, read.batches
+        if read is None or not read.batches:
+            return
+        end, seen = read.high_watermark, self._world.seen
+        if loan.raft.is_leader and self.replica.write_caching is not None:
+            self._check_entries(read.batches)
+            self._check_cached(self._lent, end - 1 + self._lent.internals)
+            seen["read natively from memory"] += 1
+            return
+        if loan.raft.is_leader:
             self._check_commit(end - 1 + self._lent.internals)
-            self._world.checkers.was_read(
-                self._node, offset, end, [memoryview(one) for one in batches]
-            )
-            self._world.seen["read natively"] += 1
+        self._world.checkers.was_read(self._node, offset, end, [*map(memoryview, read.batches)])
+        seen["read natively" if loan.raft.is_leader else "read natively on a follower"] += 1
 
     def _publish(self, effects: Effects) -> None:
         outputs = self.replica.take_loan_outputs()
@@ -325,6 +357,8 @@ class LendingProcess(Process):
             self._world.seen["waiter returned"] += 1
             answer = functools.partial(_answer_returned, returned.answer)
             self._waiters.append((returned.last_index, ProposeResult(0, 0, 0), answer))
+        if effects.leader is not None and self.replica.write_caching is not None:
+            self._acked_offset = 0  # a later term may lack the cached records
         super()._publish(effects)
         if self.is_failed:
             self._fail_waiters()
@@ -357,7 +391,8 @@ class LendingProcess(Process):
     def _record_loan(self, loan: Loan) -> None:
         log = self.log
         internals = log.last_index + 1 - log.next_offset
-        self._lent = _Lent(loan.id, loan.raft.term, log.active_handle, internals)
+        voter_sets = self.replica.state.members.voter_sets
+        self._lent = _Lent(loan.id, loan.raft.term, log.active_handle, internals, voter_sets)
         self._renewed_ms = self._host.clock.monotonic_ms()
         self._world.seen["leader lends" if loan.raft.is_leader else "follower lends"] += 1
         self._world.seen["lent with a job in flight"] += log.synced_index < log.last_index
@@ -450,6 +485,19 @@ class LendingProcess(Process):
             entry = known(header.base_offset + self._lent.internals, self._lent.term, header)
             self._world.checkers.appended(self._node, entry)
         return entry
+
+    def _record_held(self, message: Message) -> None:
+        """Records that the borrower has the entries of an append in memory."""
+        if self._world.options.flush_ms >= 0 and isinstance(message, Append):
+            index = message.prev_index
+            for data in message.entries:
+                index += batch.parse_header(data).count
+                self._world.cached_writes.appended(self._node, index, message.term)
+
+    def _check_cached(self, lent: _Lent, index: int) -> None:
+        """Checks an entry that the leader's borrower has shown to a client before its commit."""
+        self._world.cached_writes.appended(self._node, index, lent.term)
+        self._world.cached_writes.acknowledged(index, lent.term, lent.voter_sets)
 
     def _check_commit(self, index: int) -> None:
         """Checks the entries up to `index`, which the leader's borrower considers committed."""

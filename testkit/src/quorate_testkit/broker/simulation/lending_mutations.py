@@ -7,6 +7,7 @@ prints the first seeds that detect each mutation. Next: `lending`.
 
 from __future__ import annotations
 
+import random
 from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -181,7 +182,7 @@ def reads_do_not_ask_the_borrower(patch: Patch) -> None:
 
 
 def known_producers_are_taken_for_new_ones(patch: Patch) -> None:
-    patch.setattr(loan_spec, "describe_producers", lambda _: loan_spec.Producers())
+    patch.setattr(loan_spec, "describe_producers", lambda *_: loan_spec.Producers())
 
 
 def the_last_commit_index_is_not_sent(patch: Patch) -> None:
@@ -191,6 +192,16 @@ def the_last_commit_index_is_not_sent(patch: Patch) -> None:
 
     original = LendingProcess.transmit
     patch.setattr(LendingProcess, "transmit", transmit)
+
+
+def follower_serves_what_it_has_synced(patch: Patch) -> None:
+    def read(process: LendingProcess, dice: random.Random) -> None:
+        if (loan := process.replica.state.loan) is not None:
+            process.borrower.learn_commit(loan.id, 2**40)
+        original(process, dice)
+
+    original = LendingProcess._read_natively
+    patch.setattr(LendingProcess, "_read_natively", read)
 
 
 ALL: tuple[Callable[[Patch], None], ...] = (
@@ -212,4 +223,5 @@ ALL: tuple[Callable[[Patch], None], ...] = (
     reads_do_not_ask_the_borrower,
     known_producers_are_taken_for_new_ones,
     the_last_commit_index_is_not_sent,
+    follower_serves_what_it_has_synced,
 )

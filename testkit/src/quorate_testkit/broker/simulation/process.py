@@ -486,7 +486,8 @@ def holds(log: ObservedLog, entry: Known) -> bool:
     """Whether this log has the entry durably."""
     if log.is_lent and log.last_index < entry.last_index <= log.lent_synced[0]:
         return entry.term == log.lent_synced[1]
-    return log.synced_index >= entry.last_index and log.term_at(entry.last_index) == entry.term
+    synced_index = max(log.synced_index, log.lent_synced[0])
+    return synced_index >= entry.last_index and log.term_at(entry.last_index) == entry.term
 
 
 def _batches(job: Job | JournalJob) -> int:

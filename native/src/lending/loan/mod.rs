@@ -11,36 +11,29 @@
 //!
 //! While the group shares its broker's heartbeats, Python does nothing for it. The loan then sends
 //! the commit index to the followers, and reports a follower that lags.
+//!
+//! Consumers read the *visible* entries. These are the settled entries and, on a leader with write
+//! caching, the entries that a majority has in memory.
 
-use std::collections::{BTreeSet, VecDeque};
+mod reads;
+mod reports;
+
+use std::collections::VecDeque;
 use std::mem;
 
 use bytes::{Bytes, BytesMut};
 
+use super::caching::{FlushDelay, Pending};
 use super::producers::Producers;
 use super::recent::Recent;
-use super::spec::{
-    EndReason, Follower, LoanId, LoanSpec, Recalled, Report, Role, SocketId, Waiter,
-};
-use super::subscription::{End, Query};
+use super::spec::{Follower, LoanId, LoanSpec, Role, SocketId, Waiter};
 use super::summary::Summary;
+use super::transactions::Transactions;
 use super::writes::{Space, Write};
-use crate::wire::batch::{self, Header, NO_TIME};
+use crate::wire::batch::{Header, Kind, NO_TIME};
+use crate::wire::fields::require;
 use crate::wire::rpc::{self, Append, AppendHead, Reply};
 
-/// With `keeps_batches`, a report becomes urgent when the loan holds this many bytes.
-const REPORT_BYTES: u64 = 1 << 20;
-/// A log that has grown by this many bytes is part of the next regular report. The value equals
-/// `partition.checkpoint_schedule.MIN_SHARE_BYTES`, so that no checkpoint waits for a report.
-const GROWTH_BYTES: u64 = 128 << 10;
-/// A leader waits for a disk that ends no write for this part of `stall_ms`, if a majority has
-/// the entry already.
-const HUNG_DISK_PARTS: i64 = 4;
-/// Any other entry may wait this many times `stall_ms`. On a disk that is merely overloaded,
-/// Python would be no faster.
-const PATIENCE: i64 = 4;
-/// Python gets a waiting request this long before its timeout, which only Python reports.
-const BEFORE_TIMEOUT_MS: i64 = 250;
 const ACTIVE_MS: i64 = 250;
 
 pub struct Entry {
@@ -71,6 +64,9 @@ struct Inflight {
 
 /// What Python knows from the last report.
 struct Reported {
+    /// The end of Python's log. With write caching, `entries` may begin before it.
+    last_index: i64,
+    received_index: i64,
     settled_index: i64,
     size: u64,
     allocated: u64,
@@ -82,7 +78,8 @@ fn encode_append(spec: &LoanSpec, prev_index: i64, batches: Vec<Bytes>) -> Vec<B
         term: spec.term.into(),
         prev_index,
         prev_term: spec.term.into(),
-        commit: spec.commit_index,
+        // A follower must not serve records that its leader does not serve yet.
+        commit: spec.commit_index.min(spec.synced_index),
     };
     rpc::encode_append(&spec.group, head, batches)
 }
@@ -97,14 +94,19 @@ pub struct Loan {
     /// The last index of Python's log when the loan began.
     lent_index: i64,
     pub producers: Producers,
+    transactions: Transactions,
+    flush_delay: FlushDelay,
+    /// On a leader with write caching, the last index that a majority has in memory.
+    received_index: i64,
+    /// On a follower, the index whose commit a reply has last asked for, or -1.
+    awaited_index: i64,
     space: Space,
     writing: Option<Writing>,
     sent_index: i64,
-    sent_commit: i64,
     is_commit_due: bool,
     inflight: VecDeque<Inflight>,
-    /// The queue of batches that wait for the local sync, and the queue of batches with acks=all.
-    waiters: [VecDeque<Waiter>; 2],
+    /// The batches that wait, by `Waiter::is_cached` and then by `Waiter::needs_commit`.
+    waiters: [VecDeque<Waiter>; 4],
     is_reply_due: bool,
     idle_since_ms: i64,
     shares_heartbeats: bool,
@@ -135,10 +137,13 @@ impl Loan {
                 Role::Leader(leader) => Producers::new(leader),
                 Role::Follower(_) => Producers::default(),
             },
+            transactions: Transactions::new(&spec.open_transactions),
+            flush_delay: FlushDelay::default(),
+            received_index: -1,
+            awaited_index: -1,
             space: Space::new(&spec.segment),
             writing: has_job.then_some(Writing(spec.last_index, None)),
             sent_index: spec.last_index,
-            sent_commit: -1,
             is_commit_due: false,
             inflight: VecDeque::new(),
             waiters: Default::default(),
@@ -146,6 +151,8 @@ impl Loan {
             idle_since_ms: now_ms,
             shares_heartbeats: false,
             reported: Reported {
+                last_index: spec.last_index,
+                received_index: -1,
                 settled_index: spec.commit_index.min(spec.synced_index),
                 size: spec.segment.size,
                 allocated: spec.segment.allocated,
@@ -206,8 +213,8 @@ impl Loan {
 
     /// Appends a batch that `may_append` has accepted, and returns its base offset.
     pub fn append(&mut self, mut header: Header, mut data: BytesMut, now_ms: i64) -> i64 {
-        header.base_offset = self.spec.next_offset;
-        batch::stamp(&mut data, header.base_offset, self.spec.term);
+        (header.base_offset, header.leader_epoch) = (self.spec.next_offset, self.spec.term);
+        header.stamp(&mut data);
         self.push(header, data.freeze(), now_ms);
         self.producers.record(&header, self.spec.last_index);
         header.base_offset
@@ -218,18 +225,29 @@ impl Loan {
         self.produced = (self.produced.0 + size as u64, self.produced.1 + records);
     }
 
+    /// Whether this batch is acknowledged before it is synced.
+    pub fn caches(&self, header: &Header) -> bool {
+        self.spec.flush_bytes.is_some() && header.kind == Kind::Plain
+    }
+
     pub fn add_waiter(&mut self, waiter: Waiter) {
-        self.waiters[usize::from(waiter.needs_commit)].push_back(waiter);
+        let queue = 2 * usize::from(waiter.is_cached) + usize::from(waiter.needs_commit);
+        self.waiters[queue].push_back(waiter);
     }
 
     /// On a follower, accepts either all entries of the leader's append or none. An append without
-    /// entries carries a commit index or is a probe, and is answered without a write.
+    /// entries carries a commit index or is a probe, and is answered unless the follower has
+    /// asked for it.
     pub fn accept(&mut self, link: SocketId, append: Append, now_ms: i64) -> bool {
         let is_of_leader = matches!(self.spec.role, Role::Follower(leader) if leader == link);
         if !(is_of_leader && self.is_continued_by(&append)) {
             return false;
         }
-        self.is_reply_due |= append.entries.is_empty();
+        let is_awaited = self.spec.commit_index < append.head.commit.min(self.awaited_index);
+        self.is_reply_due |= match append.entries.is_empty() {
+            true => !is_awaited,
+            false => self.spec.flush_bytes.is_some(),
+        };
         for (header, data) in append.entries {
             self.push(header, data, now_ms);
         }
@@ -264,6 +282,10 @@ impl Loan {
         if spec.segment.first_timestamp == NO_TIME {
             spec.segment.first_timestamp = header.max_timestamp;
         }
+        self.transactions.record(&header, spec.last_index);
+        if header.kind != Kind::Plain {
+            self.flush_delay.flush_to(spec.last_index);
+        }
         self.recent.add(header, &data, position, now_ms);
         self.entries.push_back(Entry {
             header,
@@ -292,6 +314,7 @@ impl Loan {
     /// follower to that index. Returns None if Python has to apply a summary first.
     pub fn add_follower(&mut self, follower: Follower) -> Option<(i64, Vec<Vec<Bytes>>)> {
         let sent = self.entries.range(..self.count_to(self.sent_index));
+        let sent = sent.skip(self.count_to(self.reported.last_index));
         let Role::Leader(leader) = &mut self.spec.role else {
             return None;
         };
@@ -299,7 +322,6 @@ impl Loan {
             return None;
         }
         leader.followers.push(follower);
-        self.sent_commit = -1;
         let frames = sent.map(|entry| {
             encode_append(
                 &self.spec,
@@ -335,6 +357,7 @@ impl Loan {
         follower.received = reply.received;
         follower.matched = follower.matched.max(reply.matched);
         follower.has_replied = true;
+        follower.awaited = follower.awaited.max(reply.awaited);
         self.drop_acknowledged();
         self.commit_by_majority();
         true
@@ -352,15 +375,30 @@ impl Loan {
 
     /// An entry of this term is committed already, so counting is enough (Raft 5.4.2).
     fn commit_by_majority(&mut self) {
-        let Role::Leader(leader) = &self.spec.role else {
+        self.commit(self.find_majority(self.spec.synced_index, |it| it.matched));
+    }
+
+    /// With write caching, makes the entries visible that a majority has in memory.
+    fn advance_received(&mut self) {
+        if self.spec.flush_bytes.is_none() {
             return;
-        };
-        let followers = leader.followers.iter().map(|each| each.matched);
-        let ends = followers.chain([self.spec.synced_index]);
-        let is_held = |&end: &i64| ends.clone().filter(|&it| it >= end).count() >= leader.majority;
-        if let Some(index) = ends.clone().filter(is_held).max() {
-            self.commit(index);
         }
+        let index = self.find_majority(self.sent_index, |it| it.received);
+        if index > self.received_index {
+            self.received_index = index;
+            self.recent.end_watches();
+            self.has_news = true;
+        }
+    }
+
+    /// Returns the highest index that a majority has reached, or -1 on a follower.
+    fn find_majority(&self, own: i64, of_follower: fn(&Follower) -> i64) -> i64 {
+        let Role::Leader(leader) = &self.spec.role else {
+            return -1;
+        };
+        let ends = leader.followers.iter().map(of_follower).chain([own]);
+        let is_held = |&end: &i64| ends.clone().filter(|&it| it >= end).count() >= leader.majority;
+        ends.clone().filter(is_held).max().unwrap_or(-1)
     }
 
     fn commit(&mut self, index: i64) {
@@ -375,48 +413,8 @@ impl Loan {
         self.spec.commit_index.min(self.spec.synced_index)
     }
 
-    // -- consumers
-
-    /// Returns None until the entries from before the loan are settled, because only Python knows
-    /// their offsets.
-    fn high_watermark(&self) -> Option<i64> {
-        let (spec, settled) = (&self.spec, self.settled_index());
-        (settled >= self.lent_index).then_some(spec.next_offset - (spec.last_index - settled))
-    }
-
-    /// Returns the end of the log and the requested batches that are cached. If the consumer has
-    /// nothing to read, or asks for no batch, the next commit resumes it.
-    pub fn read(&mut self, query: Query, now_ms: i64) -> Option<End> {
-        let high_watermark = self.high_watermark().filter(|_| !self.is_stopped)?;
-        self.producers.settle(self.settled_index());
-        let unstable = self.producers.first_unstable_offset();
-        let unsettled = self.entries.get(self.count_to(self.settled_index()));
-        let mut end = End::without_batches(
-            high_watermark,
-            high_watermark.min(unstable.unwrap_or(i64::MAX)),
-            unsettled.map_or(self.spec.segment.size, |entry| entry.position),
-        );
-        let (end_offset, mut size) = (end.find_offset(query), 0);
-        for cached in self.recent.list_from(query.offset, now_ms) {
-            size += cached.data.len();
-            let fits = (query.limit).is_some_and(|limit| size <= limit || end.batches.is_empty());
-            if !fits || cached.header.base_offset >= end_offset {
-                break;
-            }
-            (end.batches).push((cached.header, cached.data.clone(), cached.position));
-        }
-        if query.offset >= end_offset || query.limit.is_none() {
-            end.watch = Some(self.recent.add_waiting(query.socket, high_watermark));
-        } else if end.batches.is_empty() {
-            self.space.record_cache_miss(now_ms);
-        }
-        Some(end)
-    }
-
-    /// Returns the waiting consumers that have something to read now.
-    pub fn take_consumers(&mut self, now_ms: i64) -> BTreeSet<SocketId> {
-        let high_watermark = self.high_watermark().unwrap_or(-1);
-        self.recent.take_waiting(high_watermark, now_ms)
+    fn visible_index(&self) -> i64 {
+        self.settled_index().max(self.received_index)
     }
 
     // -- the disk
@@ -449,7 +447,16 @@ impl Loan {
             return None;
         }
         let pending = self.entries.range(self.count_to(self.spec.synced_index)..);
-        let position = pending.clone().next()?.position;
+        let first = pending.clone().next()?;
+        let position = first.position;
+        if let Some(flush_bytes) = self.spec.flush_bytes {
+            let pending = Pending {
+                first_index: first.first_index(),
+                entries: pending.len(),
+                bytes: self.spec.segment.size - position,
+            };
+            require(self.flush_delay.try_begin(pending, flush_bytes, now_ms))?;
+        }
         let batches = pending.map(|entry| entry.data.clone()).collect();
         let spec = &self.spec;
         self.writing = Some(Writing(spec.last_index, Some(spec.segment.size)));
@@ -461,17 +468,38 @@ impl Loan {
 
     /// Calls `send` with each frame for each follower.
     pub fn replicate(&mut self, now_ms: i64, mut send: impl FnMut(SocketId, Vec<Bytes>)) {
-        let followers = match &self.spec.role {
-            Role::Leader(leader) if !leader.followers.is_empty() => &leader.followers,
-            _ => return self.sent_index = self.spec.last_index,
-        };
-        let mut send_append = |prev_index, batches| {
-            let frame = encode_append(&self.spec, prev_index, batches);
-            (followers.iter()).for_each(|follower| send(follower.link, frame.clone()));
-            self.sent_commit = self.spec.commit_index;
-        };
-        if mem::take(&mut self.is_commit_due) && self.sent_index == self.spec.last_index {
-            send_append(self.sent_index, Vec::new());
+        let has_entries = self.sent_index < self.spec.last_index;
+        let (is_due, commit) = (mem::take(&mut self.is_commit_due), self.settled_index());
+        let lacks_commit =
+            |it: &Follower| it.sent_commit < commit && (is_due || it.sent_commit < it.awaited);
+        if has_entries {
+            self.send_entries(now_ms, send);
+        } else {
+            for follower in self.list_followers().iter().filter(|it| lacks_commit(it)) {
+                send(
+                    follower.link,
+                    encode_append(&self.spec, self.sent_index, Vec::new()),
+                );
+            }
+        }
+        if let Role::Leader(leader) = &mut self.spec.role {
+            let informed =
+                (leader.followers.iter_mut()).filter(|it| has_entries || lacks_commit(it));
+            informed.for_each(|it| it.sent_commit = commit);
+        }
+        self.advance_received();
+    }
+
+    fn list_followers(&self) -> &[Follower] {
+        match &self.spec.role {
+            Role::Leader(leader) => &leader.followers,
+            Role::Follower(_) => &[],
+        }
+    }
+
+    fn send_entries(&mut self, now_ms: i64, mut send: impl FnMut(SocketId, Vec<Bytes>)) {
+        if self.list_followers().is_empty() {
+            return self.sent_index = self.spec.last_index;
         }
         let unsent = (self.entries).partition_point(|it| it.last_index <= self.sent_index);
         let mut unsent = self.entries.range(unsent..).peekable();
@@ -490,19 +518,23 @@ impl Loan {
                 position: first.position,
                 sent_ms: now_ms,
             });
-            send_append(prev_index, batches);
+            let frame = encode_append(&self.spec, prev_index, batches);
+            (self.list_followers().iter()).for_each(|it| send(it.link, frame.clone()));
         }
     }
 
-    /// Whether followers have to be sent the commit index, which no heartbeat carries now.
-    pub fn has_unsent_commit(&self) -> bool {
-        let has_followers = matches!(&self.spec.role, Role::Leader(it) if !it.followers.is_empty());
-        has_followers && self.shares_heartbeats && self.sent_commit < self.spec.commit_index
+    /// Whether the loan has left work for the round: a cached write, or a commit index that no
+    /// heartbeat carries to the followers.
+    pub fn has_delayed_work(&self) -> bool {
+        let mut followers = self.list_followers().iter();
+        (self.shares_heartbeats && followers.any(|it| it.sent_commit < self.settled_index()))
+            || (self.spec.flush_bytes.is_some() && self.spec.synced_index < self.spec.last_index)
     }
 
-    /// Makes the next `replicate` send the commit index, even if there are no new entries.
-    pub fn announce_commit(&mut self) {
-        self.is_commit_due = true;
+    /// Makes the next turn do the work of `has_delayed_work`.
+    pub fn end_delays(&mut self) {
+        self.is_commit_due = self.shares_heartbeats;
+        self.flush_delay.flush_to(self.spec.last_index);
     }
 
     /// On a follower, returns the link to the leader and the reply to send, if one is due.
@@ -510,17 +542,28 @@ impl Loan {
         let Role::Follower(link) = self.spec.role else {
             return None;
         };
+        require(mem::take(&mut self.is_reply_due))?;
+        if self.is_watched || self.recent.has_consumers() {
+            self.awaited_index = self.spec.last_index;
+        }
+        let is_waiting = self.spec.commit_index < self.awaited_index;
         let reply = Reply {
             term: self.spec.term.into(),
             received: self.spec.last_index,
             matched: self.spec.synced_index,
+            awaited: if is_waiting { self.awaited_index } else { -1 },
         };
-        mem::take(&mut self.is_reply_due).then_some((link, reply))
+        Some((link, reply))
     }
 
     /// Returns the next waiter whose batch can be acknowledged.
     pub fn take_waiter(&mut self) -> Option<Waiter> {
-        let reached = [self.spec.synced_index, self.settled_index()];
+        let reached = [
+            self.spec.synced_index,
+            self.settled_index(),
+            self.spec.last_index,
+            self.visible_index(),
+        ];
         let mut queues = self.waiters.iter_mut().zip(reached);
         let (queue, _) = queues.find(|(queue, index)| {
             (queue.front()).is_some_and(|waiter| waiter.last_index <= *index)
@@ -530,7 +573,8 @@ impl Loan {
 
     /// Releases the bytes of settled entries.
     pub fn summarize(&mut self) {
-        self.producers.settle(self.settled_index());
+        self.transactions.settle(self.settled_index());
+        self.drop_settled_to(self.reported.last_index);
         if self.keeps_batches {
             return;
         }
@@ -543,120 +587,11 @@ impl Loan {
         }
     }
 
-    // -- reports
-
-    /// Whether Python should not wait for the next regular report.
-    pub fn is_report_urgent(&self) -> bool {
-        let is_wanted = self.is_watched || (self.keeps_batches && self.held_bytes() > REPORT_BYTES);
-        is_wanted && self.has_settled_more()
-    }
-
-    fn has_settled_more(&self) -> bool {
-        self.settled_index() > self.reported.settled_index
-    }
-
-    /// Whether Python's copy of the log's end or of the followers' progress is out of date.
-    pub fn is_report_needed(&self) -> bool {
-        self.has_settled_more() || (self.shares_heartbeats && self.has_news)
-    }
-
-    /// Whether the next round must report this loan. Other changes are reported in rotation.
-    pub fn is_report_due(&self, now_ms: i64) -> bool {
-        let has_grown = self.spec.segment.size - self.reported.size >= GROWTH_BYTES
-            || self.space.allocated - self.reported.allocated >= GROWTH_BYTES;
-        (self.has_news && (has_grown || self.keeps_batches || !self.shares_heartbeats))
-            || self.has_lagging_follower(now_ms) != self.reported.has_lagging_follower
-    }
-
-    fn has_lagging_follower(&self, now_ms: i64) -> bool {
-        (self.inflight.front()).is_some_and(|it| now_ms - it.sent_ms >= self.spec.limits.stall_ms)
-    }
-
-    /// `synced_ms`: when the disk last ended a write of any log.
-    pub fn find_end_reason(&self, now_ms: i64, synced_ms: i64) -> Option<EndReason> {
-        if self.is_stopped {
-            Some(EndReason::Stopped)
-        } else if self.has_stalled(now_ms, synced_ms) {
-            Some(EndReason::Stalled)
-        } else {
-            let is_idle = now_ms - self.idle_since_ms >= self.spec.limits.idle_ms;
-            (is_idle && !self.shares_heartbeats).then_some(EndReason::Idle)
-        }
-    }
-
-    fn has_stalled(&self, now_ms: i64, synced_ms: i64) -> bool {
-        let (spec, is_leader) = (&self.spec, matches!(self.spec.role, Role::Leader(_)));
-        let done_index = match is_leader {
-            true => self.settled_index(),
-            false => spec.synced_index,
-        };
-        let Some(oldest) = self.entries.get(self.count_to(done_index)) else {
-            return false;
-        };
-        let stall_ms = spec.limits.stall_ms;
-        let is_only_the_disk = is_leader && spec.commit_index > spec.synced_index;
-        let hung_ms = now_ms - oldest.appended_ms.max(synced_ms);
-        let mut waiters = self.waiters.iter().flatten();
-        (is_only_the_disk && hung_ms >= stall_ms / HUNG_DISK_PARTS)
-            || now_ms - oldest.appended_ms >= stall_ms * PATIENCE
-            || waiters.any(|it| it.deadline_ms - now_ms <= BEFORE_TIMEOUT_MS)
-    }
-
-    pub fn take_report(&mut self, now_ms: i64) -> Report {
-        self.report_to(self.settled_index(), now_ms)
-    }
-
-    fn report_to(&mut self, last_index: i64, now_ms: i64) -> Report {
-        let mut batches = Vec::new();
-        for entry in self.entries.drain(..self.count_to(last_index)) {
+    /// Releases the settled entries up to `index`, which Python has received as whole batches.
+    fn drop_settled_to(&mut self, index: i64) {
+        let count = self.count_to(index.min(self.settled_index()));
+        for entry in self.entries.drain(..count) {
             self.spec.segment.index.note(&entry, &mut Vec::new());
-            batches.push(entry.data);
-        }
-        let mut followers = Vec::new();
-        if let Role::Leader(leader) = &mut self.spec.role {
-            followers.clone_from(&leader.followers);
-            (leader.followers.iter_mut()).for_each(|each| each.has_replied = false);
-        }
-        (self.has_news, self.is_watched) = (false, false);
-        self.reported = Reported {
-            settled_index: last_index,
-            size: self.spec.segment.size,
-            allocated: self.space.allocated,
-            has_lagging_follower: self.has_lagging_follower(now_ms),
-        };
-        let (produced_bytes, produced_records) = mem::take(&mut self.produced);
-        Report {
-            loan: self.id,
-            summary: self.summary.take(),
-            batches,
-            synced_index: self.spec.synced_index,
-            commit_index: self.spec.commit_index,
-            followers,
-            allocated: self.space.allocated,
-            has_appended: mem::take(&mut self.has_appended),
-            produced_bytes,
-            produced_records,
-            has_lagging_follower: self.reported.has_lagging_follower,
-            end_reason: None,
-        }
-    }
-
-    pub fn recall(mut self, now_ms: i64) -> Recalled {
-        self.recent.end_watches();
-        let report = self.report_to(self.spec.last_index, now_ms);
-        let size = self.spec.segment.size;
-        let count_inflight = |matched| {
-            let oldest = self.inflight.iter().find(|it| it.last_index > matched);
-            oldest.map_or(0, |it| size - it.position)
-        };
-        Recalled {
-            sent_index: self.sent_index,
-            inflight_bytes: (report.followers.iter())
-                .map(|each| count_inflight(each.matched))
-                .collect(),
-            writing_to: self.writing.and_then(|Writing(_, end)| end),
-            waiters: self.waiters.into_iter().flatten().collect(),
-            report,
         }
     }
 
