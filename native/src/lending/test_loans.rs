@@ -442,6 +442,7 @@ fn a_batch_leaves_memory_after_five_seconds_although_a_consumer_goes_on_asking()
     let mut lent = Lent::new(lead());
     lent.read();
     lent.write(&LINKS);
+    lent.end_turn();
     let counts = [1, 2, 3, 4, 5].map(|seconds| {
         lent.run_round(1_000 * seconds, 0);
         lent.read().unwrap().batches.len()

@@ -10,6 +10,7 @@ import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from quorate_broker.config.settings import RACK_AWARE
 from quorate_broker.wire import batch
 from quorate_testkit.broker import processes, small_disk, usage
 from quorate_testkit.broker.certificates import Authority
@@ -112,12 +113,12 @@ class TransactionalLoad(Load):
 
 
 @contextlib.contextmanager
-def loaded(cluster, settings, codec, kind=Load):
+def loaded(cluster, settings, codec, kind=Load, config=()):
     try:
         cluster.start()
         cluster.wait_ready()
         admin = AdminClient(settings)
-        admin.create_topics([NewTopic("t", PARTITIONS, 3)])["t"].result(60)
+        admin.create_topics([NewTopic("t", PARTITIONS, 3, config=dict(config))])["t"].result(60)
         with contextlib.closing(kind(settings, codec)) as load:
             yield load
             load.check()
@@ -214,9 +215,9 @@ def has_other_leader(cluster, node_id):
     return state is not None and state["leader_id"] not in (-1, node_id)
 
 
-def move_leadership(cluster, target):
-    path = f"/v1/partitions/kafka/t/0/transfer_leadership?target={target}"
-    while (leader := cluster.partition_leader("t")) != target:
+def move_leadership(cluster, target, index=0):
+    path = f"/v1/partitions/kafka/t/{index}/transfer_leadership?target={target}"
+    while (leader := cluster.partition_leader("t", index)) != target:
         cluster.post(leader, path)
 
 
@@ -248,6 +249,43 @@ def test_the_next_leader_knows_the_transactions_that_it_has_got_while_it_was_len
             for _ in range(4):
                 load.go_on()
         load.read_again()
+
+
+def test_a_follower_serves_the_consumers_of_its_rack_and_hides_aborted_records(tmp_path):
+    steady = "auto.leader.rebalance.enable=false"
+    cluster = processes.Cluster(tmp_path, settings=[f"replica.selector.class={RACK_AWARE}", steady])
+    for node_id in cluster.brokers:
+        cluster.own_settings[node_id] = [f"broker.rack=rack-{node_id}"]
+
+    def wait_until_served_by(node_id):
+        url = cluster.url(node_id)
+        wanted = usage.native_bytes(url)[1] + 5 * STEP * 300
+        eventually(lambda: usage.native_bytes(url)[1] > wanted, "native fetches", PATIENCE_S)
+
+    settings = {"bootstrap.servers": cluster.bootstrap, "client.rack": "rack-3"}
+    with loaded(cluster, settings, "none", TransactionalLoad) as load:
+        load.aborts_every_fourth = True
+        for index in range(PARTITIONS):
+            move_leadership(cluster, 1, index)
+        wait_until_served_by(3)
+        cluster.kill(3)
+        load.read_again()
+        wait_until_served_by(1)
+        cluster.start(3)
+        cluster.wait_ready(3)
+        wait_until_served_by(3)
+
+
+def test_cached_writes_with_append_times_stay_native_while_the_leader_moves(tmp_path):
+    cluster = processes.Cluster(tmp_path)
+    cluster.own_settings[2] = ["native.enable=false"]
+    config = {"write.caching": "true", "message.timestamp.type": "LogAppendTime"}
+    with loaded(cluster, {"bootstrap.servers": cluster.bootstrap}, "none", config=config) as load:
+        for direction in (0, 1):
+            wait_for_native_bytes(cluster, direction)
+        for target in cluster.brokers:
+            move_leadership(cluster, target)
+            load.go_on()
 
 
 def test_writes_go_on_while_the_disk_of_a_leader_with_lent_logs_hangs(tmp_path):

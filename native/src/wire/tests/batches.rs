@@ -54,9 +54,10 @@ fn each_topic_setting_is_enforced() {
 
 #[test]
 fn a_producer_cannot_write_a_transaction_marker() {
-    let marker = make_batch(0x30, RECORDS);
+    let marker = make_batch(0x30, b"\x20\0\0\0\x08\0\0\0\x01\x0c\0\0\0\0\0\0\0");
     assert_eq!(Header::verify(&marker).unwrap().kind, Kind::Marker);
     assert!(!is_admitted(&marker, RULES));
+    assert!(Header::verify(&make_batch(0x30, RECORDS)).is_none());
 }
 
 #[test]

@@ -1,5 +1,6 @@
 """The data path takes a Produce request only if the reference would store the same bytes."""
 
+import dataclasses
 import random
 
 import pytest
@@ -107,3 +108,14 @@ def test_zstd_before_its_version_and_another_client_id_are_left_to_python():
     assert borrower.produce(encode_produce(6, data)) is None
     assert borrower.produce(encode_produce(7, data), GRANT._replace(client_id="other")) is None
     assert borrower.produce(encode_produce(7, data)) is not None
+
+
+@pytest.mark.parametrize("codec", Codec, ids=lambda codec: codec.name)
+def test_log_append_time_is_stored_and_answered_as_by_python(codec):
+    rules = dataclasses.replace(RULES, log_append_time=True)
+    grant = Grant(None, [WritableTopic(TOPIC, TOPIC_ID.bytes, None, rules)])
+    data = batch.build([batch.Record(b"k", b"too old")] * 3, timestamp_ms=5, attributes=codec)
+    written, frame = Borrower().produce(encode_produce(9, data), grant)
+    assert written[16:] == admission.admit(data, rules, NOW_MS)[0][16:]
+    _, response = frames.decode_response(ApiKey.PRODUCE, 9, memoryview(frame)[4:])
+    assert response.responses[0].partition_responses[0].log_append_time_ms == NOW_MS

@@ -93,12 +93,15 @@ def test_a_new_segment_size_ends_the_loan_of_an_idle_log(tmp_path):
     run(tmp_path, test)
 
 
-def test_a_topic_that_caches_writes_from_now_on_is_recalled(tmp_path):
-    async def test(producer, _, change):
-        await change(set_config(TOPIC, "write.caching", "true"))
-        for _ in range(40):
-            assert (await producer.produce()).error_code == 0
-            assert producer.broker.partition(producer.topic).state.loan is None
+def test_a_change_of_write_caching_begins_a_new_loan(tmp_path):
+    async def test(producer, consumer, change):
+        for value in ("true", "false"):
+            loan = producer.broker.partition(producer.topic).state.loan
+            await change(set_config(TOPIC, "write.caching", value))
+            await consumer.become_lent(producer)
+            end = await producer.become_lent()
+            state = producer.broker.partition(producer.topic).state
+            assert (state.loan is loan, state.high_watermark) == (False, end)
 
     run(tmp_path, test)
 

@@ -22,11 +22,11 @@ PARTITIONS = 3
 plain_and_tls = pytest.mark.parametrize("has_tls", [False, True], ids=["plain", "tls"])
 
 
-def run(folder, test, *settings, has_tls=False, segment_bytes=1 << 20):
+def run(folder, test, *settings, has_tls=False, segment_bytes=1 << 20, **own):
     async def main():
         async with real_node.running(folder, *settings, has_tls=has_tls) as broker:
             config = {"segment_bytes": str(segment_bytes), "retention_ms": "-1"}  # records are old
-            topic = await broker.create_topic("t", PARTITIONS, **config)
+            topic = await broker.create_topic("t", PARTITIONS, **config, **own)
             producer = BusyProducer(broker, await broker.connect(), topic)
             await test(broker, producer, BusyConsumer(broker, await broker.connect(), topic))
 
@@ -129,7 +129,8 @@ def test_every_response_has_the_next_batches_within_its_limits(
         assert traffic.fetched_bytes == sum(sizes)
 
     natively = path != "python"
-    run(tmp_path, test, f"native.enable={natively}", has_tls="TLS" in path)
+    caches = str(version in (7, 11)).lower()
+    run(tmp_path, test, f"native.enable={natively}", has_tls="TLS" in path, write_caching=caches)
 
 
 async def reach_the_end(producer, consumer):
@@ -303,3 +304,26 @@ def test_a_consumer_that_asks_on_without_reading_goes_back_to_python(tmp_path, h
             assert (await consumer.client.receive()).responses[0].partitions[0].error_code == 0
 
     run(tmp_path, test, has_tls=has_tls, segment_bytes=1 << 30)
+
+
+def test_compacted_batches_are_served_as_by_python(tmp_path):
+    async def test(broker, producer, consumer):
+        for number in range(30):
+            kept = [batch.Record(b"%d" % number, None if number % 2 else b"kept")]
+            records = kept * (number % 3 == 2) + [batch.Record(b"replaced", b"value")]
+            await producer.produce(batch.build(records, timestamp_ms=1_000))
+        partition = broker.partition(producer.topic)
+        end = partition.state.high_watermark
+        partition.feed(partition.replica.roll)
+        await producer.produce(batch.build([batch.Record(b"last", b"")], timestamp_ms=1_000))
+        await until(lambda: partition.replica.log.clean_to == end)
+        await broker.end_idle_loans()
+        assert batch.is_empty(partition.scan(0, 1, end)[0])
+        for offset in range(1, end, 3):
+            expected, client = b"".join(partition.read(offset, 1 << 20)), await broker.connect()
+            before = broker.traffic.native_fetched_bytes
+            response = await client.ask(fetch_request("t", offset), VERSION)
+            assert bytes(response.responses[0].partitions[0].records) == expected
+            assert broker.traffic.native_fetched_bytes == before + len(expected)
+
+    run(tmp_path, test, "log.cleaner.backoff.ms=50", cleanup_policy="compact")

@@ -74,10 +74,10 @@ class Consumer:
         return answer
 
 
-def run(folder, test, *settings):
+def run(folder, test, *settings, **config):
     async def main():
         async with real_node.running(folder, NO_COORDINATOR, *settings) as broker:
-            topic = await broker.create_topic("t", 2, segment_bytes=str(1 << 20))
+            topic = await broker.create_topic("t", 2, segment_bytes=str(1 << 20), **config)
             return await test(broker, Producer(broker, await broker.connect(), topic, 1))
 
     return asyncio.run(main())
@@ -127,7 +127,9 @@ def test_a_script_of_transactions_has_the_same_results(tmp_path, monkeypatch, se
     assert read_files(folder) == read_files(other_folder)
 
 
-def test_a_commit_keeps_the_log_lent_and_ends_the_wait_of_a_consumer(tmp_path):
+@pytest.mark.parametrize("caches", ["false", "true"], ids=["synced", "cached"])
+@pytest.mark.parametrize("is_commit", [True, False], ids=["commit", "abort"])
+def test_a_marker_keeps_the_log_lent_and_ends_the_wait_of_a_consumer(tmp_path, is_commit, caches):
     async def test(broker, producer):
         consumer, is_native = Consumer(await broker.connect(), 1), False
         while not is_native:
@@ -142,9 +144,30 @@ def test_a_commit_keeps_the_log_lent_and_ends_the_wait_of_a_consumer(tmp_path):
             loan, before = state.loan, broker.traffic.native_fetched_bytes
             waiting = asyncio.create_task(consumer.fetch(max_wait_ms=5_000))
             assert not (await asyncio.wait([waiting], timeout=0.05))[0]
-            await producer.end()
-            assert batch.parse_header((await waiting).records).base_offset == first_offset
+            await producer.end(is_commit)
+            answer = await waiting
+            assert batch.parse_header(answer.records).base_offset == first_offset
+            aborted = [one.first_offset for one in answer.aborted_transactions]
+            assert aborted == ([] if is_commit else [first_offset])
             is_native = state.loan is loan and broker.traffic.native_fetched_bytes > before
+
+    run(tmp_path, test, write_caching=caches)
+
+
+def test_a_consumer_learns_of_an_abort_that_the_loan_has_forgotten(tmp_path):
+    async def test(broker, producer):
+        consumer = Consumer(await broker.connect(), 1)
+        await producer.become_lent()
+        await consumer.fetch()
+        await producer.end(is_commit=False)
+        partition, others = broker.partition(producer.topic), range(2, 1_002)
+        for other in others:
+            data = Producer(broker, None, None, other).make_batch()
+            partition.replica.propose(data, batch.parse_header(data))
+        await producer.produce()
+        markers = (TransactionMarker(other, 0, False, 1) for other in others)
+        await asyncio.gather(*(partition.end_transaction(marker, 1) for marker in markers))
+        assert [one.first_offset for one in (await consumer.fetch()).aborted_transactions] == [0]
 
     run(tmp_path, test)
 
