@@ -336,6 +336,8 @@ class LendingProcess(Process):
         loan = self.replica.state.loan
         if loan is None or self._lent is None:
             return
+        if not (loan.raft.is_leader or self._world.options.reads_followers):
+            return
         offset = dice.randint(max(0, self.log.next_offset - 3), self.log.next_offset + 3)
         read = self.borrower.read(loan.id, offset, dice.choice((1, 1 << 20)))
         if read is None or not read.batches:

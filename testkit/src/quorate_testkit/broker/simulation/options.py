@@ -87,6 +87,8 @@ class Options:
     """Whether a majority of the disks is lost at the end, and a survivor continues."""
     short: float = 0.0
     """Probability that a batch is rejected for too few in-sync replicas before it is proposed."""
+    reads_followers: bool = False
+    """Whether consumers also read from the loans of followers."""
     flush_ms: int = -1
     """Unless this is negative, most processes cache writes for this many milliseconds."""
     lends: bool = False

@@ -49,6 +49,7 @@ class Simulation:
     ) -> None:
         dice = random.Random(seed)
         drawn = drawing.draw(dice, random.Random(~seed))
+        drawn = dataclasses.replace(drawn, reads_followers=flush_ms >= 0 or seed % 10 in (6, 7, 8))
         self.options = dataclasses.replace(drawn, flush_ms=flush_ms, lends=lends, journals=journals)
         if lends and seed % 2:  # a loan ends with its segment
             self.options = dataclasses.replace(self.options, segment_bytes=50 * drawn.segment_bytes)
