@@ -47,10 +47,18 @@ pub struct Cursor {
     pub file: usize,
     pub position: u64,
     pub offset: i64,
-    /// The leader epoch of the next batches. Python reads any batch with another epoch.
+    /// The leader epoch of the next batches. Only an internal entry can raise it.
     pub term: i32,
     /// The written size of the file, or None if a loan is appending to it.
     pub end: Option<u64>,
+}
+
+impl Cursor {
+    /// Checks the two fields of a batch that its checksum does not cover.
+    fn is_at(&self, batch: &Stored) -> bool {
+        let begins_term = batch.is_internal() && batch.leader_epoch > self.term;
+        batch.base_offset == self.offset && (batch.leader_epoch == self.term || begins_term)
+    }
 }
 
 /// A partition of a fetch session, with the high watermark and start offset that its client knows.
@@ -183,6 +191,14 @@ struct Found {
     has_zstd: bool,
     is_cold: bool,
     cursor: Option<Cursor>,
+}
+
+impl Found {
+    fn add_piece(&mut self, piece: Bytes) {
+        if !piece.is_empty() {
+            self.records.push(piece);
+        }
+    }
 }
 
 impl Subscription {
@@ -463,7 +479,7 @@ fn read_file(
             (found.is_cold, found.size) = (true, size.min(limit));
             return Some(found);
         };
-        let mut at = 0;
+        let (mut begin, mut at) = (0, 0);
         least = HEADER_SIZE;
         while let Some(size) = batch::read_size(&chunk[at..]) {
             let Some(data) = chunk[at..].get(..size) else {
@@ -471,8 +487,7 @@ fn read_file(
                 break;
             };
             let is_next = |it: &Stored| {
-                (it.base_offset, it.leader_epoch) == (cursor.offset, cursor.term)
-                    && it.next_offset <= offsets.end
+                cursor.is_at(it) && it.base_offset < offsets.end && it.next_offset <= offsets.end
             };
             let fits = found.size == 0 || found.size + size <= limit;
             let Some(stored) = fits.then(|| Stored::verify(data)).flatten().filter(is_next) else {
@@ -481,14 +496,19 @@ fn read_file(
             };
             at += size;
             (cursor.position, cursor.offset) = (cursor.position + size as u64, stored.next_offset);
+            cursor.term = stored.leader_epoch;
             // Some clients make no progress if a response has only batches without records.
-            if cursor.offset > offsets.start && (found.size > 0 || !stored.is_empty) {
+            let is_skipped = stored.is_internal() || (stored.is_empty && found.size == 0);
+            if is_skipped || cursor.offset <= offsets.start {
+                found.add_piece(chunk.slice(begin..at - size));
+                begin = at;
+            } else {
                 found.size += size;
                 found.has_zstd |= stored.is_zstd;
             }
         }
         if found.size > 0 {
-            found.records.push(chunk.slice(at - found.size..at));
+            found.add_piece(chunk.slice(begin..at));
             (found.cursor, found.next_offset) = (Some(cursor), cursor.offset);
             files.expect(cursor, size.min(left - at), end);
             return Some(found);

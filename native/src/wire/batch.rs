@@ -193,13 +193,18 @@ pub struct Stored {
 }
 
 impl Stored {
-    /// Returns None for a corrupt batch, and for Raft's internal entries, which have no offset.
+    /// Whether this is one of Raft's own entries, which use up no offset.
+    pub fn is_internal(&self) -> bool {
+        self.next_offset == self.base_offset
+    }
+
+    /// Returns None for a corrupt batch.
     pub fn verify(batch: &[u8]) -> Option<Self> {
         let mut fields = Reader(batch);
         let (base_offset, _length) = (fields.read_i64()?, fields.read_i32()?);
         let (leader_epoch, magic) = (fields.read_i32()?, fields.read_u8()?);
         let (crc, attributes) = (fields.read_u32()?, fields.read_i16()?);
-        let last_offset_delta = u32::try_from(fields.read_i32()?).ok()?;
+        let last_offset_delta = fields.read_i32().filter(|&delta| delta >= -1)?;
         let stored = Self {
             base_offset,
             next_offset: base_offset.checked_add(i64::from(last_offset_delta) + 1)?,

@@ -319,7 +319,7 @@ def test_compacted_batches_are_served_as_by_python(tmp_path):
         await until(lambda: partition.replica.log.clean_to == end)
         await broker.end_idle_loans()
         assert batch.is_empty(partition.scan(0, 1, end)[0])
-        for offset in range(1, end, 3):
+        for offset in range(0, end, 3):
             expected, client = b"".join(partition.read(offset, 1 << 20)), await broker.connect()
             before = broker.traffic.native_fetched_bytes
             response = await client.ask(fetch_request("t", offset), VERSION)
@@ -327,3 +327,18 @@ def test_compacted_batches_are_served_as_by_python(tmp_path):
             assert broker.traffic.native_fetched_bytes == before + len(expected)
 
     run(tmp_path, test, "log.cleaner.backoff.ms=50", cleanup_policy="compact")
+
+
+def test_one_response_continues_across_a_change_of_the_leader_epoch(tmp_path):
+    async def main():
+        for count in (1, 2):
+            async with real_node.running(tmp_path) as broker:
+                topic = await broker.create_topic("t", retention_ms="-1")
+                client = await broker.connect()
+                await BusyProducer(broker, client, topic).produce()
+                response = await client.ask(fetch_request("t"), VERSION)
+                records = response.responses[0].partitions[0].records
+                assert len({header.leader_epoch for _, header in batch.headers(records)}) == count
+                assert broker.traffic.native_fetched_bytes == len(records)
+
+    asyncio.run(main())
