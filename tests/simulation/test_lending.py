@@ -31,7 +31,7 @@ PINNED = {
     lending_mutations.loan_never_expires: (32,),
     lending_mutations.reads_do_not_ask_the_borrower: (1,),
     lending_mutations.the_last_commit_index_is_not_sent: (4, 14),
-    lending_mutations.follower_serves_what_it_has_synced: (0,),
+    lending_mutations.follower_serves_what_it_has_synced: (1,),
     lending_mutations.known_producers_are_taken_for_new_ones: (14,),
 }
 

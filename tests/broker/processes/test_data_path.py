@@ -251,11 +251,12 @@ def test_the_next_leader_knows_the_transactions_that_it_has_got_while_it_was_len
         load.read_again()
 
 
+@pytest.mark.full
 def test_a_follower_serves_the_consumers_of_its_rack_and_hides_aborted_records(tmp_path):
     steady = "auto.leader.rebalance.enable=false"
     cluster = processes.Cluster(tmp_path, settings=[f"replica.selector.class={RACK_AWARE}", steady])
     for node_id in cluster.brokers:
-        cluster.own_settings[node_id] = [f"broker.rack=rack-{node_id}"]
+        cluster.own_settings[node_id] = [f"rack=rack-{node_id}"]
 
     def wait_until_served_by(node_id):
         url = cluster.url(node_id)
