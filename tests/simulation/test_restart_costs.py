@@ -10,7 +10,7 @@ import dataclasses
 import pytest
 
 from quorate_broker.net.peers.mesh import Mesh
-from quorate_broker.node.replicas import scheduler
+from quorate_broker.node.replicas import leadership_transfer, scheduler, turns
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.lending import RaftLoan
 from quorate_broker.raft.state import Role
@@ -219,3 +219,52 @@ def test_an_overload_does_not_delay_the_first_elections_after_a_restart():
         assert len(brokers.leaders()) == brokers.count
 
     Brokers(12, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_no_turn_is_wasted_on_a_follower_and_new_leaders_are_lent_at_once(monkeypatch):
+    monkeypatch.setattr(scheduler, "MAX_ELECTIONS", 2)
+
+    def story(brokers):
+        brokers.wait(4)
+        brokers.machines[0].kill()
+        gate = brokers.machines[1].parts.replica_manager.scheduler.election_gate
+        closed = [brokers._pass(10_000) or gate.is_closed for _ in range(90)]
+        assert len(brokers.leaders()) == brokers.count
+        assert all(one.state.loan for one in brokers.leaders())
+        assert (any(closed), closed[-1]) == (True, False)
+
+    monkeypatch.setattr(scheduler, "MANY_ELECTIONS", 4)
+    Brokers(150, 1, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_a_broker_with_more_leaderships_stops_in_larger_waves(monkeypatch):
+    monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
+    monkeypatch.setattr(turns, "WAVES", 3)
+
+    def story(brokers):
+        replicas = brokers.replicas(brokers.machines[0])
+        brokers.machines[0].stop()
+        waves = (
+            brokers._pass(1_000) or sum(one.state.is_transferring for one in replicas)
+            for _ in range(500)
+        )
+        assert max(waves) == 5
+
+    Brokers(45, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_the_others_elect_leaders_while_a_stopping_broker_closes_its_logs(monkeypatch):
+    monkeypatch.setattr(leadership_transfer, "MAX_HAND_OVER_MS", 0)
+
+    def story(brokers):
+        first, *others = brokers.machines
+        first.draw_work_us = lambda: 3 * SECOND
+        first.stop()
+        brokers._pass(SECOND // 2)
+        assert first.is_up
+        assert len(brokers.leaders(*others)) == brokers.count
+
+    Brokers(12, 1, story).run()

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from quorate_broker import config
-from quorate_broker.api.produce.produce_gate import ProduceGate
+from quorate_broker.api.request_gate import RequestGate
 from quorate_broker.clock import Clock
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import Peers
@@ -53,7 +53,7 @@ class BrokerComponents:
     disks: Disks
     quota_manager: QuotaManager = field(default_factory=QuotaManager)
     drop_report: DropReport = field(default_factory=DropReport)
-    produce_gate: ProduceGate = field(default_factory=ProduceGate)
+    produce_gate: RequestGate = field(default_factory=RequestGate)
     memory: MemoryBudget = field(default_factory=MemoryBudget)
     pinned_logs: dict[str, Callable[[int], Awaitable[None]]] = field(default_factory=dict)
     """The Raft groups whose logs a backup is reading. Retention and compaction wait for it.

@@ -20,7 +20,7 @@ from quorate_broker.api.cluster.recent_brokers import RecentBrokers
 from quorate_broker.api.context import Leadership
 from quorate_broker.api.fetch.fetch_sessions import FetchSessions
 from quorate_broker.api.produce.batch_appender import ValidatingAppender
-from quorate_broker.api.produce.produce_gate import ProduceGate
+from quorate_broker.api.request_gate import RequestGate
 from quorate_broker.api.share.sessions import ShareSessions
 from quorate_broker.api.topics.recent_deletions import RecentDeletions
 from quorate_broker.api.transactions.producer_connections import ProducerConnections
@@ -134,8 +134,12 @@ class NodeContext:
         return self._parts.quota_manager
 
     @property
-    def produce_gate(self) -> ProduceGate:
+    def produce_gate(self) -> RequestGate:
         return self._parts.produce_gate
+
+    @property
+    def election_gate(self) -> RequestGate:
+        return self._parts.replica_manager.scheduler.election_gate
 
     @property
     def image(self) -> Image:

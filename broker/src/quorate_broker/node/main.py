@@ -270,7 +270,7 @@ class Node:
                     http.serving(admin, settings.admin_host, settings.admin_port, https)
                 )
                 await metrics_port.open_if_wanted(stack, admin, lambda: self._view.settings)
-            await stack.enter_async_context(self._peering(tasks))
+            peering = await stack.enter_async_context(self._peering(tasks))
             was_copied = self._datadir.copied is not None
             genesis = await self._form()
             # If the data directory is a copy, such as a restored backup, the broker has only now
@@ -284,6 +284,9 @@ class Node:
             member = await self._open_broker(self._founders(genesis))
             parts = member.parts
             self._start_data_path(member, stack)
+            # Disconnect before the logs close, which can take seconds. While this broker is
+            # connected, the others elect no leader for the partitions that it still leads.
+            stack.callback(peering.cancel)
             stack.push_async_callback(member.registry.close)
             for name, work in member.background_tasks().items():
                 keeper = tasks.create_task(work, name=name)
@@ -422,15 +425,16 @@ class Node:
         await self._disks.call(lambda: self._datadir.save(node))
 
     @contextlib.asynccontextmanager
-    async def _peering(self, tasks: asyncio.TaskGroup) -> AsyncIterator[None]:
+    async def _peering(self, tasks: asyncio.TaskGroup) -> AsyncIterator[asyncio.Task[None]]:
         listening = asyncio.Event()
         addresses = {seed.node_id: (seed.host, seed.port) for seed in self._settings.seeds}
         running = tasks.create_task(self._peers.run(addresses, listening), name="peers")
         try:
             await listening.wait()
-            yield
+            yield running
         finally:
-            running.cancel()
+            if not running.cancelling():
+                running.cancel()
             await asyncio.wait([running])
 
     def _founders(self, genesis: Genesis) -> tuple[Member, ...] | None:

@@ -76,7 +76,7 @@ from quorate_broker.partition.partition import Traffic
 from quorate_broker.partition.replica_state import NO_LEADER
 from quorate_broker.registry.entry import Statistics
 
-SCAN_US_PER_PARTITION = 5
+SCAN_US_PER_PARTITION = 10
 APPLY_TIMEOUT_S = 5.0
 """The longest wait for a committed change to appear in this broker's metadata."""
 

@@ -141,6 +141,8 @@ class Lender:
         self._has_appended = False
         """Whether `end_turn` has to note the time of an append, which itself gets no time."""
         self._pause_ms = 0
+        self._no_link = -1, NEVER_MS
+        """The term in which a loan last lacked a connection, and when to try again in that term."""
         self._read_ms = self._missed_ms = NEVER_MS
         """When the log was last read, and when it was last read from disk."""
 
@@ -154,15 +156,22 @@ class Lender:
     def wants_loan(self) -> bool:
         if self.loan is not None:
             return False
-        is_due = self._paused_until_ms <= self._raft.now_ms < self._appended_ms + RECENT_APPEND_MS
+        is_due = self._due_ms <= self._raft.now_ms < self._appended_ms + RECENT_APPEND_MS
         return is_due and self._raft.is_steady
 
     @property
     def deadline_ms(self) -> int:
         """When a pause ends, if the log will then want a loan."""
-        end_ms = self._paused_until_ms
+        if self.loan is not None:
+            return FOREVER_MS
+        end_ms = self._due_ms
         is_wanted = self._raft.now_ms < end_ms < self._appended_ms + RECENT_APPEND_MS
-        return end_ms if is_wanted and self.loan is None else FOREVER_MS
+        return end_ms if is_wanted else FOREVER_MS
+
+    @property
+    def _due_ms(self) -> int:
+        term, again_ms = self._no_link
+        return max(self._paused_until_ms, again_ms if term == self._log.last_term else NEVER_MS)
 
     @property
     def appended_ms(self) -> int:
@@ -185,7 +194,8 @@ class Lender:
             return None
         raft = self._raft.offer_loan(offer.has_link)
         if raft is None:
-            self.pause(max(NO_LINK_PAUSE_MS, self._raft.now_ms - self._appended_ms))
+            pause_ms = max(NO_LINK_PAUSE_MS, self._raft.now_ms - self._appended_ms)
+            self._no_link = self._log.last_term, self._raft.now_ms + pause_ms
             return None
         links = {peer: offer.find_link(peer) or 0 for peer in raft.peers}
         limits = loan_spec.make_limits(self._log.settings, settings, offer.block_bytes)

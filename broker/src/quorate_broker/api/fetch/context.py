@@ -6,6 +6,7 @@ from typing import Protocol
 
 from quorate_broker.api.context import ReadContext
 from quorate_broker.api.fetch.fetch_sessions import FetchSessions
+from quorate_broker.api.request_gate import RequestGate
 
 
 class FetchContext(ReadContext, Protocol):
@@ -13,3 +14,8 @@ class FetchContext(ReadContext, Protocol):
 
     @property
     def fetch_sessions(self) -> FetchSessions: ...
+
+    @property
+    def election_gate(self) -> RequestGate:
+        """The gate that holds back Fetch and Metadata requests during many elections."""
+        ...

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from quorate_broker.api.context import BatchAppender, PartitionContext, QuotaContext, Transactions
-from quorate_broker.api.produce.produce_gate import ProduceGate
+from quorate_broker.api.request_gate import RequestGate
 
 
 class ProduceContext(PartitionContext, QuotaContext, Protocol):
@@ -20,6 +20,6 @@ class ProduceContext(PartitionContext, QuotaContext, Protocol):
     def transactions(self) -> Transactions: ...
 
     @property
-    def produce_gate(self) -> ProduceGate:
+    def produce_gate(self) -> RequestGate:
         """The gate that holds back Produce requests while the broker frees disk space."""
         ...

@@ -50,6 +50,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 _PRODUCE = int(ApiKey.PRODUCE)
+_AFTER_ELECTIONS = frozenset({ApiKey.FETCH, ApiKey.METADATA})
 _MAX_SOFTWARE_LENGTH = 200
 _numbers = itertools.count(1)
 
@@ -73,6 +74,9 @@ class Connection(asyncio.BufferedProtocol):
         self._closed = False
         self._quotas = server.context.quota_manager
         self._produce_gate = server.context.produce_gate
+        self._election_gate = server.context.election_gate
+        self._has_awaited_elections = False
+        """Whether the requests in the receive buffer have waited at the election gate already."""
         self._throttle = ConnectionThrottle(self._quotas, server.context.clock, self._resume)
         self._loan = ConnectionLoan(server.context, server.lending, self._returned)
         self._transport: asyncio.Transport
@@ -288,6 +292,7 @@ class Connection(asyncio.BufferedProtocol):
         try:
             while not (self._closed or self._is_lent):
                 frame = self._received.peek()
+                self._has_awaited_elections &= frame is not None
                 if frame is None or not self._may_start(self._api_key(frame)):
                     break
                 if not self._may_start_now(self._api_key(frame), begun):
@@ -373,11 +378,19 @@ class Connection(asyncio.BufferedProtocol):
             self._is_deferred = True
             self._produce_gate.defer(self._resume_deferred)
             return False
+        if self._must_await_elections(api_key):
+            self._is_deferred = self._has_awaited_elections = True
+            self._election_gate.defer(self._resume_deferred)
+            return False
         if begun < self._limits.max_started_per_connection and self._server.scheduler.try_start():
             return True
         self._is_deferred = True
         self._server.scheduler.defer(self._resume_deferred)
         return False
+
+    def _must_await_elections(self, api_key: int) -> bool:
+        is_held = self._election_gate.is_closed and api_key in _AFTER_ELECTIONS
+        return is_held and not self._has_awaited_elections
 
     def _refuse(self) -> None:
         """Refuse a connection that `connection_creation_rate` would delay for too long."""

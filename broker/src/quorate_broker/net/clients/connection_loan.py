@@ -43,6 +43,9 @@ if TYPE_CHECKING:
 LEAST_REQUESTS, MOST_REQUESTS = 8, 512
 """A client counts as busy after `LEAST_REQUESTS` requests. This threshold doubles after each short
 loan, up to `MOST_REQUESTS`."""
+MANY_PARTITIONS = 32
+"""For a consumer of so many partitions, the threshold doubles only twice. A Fetch request in Python
+then costs about as much as a loan, because both visit each partition."""
 SHORT_LOAN_MS = 1_000
 PAUSE_MS_PER_REQUEST = 5
 """After a short loan, lending pauses unless the client becomes busy. The pause lasts this long for
@@ -310,6 +313,7 @@ class ConnectionLoan:
         now_ms = self._context.clock.monotonic_ms()
         is_brief = now_ms - self._lent_ms < SHORT_LOAN_MS
         is_short = is_brief and taken < min(self._needed, 4 * LEAST_REQUESTS)
-        self._needed = min(2 * self._needed, MOST_REQUESTS) if is_short else LEAST_REQUESTS
+        most = MOST_REQUESTS if len(self._offsets) < MANY_PARTITIONS else 4 * LEAST_REQUESTS
+        self._needed = min(2 * self._needed, most) if is_short else LEAST_REQUESTS
         self._paused_until_ms = now_ms + is_short * self._needed * PAUSE_MS_PER_REQUEST
         self.socket, self._requests, self._is_due = None, 0, False

@@ -24,7 +24,7 @@ no such protection; Redpanda rejects producers in the same way. Read next:
 `replicas.replica_recovery`, for replicas whose writes failed on a full disk.
 
 With `storage.full.policy=drop-oldest`, produce requests are delayed before the reserve is reached
-(`api.produce.produce_gate`). While less than twice the reserve is free, the requests wait for
+(`api.request_gate`). While less than twice the reserve is free, the requests wait for
 `space_reclaimer` to delete old records. The requests stop waiting after 10 seconds, or if there is
 nothing to delete. The broker then accepts them as long as the reserve is still free.
 """
@@ -37,7 +37,7 @@ import logging
 from collections.abc import Callable
 
 from quorate_broker import config
-from quorate_broker.api.produce.produce_gate import ProduceGate
+from quorate_broker.api.request_gate import RequestGate
 from quorate_broker.clock import Clock
 from quorate_broker.log.disk import UNLIMITED_BYTES
 from quorate_broker.log.disk_layers.ballast import BallastDisk
@@ -104,7 +104,7 @@ class DiskSpaceMonitor:
         self.is_short = False
         self.is_whole = True
         """Whether the ballast file has its full size."""
-        self.produce_gate = ProduceGate()
+        self.produce_gate = RequestGate()
         self._held_since_ms: int | None = None
         """The time at which free space fell below twice the reserve, or None if more is free."""
         self._expected_bytes = 0

@@ -65,7 +65,8 @@ class LeaderBalancer:
         image = self._parts.controller.image
         self._track_alive(image, now_ms)
         scheduler = self._parts.replica_manager.scheduler
-        if len(self._alive_since) < 2 or scheduler.balancing or scheduler.catch_ups:
+        is_busy = scheduler.balancing or scheduler.catch_ups or scheduler.election_gate.is_closed
+        if len(self._alive_since) < 2 or is_busy:
             return 0
         versions = image.version, self._parts.leaders.version
         if versions == self._balanced_at and not self._asked_ms:
@@ -91,7 +92,9 @@ class LeaderBalancer:
         return begun
 
     def _start(self, preferred: Member, partition: Partition) -> None:
-        if self._can_lead(preferred, partition):  # this may have changed while the partition waited
+        """Begins a transfer, unless the situation has changed while the partition waited."""
+        is_busy = self._parts.replica_manager.scheduler.election_gate.is_closed
+        if not is_busy and self._can_lead(preferred, partition):
             try_transfer(partition, preferred.node_id)
 
     def _track_alive(self, image: Image, now_ms: int) -> None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Set
 
+from quorate_broker.api.request_gate import RequestGate
 from quorate_broker.clock import Clock
 from quorate_broker.node.replicas.deadlines import Deadlines
 from quorate_broker.node.replicas.group_names import METADATA_GROUP
@@ -21,6 +22,8 @@ from quorate_broker.raft.state import Role
 
 MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 96, 16, 16
 TRANSFER_REST, BALANCING_REST = 0.5, 2
+MANY_ELECTIONS, MAX_HOLD_MS = 48, 1_000
+"""While so many elections run or wait, Fetch and Metadata requests wait for up to this time."""
 ACTIVE_MS = 120_000
 """A partition with an append in this time probably has clients."""
 
@@ -36,13 +39,15 @@ class Scheduler:
         self._internal = Deadlines(clock, self.tick)
         self._ordinary = Deadlines(clock, self.tick)
         self._deadlines: dict[Partition, Deadlines] = {}
-        self.elections = Turns(clock, MAX_ELECTIONS, lambda one: one.state.is_electing)
+        self.elections = Turns(clock, MAX_ELECTIONS, _is_campaigning)
         self.transfers = Turns(clock, MAX_TRANSFERS, _is_changing_leader, TRANSFER_REST)
         self.balancing = Turns(clock, MAX_TRANSFERS // 2, _is_changing_leader, BALANCING_REST)
         """The transfers to preferred leaders, which are in no hurry."""
         self.catch_ups = Turns(clock, MAX_CATCH_UPS, _is_catching_up)
         self._queues = (self.elections, self.transfers, self.balancing, self.catch_ups)
         self._timeout_factor = 1
+        self.election_gate = RequestGate()
+        self._admitted_ms = clock.monotonic_ms()
 
     def add(self, partition: Partition, is_internal: bool) -> None:
         self._deadlines[partition] = self._internal if is_internal else self._ordinary
@@ -65,6 +70,10 @@ class Scheduler:
         if partition.state.awaits_turn:
             turns = self.catch_ups if self._is_led(partition) else self.elections
             self.enqueue(turns, partition, self._start_election)
+            if len(self.elections) >= MANY_ELECTIONS:
+                self.election_gate.close()
+        else:
+            self.elections.cancel(partition)
 
     def enqueue(self, turns: Turns, partition: Partition, start: Start) -> None:
         """Calls `start` when it is the partition's turn."""
@@ -104,10 +113,21 @@ class Scheduler:
         """Ends overdue turns, and shortens the timers after an overload. Call it regularly."""
         for turns in self._queues:
             turns.expire(now_ms)
+        self._review_gate(now_ms)
         before, self._timeout_factor = self._timeout_factor, self.health.timeout_factor
         if self._timeout_factor < before:
             self._internal.update_all()
             self._ordinary.update_all()
+
+    def _review_gate(self, now_ms: int) -> None:
+        """Clients that miss a leader repeat their requests at once, and each request names many
+        partitions. Serving them only at intervals leaves the event loop to the elections."""
+        if len(self.elections) < MANY_ELECTIONS:
+            self._admitted_ms = now_ms
+            self.election_gate.open()
+        elif now_ms - self._admitted_ms >= MAX_HOLD_MS:
+            self._admitted_ms = now_ms
+            self.election_gate.resume_waiting()
 
     # -- other brokers
 
@@ -142,8 +162,14 @@ class Scheduler:
         partition.tick(now_ms)
 
 
+def _is_campaigning(partition: Partition) -> bool:
+    return partition.state.role is not Role.FOLLOWER and partition.state.is_electing
+
+
 def _is_catching_up(partition: Partition) -> bool:
-    return partition.state.is_electing or bool(partition.state.catching_up)
+    """A follower with a loan has caught up, even if the extension has not reported that yet."""
+    state = partition.state
+    return (state.loan is None and state.is_electing) or bool(state.catching_up)
 
 
 def _is_changing_leader(partition: Partition) -> bool:

@@ -21,6 +21,9 @@ STALL_MS, MAX_TURN_MS = 1_000, 5_000
 """A turn expires when no turn has ended for `STALL_MS`, or else after `MAX_TURN_MS`. Its work
 continues, but no longer keeps the other partitions waiting."""
 MAX_REST_MS = 500
+WAVES, MAX_WAVE_FACTOR = 20, 8
+"""After each wave, clients reload the metadata of all their partitions. A long queue therefore has
+larger waves instead of more than `WAVES` of them, up to `MAX_WAVE_FACTOR` times the usual size."""
 
 Start = Callable[[Partition], object]
 
@@ -55,6 +58,8 @@ class Turns:
         """The time at which each turn began."""
         self._began_ms = self._ended_ms = clock.monotonic_ms()
         self._is_scheduled = False
+        self._longest = 0
+        """The most partitions that have waited since the queue was last empty."""
 
     def __len__(self) -> int:
         return len(self._waiting) + len(self._running)
@@ -67,6 +72,11 @@ class Turns:
         self._running.pop(partition, None)
         self._queues[self._waiting.setdefault(partition, priority)][partition] = start
         self._schedule()
+
+    def cancel(self, partition: Partition) -> None:
+        """Removes a waiting partition that no longer needs its turn."""
+        if (priority := self._waiting.pop(partition, None)) is not None:
+            del self._queues[priority][partition]
 
     def promote(self, partition: Partition) -> None:
         """Moves a waiting partition forward, because a client needs it."""
@@ -102,11 +112,18 @@ class Turns:
 
     def _start_turns(self) -> None:
         self._is_scheduled, self._began_ms = False, self._clock.monotonic_ms()
-        for _ in range(min(self._limit - len(self._running), len(self._waiting))):
+        self._longest = max(self._longest, len(self._waiting))
+        for _ in range(min(self._find_limit() - len(self._running), len(self._waiting))):
             partition, start = next(filter(None, self._queues)).popitem(last=False)
             del self._waiting[partition]
             if not partition.is_stopped:
                 start(partition)
                 if self._is_busy(partition):
                     self._running[partition] = self._began_ms
+        if not self._waiting:
+            self._longest = 0
         self._schedule()
+
+    def _find_limit(self) -> int:
+        wave = min(self._longest // WAVES, MAX_WAVE_FACTOR * self._limit) if self.rest else 0
+        return max(self._limit, wave)

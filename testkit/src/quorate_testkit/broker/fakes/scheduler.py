@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
+from quorate_broker.api.request_gate import RequestGate
+
 T = TypeVar("T")
 
 
@@ -14,6 +16,9 @@ class ImmediateScheduler:
     transfers: Sequence[object] = ()
     balancing: Sequence[object] = ()
     catch_ups: Sequence[object] = ()
+
+    def __init__(self) -> None:
+        self.election_gate = RequestGate()
 
     def enqueue(self, turns: object, partition: T, start: Callable[[T], object]) -> None:
         start(partition)

@@ -35,7 +35,7 @@ from quorate_broker.api.context import (
 from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.api.fetch.fetch_sessions import FetchSessions
 from quorate_broker.api.produce.batch_appender import Admitted, ValidatingAppender
-from quorate_broker.api.produce.produce_gate import ProduceGate
+from quorate_broker.api.request_gate import RequestGate
 from quorate_broker.api.share.sessions import ShareSessions
 from quorate_broker.api.topics.recent_deletions import RecentDeletions
 from quorate_broker.api.transactions.producer_connections import ProducerConnections
@@ -357,7 +357,7 @@ class StubNode:
         self.transactions: Transactions = NoTransactions()
         self.authorizer: Authorizer = AllowAll()
         self.quota_manager = QuotaManager()
-        self.produce_gate = ProduceGate()
+        self.produce_gate, self.election_gate = RequestGate(), RequestGate()
         self.authenticator = Authentication(
             lambda: self.image.credentials, self.clock, random.Random(1), _run_at_once
         )

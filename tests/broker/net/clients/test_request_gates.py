@@ -1,4 +1,4 @@
-"""While old records are deleted to make space, producers wait, and nobody else does."""
+"""A closed gate holds back its own kinds of requests, and no others."""
 
 from __future__ import annotations
 
@@ -53,5 +53,27 @@ def test_a_producer_may_disconnect_while_it_waits() -> None:
             await producer.close()
             await until(lambda: not server.connections)
             node.produce_gate.open()
+
+    asyncio.run(run())
+
+
+def test_many_elections_hold_each_fetch_and_metadata_request_once_and_no_produce_request() -> None:
+    async def run() -> None:
+        node = StubNode()
+        node.topic("t")
+        node.election_gate.close()
+        async with serving(node) as server:
+            client = await KafkaClient.connect(server.port)
+            assert (await client.ask(produce_request("t", some_batch()), 9)).responses
+            for _ in range(2):
+                client.send(metadata.MetadataRequest(), 9)
+                await until(lambda: len(node.election_gate._waiting) == 1)
+                node.election_gate.resume_waiting()
+                assert (await client.receive()).topics
+            client.send(fetch_request("t"), 11)
+            await until(lambda: len(node.election_gate._waiting) == 1)
+            node.election_gate.open()
+            assert (await client.receive()).responses
+            await client.close()
 
     asyncio.run(run())
