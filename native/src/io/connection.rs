@@ -317,8 +317,9 @@ impl Connection {
                 progress,
             })) => {
                 if !quota.covers(records)
-                    || !shared
-                        .act(|borrower, outputs| borrower.respond(id, frame, records, outputs))
+                    || !shared.act(|borrower, outputs| {
+                        borrower.respond(id, frame, &progress.sizes, outputs)
+                    })
                 {
                     return Some(Stop::Refused);
                 }

@@ -26,6 +26,7 @@ pub mod summary;
 mod test_journal;
 #[cfg(test)]
 pub mod test_loans;
+pub mod traffic;
 pub mod transactions;
 pub mod writes;
 
@@ -43,6 +44,7 @@ use clients::Client;
 use directory::Directory;
 use shard::{Shard, Totals};
 use spec::{LoanId, LoanSpec, Recalled, Report, Role, SocketId, Ticket, Waiter};
+use traffic::{Fetched, Traffic};
 use writes::Write;
 
 /// Receives the I/O to perform. Its methods are called in order and under a lock, so they must not
@@ -71,8 +73,7 @@ pub struct Borrower {
     totals: Arc<Totals>,
     directory: RwLock<Directory>,
     clients: RwLock<HashMap<SocketId, Arc<Mutex<Client>>>>,
-    /// The bytes of records sent to consumers since Python last reset this counter.
-    pub fetched_bytes: AtomicU64,
+    pub traffic: Traffic,
     last_id: AtomicU64,
     active_loans: AtomicUsize,
     monotonic_ms: Box<dyn Fn() -> i64 + Send + Sync>,
@@ -91,7 +92,7 @@ impl Borrower {
             totals,
             directory: RwLock::default(),
             clients: RwLock::default(),
-            fetched_bytes: AtomicU64::new(0),
+            traffic: Traffic::default(),
             last_id: AtomicU64::new(0),
             active_loans: AtomicUsize::new(0),
             monotonic_ms: Box::new(monotonic_ms),
@@ -256,6 +257,7 @@ impl Borrower {
             let call = (socket, client.count_requests());
             let offsets = self.append_all(call, request, &loans?, received, size)?;
             client.add(Response::new(request, &offsets), offsets.len(), size);
+            self.traffic.count_produced(&request.batches);
             Some(Verdict::Taken)
         });
         verdict.flatten().unwrap_or(Verdict::Refused)
@@ -303,19 +305,19 @@ impl Borrower {
         Some(offsets)
     }
 
-    /// Sends a Fetch response that has `records` bytes of records. Returns false, and sends
+    /// Sends a Fetch response whose records have these `sizes`. Returns false, and sends
     /// nothing, if Python has revoked the connection.
     pub fn respond(
         &self,
         socket: SocketId,
         frame: Vec<Bytes>,
-        records: usize,
+        sizes: &[Fetched],
         outputs: &mut dyn Outputs,
     ) -> bool {
         let is_sent = self.with_client(socket, |client| {
             if !client.is_revoked {
                 client.count_response();
-                self.fetched_bytes.fetch_add(records as u64, Relaxed);
+                self.traffic.count_fetched(sizes);
                 outputs.send(socket, frame);
             }
             !client.is_revoked

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::Borrower;
 use super::recent::Watch;
 use super::spec::{LoanId, SocketId};
+use super::traffic::Fetched;
 use super::transactions::{Aborted, Aborts};
 use crate::wire::batch::{self, HEADER_SIZE, Header, Stored};
 use crate::wire::fetch::{self, Answer, FIRST_EPOCH, NO_SESSION, Partition, Request, Wanted};
@@ -106,6 +107,7 @@ pub struct Response {
 
 /// The consumer's positions after a response. `Subscription::advance` applies them.
 pub struct Progress {
+    pub sizes: Vec<Fetched>,
     cursors: Vec<(Partition, Cursor)>,
     members: Vec<Member>,
 }
@@ -303,7 +305,7 @@ impl Subscription {
         files: &mut impl Files,
     ) -> Option<Outcome> {
         let (mut room, mut records, mut is_cold) = (query.limit?, 0, false);
-        let (mut answers, mut cursors) = (Vec::new(), Vec::new());
+        let (mut answers, mut cursors, mut sizes) = (Vec::new(), Vec::new(), Vec::new());
         let (mut quiet, mut served) = (Vec::with_capacity(members.len()), Vec::new());
         for (partition, wanted, known) in members {
             let source = self.sources.get_mut(&partition)?;
@@ -327,6 +329,9 @@ impl Subscription {
             let (ends, has_records) = ((end.high_watermark, source.start_offset), found.size > 0);
             let list = if has_records { &mut served } else { &mut quiet };
             list.push((partition, wanted, ends));
+            if has_records {
+                sizes.push(((self.topics.get(partition.0)?.id, partition.1), found.size));
+            }
             if has_records || ends != known {
                 answers.push(Answer {
                     partition,
@@ -346,6 +351,7 @@ impl Subscription {
             frame: fetch::encode(request, &self.topics, &answers),
             records,
             progress: Progress {
+                sizes,
                 cursors,
                 members: quiet,
             },

@@ -30,6 +30,7 @@ use crate::io::socket::Stream;
 use crate::lending::allowance::Quota;
 use crate::lending::journal::Record;
 use crate::lending::spec::{LoanId, LoanSpec, Recalled, SocketId};
+use crate::lending::traffic;
 use crate::lending::{self, Outputs};
 
 impl Driver for Engine {
@@ -226,8 +227,8 @@ impl DataPath {
         self.adopt(stream, Kind::Link)
     }
 
-    fn take_fetched_bytes(&self) -> u64 {
-        (self.0.shared.borrower.fetched_bytes).swap(0, Ordering::Relaxed)
+    fn take_traffic(&self) -> Vec<(traffic::Partition, traffic::Counts)> {
+        self.0.shared.borrower.traffic.take()
     }
 
     fn send(&self, link: SocketId, buffers: Vec<PyBuffer<u8>>) -> PyResult<()> {

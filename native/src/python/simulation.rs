@@ -19,6 +19,7 @@ use crate::lending::journal::{Layout, Record, Token};
 use crate::lending::shard::EndedWrite;
 use crate::lending::spec::{LoanId, LoanSpec, Recalled, SocketId};
 use crate::lending::subscription::{self, Cursor, Files, Outcome, Query, Subscription};
+use crate::lending::traffic;
 use crate::lending::writes::{Failure, Write};
 use crate::lending::{self, Outputs, Verdict};
 use crate::locks::lock;
@@ -261,8 +262,8 @@ impl Simulation {
         Ok(self.0.get(py)?.find_lease_age_ms(0))
     }
 
-    fn take_fetched_bytes(&self) -> u64 {
-        self.0.borrower.fetched_bytes.swap(0, Relaxed)
+    fn take_traffic(&self) -> Vec<(traffic::Partition, traffic::Counts)> {
+        self.0.borrower.traffic.take()
     }
 
     fn fetch(
@@ -285,7 +286,8 @@ impl Simulation {
             Some(Outcome::Wait(wait_ms)) => Some(wait_ms),
             Some(Outcome::Respond(response)) => {
                 let outputs = &mut *lock(&self.0.outputs);
-                let is_sent = borrower.respond(client, response.frame, response.records, outputs);
+                let is_sent =
+                    borrower.respond(client, response.frame, &response.progress.sizes, outputs);
                 if is_sent {
                     subscription.advance(response.progress);
                 }

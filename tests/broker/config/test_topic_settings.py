@@ -32,6 +32,7 @@ KAFKA_DEFAULTS = {
     "preallocate": "false",
     "remote.log.copy.disable": "false",
     "remote.log.delete.on.disable": "false",
+    "balancer.pinned": "false",
     "remote.storage.enable": "false",
     "retention.bytes": "-1",
     "retention.ms": "604800000",

@@ -20,7 +20,14 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from quorate_broker.admin import consoles, shapes
-from quorate_broker.admin.brokers import brokers, controller_status, maintenance, probes, recovery
+from quorate_broker.admin.brokers import (
+    balancer,
+    brokers,
+    controller_status,
+    maintenance,
+    probes,
+    recovery,
+)
 from quorate_broker.admin.coordinators import groups, transactions
 from quorate_broker.admin.flanking import flanking_nodes, processors
 from quorate_broker.admin.http import access, auditing, openapi, requests, responses
@@ -86,6 +93,7 @@ class AdminView(
     controller_status.View,
     flanking_nodes.View,
     groups.View,
+    balancer.View,
     moving.View,
     partitions.View,
     processors.View,
@@ -120,6 +128,7 @@ def build(
             *groups.routes(view),
             *log_levels.routes(),
             *maintenance.routes(view),
+            *balancer.routes(view),
             *moving.routes(view),
             *partitions.routes(view),
             *probes.routes(view),

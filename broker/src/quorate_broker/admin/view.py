@@ -19,6 +19,8 @@ import msgspec
 from quorate_broker.admin.brokers.replica_limit import Excess
 from quorate_broker.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.api.client_metrics.collector import ClientReport
+from quorate_broker.cluster.balancing.reports import Rate
+from quorate_broker.cluster.balancing.status import Goal
 from quorate_broker.cluster.commands import (
     Command,
     UserChange,
@@ -344,11 +346,21 @@ class Counters:
     data_path: DataPathReport | None = None
     tiered_storage: TieredStorageReport | None = None
     backup: BackupReport | None = None
+    balancer: BalancerCounters | None = None
     transactions: TransactionReport | None = None
     groups: ConsumerGroupCounters | None = None
     registry: Statistics | None = None
     clients: Sequence[ClientReport] = ()
     """Metrics that clients have pushed."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class BalancerCounters:
+    topics: Sequence[tuple[str, int, int]]
+    """The name, the bytes in and the bytes out of each topic with traffic on this broker."""
+    busiest: Sequence[Rate]
+    moves: Mapping[Goal, int]
+    problems: Mapping[Goal, int]
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

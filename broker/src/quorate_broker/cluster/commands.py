@@ -205,6 +205,9 @@ class RetireLostDisks(msgspec.Struct, Command[Done], frozen=True, tag="give-up-d
 class Rebalance(msgspec.Struct, Command[Done], frozen=True, tag="rebalance"):
     """Start moving replicas to every broker that has fewer replicas than the average."""
 
+    node_ids: tuple[int, ...] = ()
+    """If not empty, only these brokers get replicas."""
+
 
 class EndFilling(msgspec.Struct, Command[Done], frozen=True, tag="end-filling"):
     """Record that these brokers have received enough replicas, so that no more are moved to
@@ -295,6 +298,8 @@ class Reassignment(msgspec.Struct, frozen=True):
     replicas: tuple[int, ...] | None
     keep_factor: bool = False
     """Whether to reject a change of the replication factor."""
+    expected_moves: int | None = None
+    """If set, the reassignment is rejected unless `PartitionInfo.moves` still has this value."""
 
 
 class ReassignPartitions(

@@ -48,6 +48,12 @@ class Topic:
         default=None, init=False, repr=False, compare=False
     )
 
+    @property
+    def is_pinned(self) -> bool:
+        """Whether only users and decommissions may move the topic's replicas."""
+        has_setting = "balancer.pinned" in self.config
+        return has_setting and TopicConfig.resolve(Settings(), self.config).balancer_pinned
+
     def effective_config(self, settings: Settings) -> TopicConfig:
         """Return the topic's parsed settings. `settings` supplies the cluster-wide defaults.
 

@@ -196,7 +196,7 @@ class ClusterStateMachine:
                 return reassignment.settle(self.image, command)
             case commands.Rebalance():
                 self._require(records.FILLING)
-                return rebalancing.rebalance(self.image)
+                return rebalancing.rebalance(self.image, command.node_ids)
             case commands.EndFilling():
                 return rebalancing.end_filling(self.image, command.node_ids), commands.Done()
             case commands.ChangeTopicConfigs():

@@ -5,7 +5,7 @@ A setting has Kafka's name if Kafka has the setting. The setting's alias is the 
 Admin API. `setting.Scope` says where a value is stored. `Settings` inherits the fields of
 `node_settings`, `client_settings`, `security_settings`, `storage_settings`, `topic_config`,
 `transaction_settings`, `consumer_group_settings`, `share_group_settings`,
-`object_store_settings`, `tiered_storage_settings` and `registry_settings`.
+`object_store_settings`, `tiered_storage_settings`, `registry_settings` and `balancer_settings`.
 Read next: `load`, then `dynamic_config`.
 """
 
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import dataclasses
 
-from quorate_broker.config.definitions.registry_settings import RegistrySettings
+from quorate_broker.config.definitions.balancer_settings import BalancerSettings
 from quorate_broker.config.definitions.rows import broker, shared, string
 from quorate_broker.config.network import WILDCARD_HOSTS, Address, bare, parse_address
 from quorate_broker.config.setting import MAX_INT64, Kind, Scope, Setting
@@ -24,7 +24,7 @@ REPLICA_SELECTORS = ("org.apache.kafka.common.replica.LeaderSelector", RACK_AWAR
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
-class Settings(RegistrySettings):
+class Settings(BalancerSettings):
     """All validated settings of one node.
 
     `settings["num.partitions"]` is the same as `settings.num_partitions`.

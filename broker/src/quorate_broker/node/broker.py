@@ -29,6 +29,7 @@ from quorate_broker.cluster.security.credentials import Credentials
 from quorate_broker.cluster.topics import store_claim
 from quorate_broker.log.errors import DataDirError
 from quorate_broker.node.backups.loader import BackupLoader
+from quorate_broker.node.balancing.balancer import Balancer
 from quorate_broker.node.components import NO_STORE, BrokerComponents
 from quorate_broker.node.context import NodeContext
 from quorate_broker.node.data_path.data_path import DataPath, Storage
@@ -92,6 +93,7 @@ class Broker:
         resources.view.attach(
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
+        resources.view.balancer = broker.balancer
         resources.view.attach_dns(broker._dns)
         resources.view.attach_backups(broker.backups.load, broker.backups.last.report)
         if broker.registry.is_enabled:
@@ -153,6 +155,7 @@ class Broker:
         )
         self.transfers = Transfers(manager, peers, clock, leaders)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
+        self.balancer = Balancer(parts, disk_space, self._dns, refresh)
         self._gossip = GossipService(
             manager, peers, leaders, self.flanking_nodes, refresh, (rpc.host, rpc.port)
         )
@@ -211,6 +214,7 @@ class Broker:
                 "ticker": self._tick(),
                 "replicas": self.replica_reconciler.run(),
                 "membership": self._membership_reconciler.run(),
+                "balancer": self.balancer.run(),
                 "leader balancer": LeaderBalancer(parts, self._dns).run(),
                 "maintenance": MaintenanceMode(parts, self._dns).run(),
                 "dns": self._dns.run(),

@@ -44,6 +44,7 @@ from quorate_broker.admin.view import (
     TieredStorageReport,
 )
 from quorate_broker.cluster import commands
+from quorate_broker.cluster.balancing.status import BalancerStatus, ClusterTraffic
 from quorate_broker.cluster.image import Image, Topic
 from quorate_broker.cluster.membership.quorum_loss import Findings
 from quorate_broker.cluster.records import Member
@@ -52,6 +53,7 @@ from quorate_broker.cluster.topics import store_claim
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients.server import Server
 from quorate_broker.node import disk_usage, scan_interval
+from quorate_broker.node.balancing.balancer import Balancer
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, topic_lag
 from quorate_broker.node.context import NodeContext
@@ -109,6 +111,7 @@ class NodeView:
             version=1, cluster_id="", controller_id=NO_LEADER, term=-1, transitions=0, members=()
         )
         self.serving = False
+        self.balancer: Balancer | None = None
         self.servers: list[Server] = []
         self.restore = no_restore()
         self.report_backup: Callable[[], BackupReport | None] = lambda: None
@@ -224,6 +227,7 @@ class NodeView:
             data_path=None if parts is None else _report_data_path(parts.replica_manager),
             tiered_storage=self.report_tiering(),
             backup=self.report_backup(),
+            balancer=None if self.balancer is None else self.balancer.counters(),
             transactions=None if self._context is None else self._context.transactions.report(),
             groups=self._group_counters(),
             registry=self._registry,
@@ -353,6 +357,18 @@ class NodeView:
 
     async def moving(self, node_id: int | None = None) -> Sequence[PartitionMove]:
         return await reassignment_progress.list_moves(self._require_parts(), node_id)
+
+    async def balancer_status(self) -> BalancerStatus:
+        if self.balancer is None:
+            return BalancerStatus("starting", self.settings.balancer_mode)
+        return await self.balancer.status()
+
+    async def traffic(self, limit: int) -> ClusterTraffic:
+        return ClusterTraffic() if self.balancer is None else await self.balancer.traffic(limit)
+
+    async def level_leaders(self) -> None:
+        if self.balancer is not None:
+            await self.balancer.level_leaders()
 
     async def wait_until_applied(self, is_applied: Callable[[Image], bool]) -> None:
         """Wait until this broker's metadata and overview show a committed change."""

@@ -138,9 +138,7 @@ class Partition:
             future.set_exception(error)
             self.kick()  # updates the replica's clock; a sole replica may get no other input
             return future
-        traffic = self._ports.traffic
-        traffic.produced_bytes += len(batch)
-        traffic.produced_records += header.count
+        self._ports.traffic.count_produced(self.group, len(batch), header.count)
         start_offset = self.replica.log.earliest_offset
         appended = AppendResult(written.base_offset, start_offset, header.append_time_ms)
         waiters, reached = self._choose_waiters(acks, header)
@@ -239,7 +237,7 @@ class Partition:
 
     def fetched(self, size: int) -> None:
         """Counts `size` bytes of records that were sent to a consumer."""
-        self._ports.traffic.fetched_bytes += size
+        self._ports.traffic.count_fetched(self.group, size)
 
     def _read_records(self, offset: int, max_bytes: int, end: int) -> list[memoryview]:
         """Reads batches, and skips any leading empty batches.

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol, TypeVar
 
 from quorate_broker.clock import Clock
@@ -16,6 +17,20 @@ PartitionT = TypeVar("PartitionT", contravariant=True)
 
 
 @dataclass(slots=True)
+class ClientTraffic:
+    """What clients have written to one replica or topic, and read from it."""
+
+    bytes_in: int = 0
+    bytes_out: int = 0
+    batches: int = 0
+
+    def add(self, bytes_in: int, bytes_out: int, batches: int) -> None:
+        self.bytes_in += bytes_in
+        self.bytes_out += bytes_out
+        self.batches += batches
+
+
+@dataclass(slots=True)
 class Traffic:
     """The traffic of all partitions of a node since it started."""
 
@@ -25,6 +40,22 @@ class Traffic:
     native_produced_bytes: int = 0
     native_fetched_bytes: int = 0
     """The `native_` counters cover the requests that the native extension served without Python."""
+    recent: dict[str, ClientTraffic] = field(default_factory=lambda: defaultdict(ClientTraffic))
+    """The traffic of each Raft group that has had any since `take_recent`."""
+
+    def count_produced(self, group: str, size: int, records: int) -> None:
+        self.produced_bytes += size
+        self.produced_records += records
+        self.recent[group].add(size, 0, 1)
+
+    def count_fetched(self, group: str, size: int) -> None:
+        if size:
+            self.fetched_bytes += size
+            self.recent[group].bytes_out += size
+
+    def take_recent(self) -> dict[str, ClientTraffic]:
+        recent, self.recent = self.recent, defaultdict(ClientTraffic)
+        return recent
 
 
 class Ports(Protocol[PartitionT]):

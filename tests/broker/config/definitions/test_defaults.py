@@ -63,4 +63,4 @@ def test_metadata_of_the_released_version_without_defaults_means_the_first_ones(
 def test_a_new_cluster_stores_the_version_of_its_defaults() -> None:
     leader = ClusterLeader()
     leader.do(commands.FormCluster("c1", VOTERS))
-    assert Image.decode(leader.image.encode()).defaults == config.ClusterConfig().defaults == 3
+    assert Image.decode(leader.image.encode()).defaults == config.ClusterConfig().defaults == 4

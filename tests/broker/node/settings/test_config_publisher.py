@@ -95,11 +95,6 @@ async def auto_create(one: Running) -> None:
     assert answer.topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-async def leader_rebalance(one: Running) -> None:
-    await one.set("false")
-    assert not one.parts.settings.auto_leader_rebalance_enable  # looked up before each handover
-
-
 def resolve(one: Running, own: dict[str, str]) -> config.TopicConfig:
     return config.TopicConfig.resolve(one.parts.settings, own)
 
@@ -437,7 +432,14 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "num.partitions": num_partitions,
     "default.replication.factor": default_replication_factor,
     "auto.create.topics.enable": auto_create,
-    "auto.leader.rebalance.enable": leader_rebalance,
+    "auto.leader.rebalance.enable": looked_up("false"),
+    "balancer.broker.absence.ms": looked_up("5000"),
+    "balancer.disk.threshold.percent": looked_up("70"),
+    "balancer.interval.ms": looked_up("500"),
+    "balancer.load.min.bytes.per.second": looked_up("7"),
+    "balancer.load.threshold.percent": looked_up("30"),
+    "balancer.load.window.ms": looked_up("500"),
+    "balancer.mode": looked_up("off"),
     "min.insync.replicas": min_insync,
     "log.cache.bytes": cache_bytes,
     "log.flush.interval.ms": flush_interval,

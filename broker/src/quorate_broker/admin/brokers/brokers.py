@@ -1,4 +1,4 @@
-"""Lists and decommissions brokers, and starts a rebalance of the replicas.
+"""Lists and decommissions brokers.
 
 Read next: `moving`, which reports the progress.
 """
@@ -67,11 +67,6 @@ def routes(view: View) -> list[Endpoint]:
             "GET /v1/cluster/metrics_uuid", handlers.metrics_uuid, "Get the cluster id for metrics"
         ),
         Endpoint("GET /v1/node_config", handlers.node_config, "Get this broker's own settings"),
-        Endpoint(
-            "POST /v1/partitions/rebalance",
-            handlers.rebalance,
-            "Balance replicas and leaders across the brokers",
-        ),
     ]
 
 
@@ -111,9 +106,6 @@ class _Handlers:
         await self._view.wait_until_applied(
             lambda image: (node_id in image.draining | image.departed) == draining
         )
-
-    async def rebalance(self, request: Request) -> None:
-        await self._view.controller(commands.Rebalance())
 
     async def cluster_view(self, request: Request) -> responses.ClusterView:
         statuses = maintenance.statuses(self._view)

@@ -84,6 +84,8 @@ class Endpoint(Route):
         result = await self.handler(request)
         if result is None:
             return Response(status_code=self.status)
+        if isinstance(result, msgspec.Struct):
+            result = msgspec.to_builtins(result)
         return result if isinstance(result, Response) else JSONResponse(result, self.status)
 
 

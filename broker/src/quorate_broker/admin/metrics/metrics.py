@@ -15,7 +15,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from quorate_broker.admin import shapes
-from quorate_broker.admin.metrics import client_metrics
+from quorate_broker.admin.metrics import balancer_metrics, client_metrics
 from quorate_broker.admin.security import security
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
@@ -130,6 +130,7 @@ class _SnapshotCollector:
             yield from _tiered_storage(snapshot.counters.tiered_storage)
         if snapshot.counters.backup is not None:
             yield from _backup(snapshot.counters.backup)
+        yield from balancer_metrics.collect(snapshot.counters.balancer)
         yield from _certificates(snapshot.tls)
         if snapshot.counters.quotas is not None:
             yield from _quotas(snapshot.counters.quotas)

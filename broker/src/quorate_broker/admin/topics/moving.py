@@ -38,17 +38,6 @@ class CancelledMove(TypedDict):
     result: str
 
 
-class BalancerStatus(TypedDict):
-    """`status` is `ready`, `in_progress` or `stalled`."""
-
-    status: str
-    violations: dict[str, list[int]]
-    seconds_since_last_tick: int
-    current_reassignments_count: int
-    partitions_pending_force_recovery_count: int
-    partitions_pending_force_recovery_sample: list[str]
-
-
 class View(ClusterView, Protocol):
     """What these routes need from the broker."""
 
@@ -95,11 +84,6 @@ def routes(view: View) -> list[Endpoint]:
             "GET /v1/brokers/{id:int}/decommission",
             handlers.decommissioning,
             "Get the progress of a broker's removal",
-        ),
-        Endpoint(
-            "GET /v1/cluster/partition_balancer/status",
-            handlers.balancer,
-            "Get the status of automatic reassignments",
         ),
     ]
 
@@ -184,28 +168,6 @@ class _Handlers:
     def _require(self, node_id: int) -> None:
         if all(member.node_id != node_id for member in self._view.overview().members):
             raise _unknown(node_id)
-
-    async def balancer(self, request: Request) -> BalancerStatus:
-        """Report the status of the automatic reassignments that move replicas off decommissioned
-        brokers and onto new brokers.
-        """
-        count = sum(state.status == "in_progress" for state in self._view.partitions())
-        return {
-            "status": "in_progress" if count else self._idle_status(),
-            "violations": {},
-            "seconds_since_last_tick": 0,
-            "current_reassignments_count": count,
-            "partitions_pending_force_recovery_count": 0,
-            "partitions_pending_force_recovery_sample": [],
-        }
-
-    def _idle_status(self) -> str:
-        members = self._view.overview().members
-        draining = [one.node_id for one in members if one.membership_status == "draining"]
-        statuses = map(self._view.decommission_status, draining)
-        if any(status is not None and status.stuck for status in statuses):
-            return "stalled"
-        return "in_progress" if draining or any(one.filling for one in members) else "ready"
 
 
 def _unknown(node_id: int) -> HTTPException:

@@ -65,6 +65,8 @@ def _find_partition(image: Image, move: Reassignment) -> tuple[Topic, PartitionI
 
 
 def _resolve_target(image: Image, info: PartitionInfo, move: Reassignment) -> tuple[Member, ...]:
+    if move.expected_moves not in (None, info.moves):
+        raise KafkaError(ErrorCode.REASSIGNMENT_IN_PROGRESS, "Another reassignment came first.")
     if move.replicas is None:
         if info.target is None:
             raise KafkaError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)

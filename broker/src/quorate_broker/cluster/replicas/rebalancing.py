@@ -4,7 +4,7 @@ Filling starts when a broker joins a cluster that has topics, or is recommission
 command also starts it, for every broker that has fewer replicas than the average. Replicas are
 taken from the most loaded brokers first. `BrokerFilling` records mark the start and the end.
 
-The other brokers are not rebalanced among themselves. Replicas that users placed manually therefore
+Filling does not rebalance the other brokers among themselves, and the replicas of pinned topics
 stay where they are. If a user moves a replica off a broker that is being filled, the filling of
 that broker ends. Preferred leaders are moved along with other replicas, so that the new broker also
 leads an even share of the partitions. The new broker gets an even share of each topic, and no move
@@ -87,11 +87,12 @@ def end_filling(image: Image, node_ids: Iterable[int]) -> list[records.MetadataR
     return [records.BrokerFilling(i, False) for i in sorted(image.filling & set(node_ids))]
 
 
-def rebalance(image: Image) -> Decision:
-    """Start filling every broker that has fewer replicas than the average."""
+def rebalance(image: Image, only: Sequence[int] = ()) -> Decision:
+    """Start filling the brokers that have fewer replicas than the average, or those of `only`."""
     load = compute_load(image)
     members = [one.node_id for one in eligible_brokers(image)]
     short = [i for i in members if load.held[i] < load.held.total() // len(members)]
+    short = [i for i in short if i in (only or members)]
     return [begin_filling(i) for i in short if i not in image.filling], commands.Done()
 
 
@@ -150,11 +151,11 @@ def _is_below_average(taker: int, load: Load, brokers: int) -> bool:
 def _find_candidates(image: Image, taker: int, racks: placement.Racks) -> Offers:
     """Returns the replicas that could move to the broker `taker`.
 
-    Replicas that are already moving, or are on a broker that is being filled, are excluded.
+    Replicas that are pinned, moving, or on a broker that is being filled, are excluded.
     """
     found: Offers = defaultdict(lambda: defaultdict(deque))
     for topic in image.topics.values():
-        for info in topic.partitions:
+        for info in () if topic.is_pinned else topic.partitions:
             ids = [one.node_id for one in info.voters]
             if info.target is not None or taker in ids:
                 continue

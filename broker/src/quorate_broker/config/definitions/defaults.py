@@ -10,11 +10,12 @@ from __future__ import annotations
 
 from quorate_broker.config.setting import Setting
 
-LATEST = 3
+LATEST = 4
 
 FORMER: dict[str, tuple[tuple[int, object], ...]] = {
     "num.partitions": ((1, 4),),
     "group.initial.rebalance.delay.ms": ((2, 0),),
+    "balancer.mode": ((3, "advise"),),
 }
 """The former defaults of each setting, oldest first. A pair `(version, value)` means that `value`
 was the default up to and including `version`."""

@@ -53,6 +53,7 @@ class TopicConfig:
     remote_storage_enable: bool
     remote_log_copy_disable: bool
     remote_log_delete_on_disable: bool
+    balancer_pinned: bool
 
     @property
     def uploads(self) -> bool:
@@ -379,6 +380,16 @@ _TOPIC_ONLY = (
         doc=(
             "Must be true to change remote.storage.enable to false. That change deletes the"
             " records that are only in the object store"
+        ),
+        scope=Scope.TOPIC,
+    ),
+    Setting(
+        name="balancer.pinned",
+        kind=Kind.BOOLEAN,
+        default=False,
+        doc=(
+            "Whether the topic's replicas and preferred leaders stay where they are, even if a"
+            " broker dies. Only a manual reassignment or a decommission moves them"
         ),
         scope=Scope.TOPIC,
     ),

@@ -25,6 +25,7 @@ import errno
 import functools
 import logging
 import os
+import uuid
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker import native
@@ -45,6 +46,7 @@ from quorate_broker.node.disks import Done
 from quorate_broker.node.environment import NativeEnvironment
 from quorate_broker.node.maintenance.disk_space import SCARCE_RESERVES, DiskSpaceMonitor
 from quorate_broker.node.replicas.group_names import METADATA_GROUP
+from quorate_broker.node.replicas.replica_manager import group_name
 from quorate_broker.node.settings.component_settings import topic_raft
 from quorate_broker.partition import lending, loan_spec
 from quorate_broker.partition.partition import Partition
@@ -271,14 +273,18 @@ class DataPath:
 
     def refresh(self) -> None:
         """Apply the extension's reports for all lent logs."""
-        self._count_fetched()
+        self.count_traffic()
         if self._partitions:
             self._apply(self._path.take_reports(of_all=True))
 
-    def _count_fetched(self) -> None:
-        traffic, size = self._parts.replica_manager.traffic, self._path.take_fetched_bytes()
-        traffic.fetched_bytes += size
-        traffic.native_fetched_bytes += size
+    def count_traffic(self) -> None:
+        """Add the extension's traffic by partition to the broker's counters."""
+        traffic = self._parts.replica_manager.traffic
+        for (topic_id, index), (produced, fetched, batches) in self._path.take_traffic():
+            group = group_name(uuid.UUID(bytes=topic_id), index)
+            traffic.recent[group].add(produced, fetched, batches)
+            traffic.fetched_bytes += fetched
+            traffic.native_fetched_bytes += fetched
 
     def _schedule_round(self) -> None:
         if self._next_round is None:
@@ -292,7 +298,6 @@ class DataPath:
         self._path.renew(self._lease_ms * self._health.timeout_factor)
         self._check_disk()
         self._remove_hung_followers()
-        self._count_fetched()
         self._apply(self._path.run_round(QUIET_REPORTS))
         max_idle_ms = choose_max_idle_ms(parts.settings.connections_max_idle_ms)
         self._path.limit_idle_clients(max_idle_ms, self._files.is_scarce)

@@ -52,6 +52,13 @@ READ_AT_USE = frozenset(
     {
         "auto.create.topics.enable",
         "auto.leader.rebalance.enable",
+        "balancer.broker.absence.ms",
+        "balancer.disk.threshold.percent",
+        "balancer.interval.ms",
+        "balancer.load.min.bytes.per.second",
+        "balancer.load.threshold.percent",
+        "balancer.load.window.ms",
+        "balancer.mode",
         "connection.failed.authentication.delay.ms",
         "connections.max.reauth.ms",
         "dashboard.allowed.hosts",

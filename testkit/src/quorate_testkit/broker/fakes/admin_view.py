@@ -40,6 +40,7 @@ from quorate_broker.admin.view import (
     SecurityStatus,
 )
 from quorate_broker.cluster import commands
+from quorate_broker.cluster.balancing.status import BalancerStatus, ClusterTraffic
 from quorate_broker.cluster.image import Image, PartitionInfo, Topic
 from quorate_broker.cluster.membership.quorum_loss import Findings, GroupAssessment, Recoverability
 from quorate_broker.cluster.records import Member
@@ -121,6 +122,9 @@ class FakeView:
     """Implements `admin.app.AdminView`."""
 
     version = "1.2.3"
+    balancing = BalancerStatus("ready", "on")
+    busiest = ClusterTraffic()
+    levellings = 0
 
     def __init__(self) -> None:
         listener = config.Listener("plain", "0.0.0.0", 9092, "none", "b-1:9092", "b-1", 9092)
@@ -256,6 +260,15 @@ class FakeView:
 
     async def moving(self, node_id: int | None = None) -> Sequence[PartitionMove]:
         return self.moves
+
+    async def balancer_status(self) -> BalancerStatus:
+        return self.balancing
+
+    async def traffic(self, limit: int) -> ClusterTraffic:
+        return ClusterTraffic(self.busiest.topics[:limit], self.busiest.partitions[:limit])
+
+    async def level_leaders(self) -> None:
+        self.levellings += 1
 
     def maintenance_status(self, node_id: int) -> MaintenanceStatus:
         return MaintenanceStatus(partitions=7, eligible=3, failed=1)

@@ -1,0 +1,103 @@
+"""What the balancer tells users: its moves, its problems and the cluster's traffic."""
+
+from __future__ import annotations
+
+import enum
+from typing import Literal
+
+import msgspec
+
+Key = tuple[str, int]
+"""A topic's name and a partition number."""
+
+
+class Goal(enum.StrEnum):
+    """The purposes of moves, the most urgent first."""
+
+    ABSENT_BROKER = "absent_broker"
+    INTERNAL_TOPIC = "internal_topic"
+    RACKS = "racks"
+    DISK = "disk"
+    LEADER_LOAD = "leader_load"
+    REPLICA_LOAD = "replica_load"
+
+    @property
+    def is_load(self) -> bool:
+        return self in (Goal.LEADER_LOAD, Goal.REPLICA_LOAD)
+
+
+class BalancerMove(msgspec.Struct, frozen=True):
+    """A reassignment and its reason. The first broker of `before` and `after` is the preferred
+    leader, and `bytes` is the size of the data to copy."""
+
+    topic: str
+    partition: int
+    before: tuple[int, ...]
+    after: tuple[int, ...]
+    goal: Goal
+    reason: str
+    state: Literal["advised", "running", "done", "cancelled"] = "advised"
+    bytes: int = 0
+    time_ms: int = 0
+
+    @property
+    def key(self) -> Key:
+        return self.topic, self.partition
+
+
+class BalancerProblem(msgspec.Struct):
+    """A fault that no move solves now. With `waiting`, the balancer expects to solve it later.
+    `topics` names at most ten of the affected topics."""
+
+    goal: Goal
+    message: str
+    brokers: tuple[int, ...] = ()
+    topics: tuple[str, ...] = ()
+    partitions: int = 0
+    waiting: bool = False
+
+
+class BrokerLoad(msgspec.Struct, frozen=True):
+    """`load` is the bytes that clients write and read per second, plus 4 KiB per written batch."""
+
+    node_id: int
+    load: int
+    disk_used_percent: float | None
+    leaders: int
+    replicas: int
+
+
+class BalancerStatus(msgspec.Struct, frozen=True):
+    """The result of the balancer's latest round. `moves` starts with the newest move."""
+
+    status: Literal["off", "starting", "ready", "in_progress", "stalled"]
+    mode: str
+    paused: str | None = None
+    moves: tuple[BalancerMove, ...] = ()
+    problems: tuple[BalancerProblem, ...] = ()
+    brokers: tuple[BrokerLoad, ...] = ()
+    violations: dict[str, list[int]] = {}
+    seconds_since_last_tick: int = 0
+    current_reassignments_count: int = 0
+    partitions_pending_force_recovery_count: int = 0
+    partitions_pending_force_recovery_sample: tuple[str, ...] = ()
+
+
+class TopicTraffic(msgspec.Struct, frozen=True):
+    topic: str
+    bytes_in_per_second: int
+    bytes_out_per_second: int
+    batches_per_second: float
+
+
+class PartitionTraffic(TopicTraffic, frozen=True):
+    partition: int
+    leader: int
+
+
+class ClusterTraffic(msgspec.Struct, frozen=True):
+    """The busiest topics and partitions. The traffic of `missing_brokers` is not included."""
+
+    topics: tuple[TopicTraffic, ...] = ()
+    partitions: tuple[PartitionTraffic, ...] = ()
+    missing_brokers: tuple[int, ...] = ()
