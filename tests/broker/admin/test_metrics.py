@@ -11,6 +11,7 @@ from quorate_broker.admin.flanking import flanking_app
 from quorate_broker.admin.metrics import metrics
 from quorate_broker.admin.view import (
     BackupReport,
+    BalancerCounters,
     ConsumerGroupCounters,
     Counters,
     DataPathReport,
@@ -21,6 +22,7 @@ from quorate_broker.admin.view import (
     TlsPort,
     TransactionReport,
 )
+from quorate_broker.cluster.balancing.reports import Rate
 from quorate_broker.groups.departures import Reason
 from quorate_broker.processors.status import ProcessorStatus
 from quorate_broker.quotas.quota_manager import QuotaReport, UsageReport
@@ -40,6 +42,7 @@ COUNTED = Counters(
     registry=Statistics(),
     data_path=DataPathReport(1, 1, 1, 1, 1, {("Fetch", "quota"): 1}),
     backup=BackupReport(1, 1),
+    balancer=BalancerCounters([("t", 1, 1)], [Rate("t", 0, 1, 1, 1)], {}, {}),
     tiered_storage=TieredStorageReport(True, {"orders": 1}, 1, 1, 1, 1, 1, 1, 1, {"upload": 1}),
     quotas=QuotaReport(
         {"producer_byte_rate": 2.5}, (UsageReport("producer_byte_rate", "ann", "", 70.0, 20.0),)

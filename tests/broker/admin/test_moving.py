@@ -187,3 +187,11 @@ def test_the_balancer_reports_whether_it_is_active() -> None:
     assert status() == ("stalled", 0)
     view.states = (dataclasses.replace(LOGS, status="in_progress"),)
     assert status() == ("in_progress", 1)
+
+
+def test_traffic_has_a_limit_and_a_rebalance_also_levels_the_leaders() -> None:
+    view = FakeView()
+    for limit, code in (("1000", 200), ("1001", 400), ("0", 400), ("x", 400)):
+        assert ask(view, "GET", f"/v1/cluster/traffic?limit={limit}").status_code == code
+    assert ask(view, "POST", "/v1/partitions/rebalance").status_code == 200
+    assert view.levellings == 1

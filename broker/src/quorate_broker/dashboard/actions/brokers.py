@@ -99,7 +99,6 @@ async def rebalance(user: User, asked: object) -> Plan:
 
     async def carry_out() -> str:
         await user.view.controller(commands.Rebalance())
-        await user.view.level_leaders()
         audit.log_change(user.client, "started to rebalance the replicas")
         return "Rebalancing has started." if effects else "The cluster is already balanced."
 

@@ -109,6 +109,7 @@ class Producer(Client):
     """
 
     topic = TOPIC
+    writes_in_turn = False
 
     def __init__(self, cluster: Cluster, history: History, nodes: int, name: str) -> None:
         super().__init__(cluster, history, nodes, name)
@@ -146,8 +147,13 @@ class Producer(Client):
         else:
             self._producer_id = response.producer_id
 
+    def _choose_partition(self) -> int:
+        if self.writes_in_turn:
+            return self._made % self.partitions
+        return self._dice.randrange(self.partitions)
+
     async def _produce(self) -> None:
-        partition = self._dice.randrange(self.partitions)
+        partition = self._choose_partition()
         key = self.key()
         made_us = self.cluster.scheduler.now_us
         value = f"{self.name}-{self._made}:".encode() + self._make_padding(partition)

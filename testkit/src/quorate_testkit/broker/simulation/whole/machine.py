@@ -140,6 +140,7 @@ class Machine:
         """Whether the last process started with the native data path."""
         self.slow_until_us = 0
         self.has_faults = True
+        self.own_settings: tuple[str, ...] = ()
         self.exits: list[str] = []
         self.doom: Callable[[], None] | None = None
         self._cluster = cluster
@@ -259,6 +260,7 @@ class Machine:
                 f"log.cleaner.io.max.bytes.per.second={1 << 40}",
                 "log.cleaner.backoff.ms=100",
                 *self._cluster.settings,
+                *self.own_settings,
             ),
         )
 

@@ -1,0 +1,161 @@
+"""The balancer's decisions, on the real metadata and with invented measurements."""
+
+import random
+from collections import Counter
+
+import pytest
+
+from quorate_broker import config
+from quorate_broker.cluster import commands
+from quorate_broker.cluster.balancing.absences import Absences
+from quorate_broker.cluster.balancing.planner import Planner
+from quorate_broker.cluster.balancing.reports import BrokerReport
+from quorate_broker.cluster.balancing.status import Goal
+from quorate_broker.cluster.replicas import rebalancing
+from quorate_broker.config.definitions import defaults
+from quorate_testkit.broker.harnesses.planner_world import HOUR_MS, MIB, World
+
+WINDOW_ROUNDS = 30
+
+
+def test_an_upgraded_cluster_only_advises():
+    row = config.SETTINGS["balancer.mode"]
+    assert (defaults.default(row, 3), defaults.default(row)) == ("advise", "on")
+    world = World(4, [(1, 2, 3)], balancer_mode="advise")
+    world.absent = {3: HOUR_MS}
+    status = world.run()
+    assert (status.status, status.moves[0].state, world.moves) == ("stalled", "advised", [])
+
+
+def test_healing_needs_no_reports_and_waits_only_for_maintenance():
+    world = World(5, [(1, 2, 3)] * 20)
+    world.absent, world.silent, world.uptime_ms = {1: HOUR_MS}, {3, 4, 5}, 0
+    world.leader.do(commands.MaintainBroker(2, True))
+    assert (world.run().paused, world.moves) == ("Broker 2 is in maintenance mode.", [])
+    world.leader.do(commands.MaintainBroker(2, False))
+    world.run(3, finishes=False)
+    assert len(world.moves) == 8
+    world.run(4)
+    held = Counter(i for one in world.partitions for i in one.replicas)
+    assert held == {2: 20, 3: 20, 4: 10, 5: 10}
+
+
+@pytest.mark.parametrize(
+    ("brokers", "row", "pinned", "cause"),
+    [
+        (3, (1, 2, 3), False, "add a broker"),
+        (4, (1, 2, 3), True, "pinned"),
+        (4, (1, 3), False, "no majority"),
+        (4, (3,), False, "no majority"),
+    ],
+)
+def test_a_replica_that_cannot_be_replaced_stalls_with_the_cause(brokers, row, pinned, cause):
+    world = World(brokers, [row] * 2, pinned=pinned)
+    world.absent = {3: HOUR_MS}
+    status = world.run()
+    (problem,) = status.problems
+    assert cause in problem.message
+    assert (status.status, problem.topics, problem.partitions) == ("stalled", ("t",), 2)
+    assert status.partitions_pending_force_recovery_count == 2 * (cause == "no majority")
+    assert not world.moves
+
+
+def test_a_new_broker_gets_no_replica_of_a_pinned_topic():
+    world = World(4, [(1, 2, 3)] * 8, pinned=True)
+    world.leader.do(commands.Rebalance())
+    assert rebalancing.plan_moves(world.leader.image, 8, lambda _: True) == ([], [4])
+
+
+def test_a_restart_pauses_the_repair_of_racks():
+    world = World(4, [(1, 2, 3)], racks="aabc")
+    world.uptime_ms = 29_000
+    assert "started less than 30 seconds ago" in world.run().paused
+    assert not world.moves
+    world.uptime_ms = HOUR_MS
+    assert (world.run(2).status, world.partitions[0].replicas) == ("ready", (1, 4, 3))
+
+
+@pytest.mark.parametrize("fault", ["absent", "filling up"])
+def test_a_new_cluster_leader_cancels_a_move_whose_target_is(fault):
+    world = World(4, [(1, 2, 3)], racks="aabc")
+    world.run(finishes=False)
+    world.planner = Planner(world.planner.history)
+    world.absent, world.foreign[4] = ({4: 180_000}, 0) if fault == "absent" else ({}, 90)
+    (move,) = world.run(3).moves
+    assert (move.state, world.partitions[0].replicas) == ("cancelled", (1, 2, 3))
+    assert move.reason.endswith(f"is {fault}.")
+
+
+def test_a_manual_reassignment_wins_a_race_with_the_balancer():
+    world = World(4, [(1, 2, 3)], racks="aabc")
+    late = tuple(world.planner.choose(world.plan()).values())
+    world.leader.do(commands.ReassignPartitions((commands.Reassignment("t", 0, (4, 3, 2)),)))
+    assert world.leader.do(commands.ReassignPartitions(late)).results[0].code
+
+
+def test_running_moves_count_against_the_disk_of_their_target():
+    world = World(4, [(1, 2, 3)] * 10)
+    world.size, world.foreign = (lambda index: 4), Counter({1: 55, 4: 65})
+    world.run(5, finishes=False)
+    assert len(world.moves) == 2
+    assert (world.run(5).status, len(world.moves)) == ("stalled", 2)
+
+
+def test_brokers_on_one_file_system_exchange_nothing():
+    world = World(2, [(1,), (2,)] * 5)
+    world.size = lambda index: 2
+    for percent, status in ((85, "stalled"), (72, "ready")):
+        world.foreign = Counter({1: percent - 10, 2: percent - 10})
+        assert (world.run(3).status, world.moves) == (status, [])
+
+
+@pytest.mark.parametrize(
+    ("weights", "moves"),
+    [([1] * 12, 8), ([1] * 4, 2), ([0] * 12, 0), ([0.01] * 12, 0), ([100] + [0.1] * 11, 0)],
+    ids=["equal", "indivisible", "idle", "quiet", "dominant"],
+)
+def test_load_with_noise_is_levelled_once(weights, moves):
+    world, dice = World(3, [(1, 2, 3)] * len(weights)), random.Random(1)
+    world.load = lambda index: weights[index] * dice.uniform(0.8, 1.2)
+    world.run(WINDOW_ROUNDS)
+    assert not world.moves
+    world.run(3)
+    assert [one.goal for one in world.moves] == [Goal.LEADER_LOAD] * moves
+    assert (world.run(300).status, len(world.moves)) == ("ready", moves)
+
+
+def test_replicas_move_for_load_only_when_no_leader_can():
+    world = World(6, [(1, 2, 3)] * 24)
+    world.load = lambda index: 1
+    world.run(WINDOW_ROUNDS + 1)
+    assert {one.goal for one in world.moves} == {Goal.LEADER_LOAD}
+    status = world.run(300)
+    assert max(one.load for one in status.brokers) <= 1.2 * 4 * MIB
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_the_goals_never_undo_each_other(seed):
+    dice = random.Random(seed)
+    brokers = dice.randint(4, 7)
+    rows = [tuple(dice.sample(range(1, brokers + 1), dice.choice((1, 3, 3, 4)))) for _ in range(20)]
+    racks = dice.choice(("", "abcabca", "aaabbbc"))[:brokers]
+    world = World(brokers, rows, racks, balancer_load_window_ms=10_000)
+    world.size = [dice.uniform(0, 5) for _ in rows].__getitem__
+    world.load = [dice.expovariate(0.2) for _ in rows].__getitem__
+    world.foreign = Counter({i: dice.randint(0, 60) for i in world.ids})
+    world.absent = dice.choice(({}, {1: HOUR_MS}))
+    world.run(50)
+    count = len(world.moves)
+    world.run(20)
+    assert len(world.moves) == count
+    assert [len(one.replicas) for one in world.partitions] == list(map(len, rows))
+
+
+def test_a_broker_is_absent_only_if_no_broker_reaches_it():
+    absences = Absences()
+    absences.observe({1: True, 2: True, 3: False}, 0, HOUR_MS)
+    own, older = (BrokerReport(0, 0, 0, absent_ms={3: ms}) for ms in (5, 900))
+    assert absences.agree([own, BrokerReport(0, 0, 0)], 5) == {}
+    assert absences.agree([own, older], 5) == {3: 900}
+    absences.observe({1: True, 2: False, 3: False}, 10, HOUR_MS)  # broker 1 is isolated
+    assert absences.durations(10) == {3: 905}

@@ -1,0 +1,234 @@
+"""The balancer on whole brokers in virtual time: it converges, and then moves nothing.
+
+Producers write throughout, and each story ends by reading every acknowledged record.
+"""
+
+import contextlib
+
+import pytest
+
+from quorate_broker.cluster import commands
+from quorate_broker.cluster.balancing.status import Goal
+from quorate_testkit.broker.simulation.whole.balancing import EagerSimulation, Story
+from quorate_testkit.broker.simulation.whole.clients import TOPIC
+
+ABSENCE_S, WINDOW_S = 10, 15
+ABSENCE = f"balancer.broker.absence.ms={ABSENCE_S * 1000}"
+LOAD = (f"balancer.load.window.ms={WINDOW_S * 1000}", "balancer.load.min.bytes.per.second=1000")
+with_kills = pytest.mark.parametrize(
+    "kills",
+    [
+        pytest.param(False, marks=pytest.mark.full, id="calm"),
+        pytest.param(True, id="leader killed"),
+    ],
+)
+
+
+@pytest.fixture
+def begin():
+    with contextlib.ExitStack() as stack:
+
+        def make(nodes, *settings, racks="", **options):
+            story = stack.enter_context(contextlib.closing(Story(nodes, *settings, **options)))
+            for machine, rack in zip(story.machines, racks, strict=False):
+                machine.own_settings = (f"rack={rack}",)
+            story.start(*story.machines)
+            return story
+
+        yield make
+
+
+def size_on(machine):
+    manager = machine.parts.replica_manager
+    with machine.loop.entered():
+        manager.refresh()
+    return sum(one.state.size_bytes for one in manager if not manager.is_internal(one))
+
+
+def change(story, name, value):
+    story.command(commands.ChangeSettings(put={name: str(value)}))
+
+
+@with_kills
+def test_busy_leaders_spread_without_a_copy(begin, kills):
+    story = begin(3, *LOAD, think_us=40_000)
+    story.begin_writing([(1, 2, 3)] * 12)
+    story.until(lambda: story.status().problems, 10)
+    story.wait(WINDOW_S - 2)
+    assert story.count_moves() == 0
+    story.until(story.count_moves, 2 + 3)
+    if kills:
+        story.wait(0.1)
+        story.restart_leader()
+    story.until(lambda: story.count_leaders() == {1: 4, 2: 4, 3: 4}, 15 if kills else 3)
+    assert {(one.goal, one.bytes) for one in story.status().moves} == {(Goal.LEADER_LOAD, 0)}
+    errors = {name for name in story.seen if name.startswith("produce: ")}
+    assert kills or errors <= {"produce: NOT_LEADER_OR_FOLLOWER"}  # clients follow the leader
+    story.check_end(5 if kills else 100)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("partitions", [1, 12], ids=["one dominant partition", "noise"])
+def test_steady_load_and_then_an_idle_cluster_move_nothing(begin, partitions):
+    story = begin(3, *LOAD, think_us=60_000, partitions=partitions)
+    story.begin_writing(in_turn=False)
+    story.wait(50)
+    story.restart_leader()
+    story.check_end(50)
+    story.wait(100)
+    assert (story.count_moves(), story.status().status) == (0, "ready")
+
+
+@pytest.mark.full
+def test_a_rolling_restart_moves_nothing(begin):
+    story = begin(4, ABSENCE, *LOAD, think_us=80_000)
+    story.begin_writing()
+    for machine in story.machines:
+        machine.kill() if machine is story.leader else machine.stop()
+        story.wait(5)
+        assert story.status().paused
+        story.start(machine)
+        story.until(story.is_replicated, 10)
+    story.check_end(2 * WINDOW_S)
+    assert story.count_moves() == 0
+
+
+@with_kills
+def test_a_dead_broker_is_replaced_in_time_and_refilled_when_it_returns(begin, kills):
+    story = begin(4, ABSENCE, record_bytes=20_000, think_us=20_000)
+    story.begin_writing()
+    story.wait(2)
+    story.slow_down()
+    dead = next(one for one in story.machines if (one is story.leader) == kills)
+    copy_s = 4  # if the other three brokers send equal shares
+    change(story, "leader.replication.throttled.rate", size_on(dead) // 3 // copy_s)
+    dead.kill()
+    story.wait(ABSENCE_S - 1)
+    status = story.status()
+    assert (status.status, story.count_moves()) == ("in_progress", 0)
+    assert status.violations == {"unavailable_nodes": [dead.node_id]}
+    story.until(story.is_replicated, 1 + 2 * copy_s)
+    story.wait(2)
+    status = story.status()
+    assert (status.status, story.count_moves()) == ("ready", 9)
+    assert {(one.goal, one.state) for one in status.moves} == {(Goal.ABSENT_BROKER, "done")}
+    story.start(dead)
+    story.until(lambda: sum(dead.node_id in one for one in story.replicas()) == 9, 30)
+    story.until(story.is_replicated, 30)
+    story.check_end()
+
+
+@pytest.mark.full
+def test_a_new_cluster_leader_continues_the_delay(begin):
+    story = begin(5, ABSENCE)
+    story.begin_writing()
+    next(one for one in story.machines if one is not story.leader).kill()
+    story.wait(ABSENCE_S - 3)
+    story.restart_leader()
+    story.until(story.is_replicated, 7)
+    story.check_end()
+
+
+@with_kills
+def test_a_full_disk_is_relieved_with_few_bytes(begin, kills):
+    story = begin(4, record_bytes=40_000, think_us=20_000, native=0)
+    story.begin_writing()
+    story.wait(3)
+    story.slow_down()
+    full, capacity = story.machines[1], 4 * size_on(story.machines[1])
+    change(story, "leader.replication.throttled.rate", capacity // 100)
+
+    def percent(machine):
+        return 100 - 100 * machine.disk.free_bytes("/data") / capacity
+
+    def is_relieved():
+        assert all(percent(one) < 80 for one in story.machines if one is not full)
+        return percent(full) < 70 and story.is_replicated()
+
+    for machine in story.machines:
+        machine.disk.capacity = capacity
+        missing = (85 if machine is full else 40) - percent(machine)
+        machine.disk.foreign_bytes = int(missing * capacity / 100)
+    before = size_on(full)
+    story.until(story.count_moves, 3)
+    assert story.status().violations == {"over_disk_limit_nodes": [2]}
+    if kills:
+        story.restart_leader()
+    story.until(is_relieved, 30)
+    story.check_end()
+    assert before - size_on(full) <= 1.5 * 0.15 * capacity
+    assert story.count_moves() == 9 - sum(2 in one for one in story.replicas())
+
+
+@with_kills
+def test_a_topic_from_the_outage_of_a_rack_spans_all_racks_after_it(begin, kills):
+    racks = "aabbc" if kills else "aabbcc"
+    story = begin(len(racks), racks=racks)
+    for machine in story.machines[4:]:
+        machine.kill()
+    story.wait(3)
+    story.begin_writing()
+    story.wait(2)
+    status = story.status()
+    assert status.status == "stalled"
+    assert "No broker in rack c can take one" in status.problems[0].message
+    story.start(*story.machines[4:])
+    story.until(story.count_moves, 10)
+    if kills:
+        story.restart_leader()
+    story.until(lambda: story.count_moves() == 12 and story.is_replicated(), 20)
+    assert all({racks[i - 1] for i in one} == set("abc") for one in story.replicas())
+    story.check_end(3)
+
+
+@with_kills
+def test_internal_topics_follow_a_cluster_from_one_broker_to_three_and_back(begin, kills):
+    story = begin(1, partitions=2)
+    story.begin_writing(1)
+    story.call(lambda broker: broker.context.ensure_internal_topic())
+    story.command(commands.CreateTopics((commands.NewTopic("_schemas", 1),)))
+
+    def factors():
+        return [len(story.replicas(name)[0]) for name in ("__consumer_offsets", "_schemas", TOPIC)]
+
+    story.add_broker()
+    story.add_broker()
+    story.until(lambda: factors() == [3, 3, 1], 10)
+    if kills:
+        story.restart_leader()
+    story.until(story.is_replicated, 15)
+    for node_id in (3, 2):
+        story.command(commands.DrainBroker(node_id, True))
+        story.until(lambda gone=node_id: gone in story.image.departed, 15)
+        story.wait(1)
+        story.machines[node_id - 1].kill()
+    assert factors() == [1, 1, 1]
+    story.check_end()
+
+
+@pytest.mark.parametrize("native", [0, 1])
+def test_advice_and_traffic_are_reported_and_a_request_moves_the_leaders(begin, native):
+    settings = ("balancer.mode=advise", LOAD[1], "balancer.load.window.ms=1000")
+    story = begin(3, *settings, think_us=50_000, partitions=3, native=native)
+    story.begin_writing([(1, 2, 3)] * 3)
+    story.wait(1)
+    loans = {one: one.state.loan for one in story.machines[0].parts.replica_manager}
+    story.until(lambda: story.status().moves, 10)
+    assert all(one.state.loan is loan for one, loan in loans.items() if loan)
+    assert ({one.state for one in story.status().moves}, story.count_moves()) == ({"advised"}, 0)
+    traffic = story.call(lambda broker: broker.balancer.traffic(2))
+    assert [one.leader for one in traffic.partitions] == [1, 1]
+    assert 10 < traffic.topics[0].batches_per_second < 30
+    story.call(lambda broker: broker.balancer.level_leaders())
+    story.until(lambda: story.count_leaders() == {1: 1, 2: 1, 3: 1}, 5)
+    story.check_end(1)
+    story.wait(2)
+    totals = [one.node.broker.balancer.counters().topics[0] for one in story.machines]
+    size = sum(one.parts.replica_manager.traffic.produced_bytes for one in story.machines)
+    assert sum(one[1] for one in totals) == sum(one[2] for one in totals) == size
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(4))
+def test_an_eager_balancer_keeps_every_invariant_under_faults(seed):
+    EagerSimulation(seed).run()
