@@ -19,6 +19,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node import backups, disk_usage, schema_registry
+from quorate_broker.node.balancing import balancer
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag import group_explanation, unread_records
@@ -140,6 +141,7 @@ HANDLERS: dict[str, Handler] = {
     transactions.METHOD: _with_context(transactions.serve),
     PRODUCE: _produce,
     backups.METHOD: lambda call: call.broker.backups.load().serve(call.body),
+    balancer.METHOD: lambda call: call.broker.balancer.serve(call.body),
     controller.METHOD: _with_parts(lambda parts, body: parts.controller.serve(body, parts.peers)),
     group_explanation.METHOD: lambda call: group_explanation.serve(
         call.broker.parts, call.broker.context, call.body

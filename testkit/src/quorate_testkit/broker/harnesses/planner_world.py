@@ -1,4 +1,4 @@
-"""Runs the balancer's planner without brokers, on the real metadata and with invented measurements."""
+"""Runs the balancer's planner without brokers, on the real metadata and invented measurements."""
 
 import dataclasses
 import itertools
