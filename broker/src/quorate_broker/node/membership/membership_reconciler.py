@@ -27,7 +27,7 @@ import uuid
 from collections.abc import Callable, Iterable
 
 from quorate_broker.cluster import commands
-from quorate_broker.cluster.image import Image, PartitionInfo
+from quorate_broker.cluster.image import MAX_METADATA_VOTERS, Image, PartitionInfo
 from quorate_broker.cluster.membership import members
 from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.replicas import reassignment, rebalancing
@@ -135,7 +135,9 @@ class MembershipReconciler:
         if not controller.leads or not image.cluster_id:
             return False
         members = [one for one in image.members if not one.is_given_up]
-        voters = [one for one in image.metadata_voters if one in members]
+        drained = _list_drained(image)
+        staying = [one for one in image.members if one not in drained]
+        voters = [one for one in staying[:MAX_METADATA_VOTERS] if one in members]
         return not self._set_members(controller.partition, voters, set(members) - set(voters))
 
     def _reconcile_partitions(self, image: Image) -> tuple[list[commands.Settled], bool]:
@@ -178,9 +180,11 @@ class MembershipReconciler:
         return False
 
     async def _drain_brokers(self, image: Image) -> None:
-        for node_id in sorted(image.draining):
-            member = image.member(node_id)
-            if member is not None and not members.count_replicas(image, member):
+        state = self._parts.controller.partition.state
+        for member in _list_drained(image):
+            node_id = member.node_id
+            # A removed broker is disconnected at once, so no majority may still need its vote.
+            if state.membership_settled and to_peers([member]).isdisjoint(state.members.voters):
                 log.info("Broker %d is drained and leaves the cluster", node_id)
                 await self._command(commands.RemoveBroker(node_id, member.incarnation))
                 return
@@ -207,6 +211,12 @@ class MembershipReconciler:
         if node_id == parts.peers.me.node_id:
             return True
         return parts.peers.alive(node_id) and self._dns.is_resolvable(node_id)
+
+
+def _list_drained(image: Image) -> list[Member]:
+    """Return the brokers that are being decommissioned, and have no replica left."""
+    draining = (one for one in image.members if one.node_id in image.draining)
+    return [one for one in draining if not members.count_replicas(image, one)]
 
 
 def _members_with_disk(image: Image, info: PartitionInfo) -> tuple[list[Member], bool]:
