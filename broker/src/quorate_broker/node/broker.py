@@ -93,7 +93,7 @@ class Broker:
         resources.view.attach(
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
-        resources.view.balancer = broker.balancer
+        resources.view.attach_balancer(broker.balancer)
         resources.view.attach_dns(broker._dns)
         resources.view.attach_backups(broker.backups.load, broker.backups.last.report)
         if broker.registry.is_enabled:
@@ -150,9 +150,8 @@ class Broker:
         self._membership_reconciler = MembershipReconciler(
             parts, self._dns, replicas.events.replicas_changed
         )
-        self._peer_addresses = PeerAddresses(
-            peers, [seed.node_id for seed in resources.settings.seeds]
-        )
+        seed_ids = [seed.node_id for seed in resources.settings.seeds]
+        self._peer_addresses = PeerAddresses(peers, seed_ids)
         self.transfers = Transfers(manager, peers, clock, leaders)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
         self.balancer = Balancer(parts, disk_space, self._dns, refresh)

@@ -133,6 +133,9 @@ class NodeView:
         self._users, self._context = users, context
         self.refresh()
 
+    def attach_balancer(self, balancer: Balancer) -> None:
+        self.balancer = balancer
+
     def attach_dns(self, dns: DnsReadiness) -> None:
         self._dns = dns
 

@@ -23,7 +23,7 @@ class History(msgspec.Struct, frozen=True):
     """The newest move comes first, as in `running`."""
     relieving: tuple[int, ...] = ()
     """The brokers whose disk has passed the threshold, and is not far enough below it yet."""
-    resting: dict[Key, int] = {}
+    recent: dict[Key, int] = {}
     """The partitions that were moved for load recently, with the wall-clock time of the move."""
 
     def with_moves(self, moves: Iterable[BalancerMove]) -> History:
@@ -35,7 +35,7 @@ class History(msgspec.Struct, frozen=True):
             self,
             running=(*started, *(move for move in self.running if move.key not in new)),
             ended=(*ended, *self.ended)[:MAX_ENDED_MOVES],
-            resting=self.resting | {one.key: one.time_ms for one in started if one.goal.is_load},
+            recent=self.recent | {one.key: one.time_ms for one in started if one.goal.is_load},
         )
 
     def find_ended(self, image: Image) -> list[BalancerMove]:

@@ -61,10 +61,10 @@ class LoadHistory:
 
 
 class Levelling:
-    """Plans the moves off busy brokers. `resting` has the partitions that moved recently."""
+    """Plans the moves off busy brokers. `recent` has the partitions that moved recently."""
 
-    def __init__(self, plan: Plan, history: LoadHistory, resting: Container[Key]) -> None:
-        self._plan, self._history, self._resting = plan, history, resting
+    def __init__(self, plan: Plan, history: LoadHistory, recent: Container[Key]) -> None:
+        self._plan, self._history, self._recent = plan, history, recent
         present = (node_id for node_id in plan.members if node_id in plan.seen.reports)
         self._loads = {node_id: history.of_followers.get(node_id, 0.0) for node_id in present}
         self._led: dict[int, list[tuple[float, Assignment]]] = defaultdict(list)
@@ -121,7 +121,7 @@ class Levelling:
             if self._choose_taker(one, load, goal) is not None:
                 if one.is_pinned:
                     self._pinned_load += load
-                elif one.key in self._resting or self._is_full(goal) or not plan.is_steady(one):
+                elif one.key in self._recent or self._is_full(goal) or not plan.is_steady(one):
                     self._delayed_load += load
                 else:
                     movable.append((load, one))

@@ -82,8 +82,8 @@ class Planner:
         if is_resizing or find_pause(plan):
             self._load.busy_since_ms = {}
         else:
-            resting = () if seen.is_requested else self.history.resting
-            yield from Levelling(plan, self._load, resting).run()
+            recent = () if seen.is_requested else self.history.recent
+            yield from Levelling(plan, self._load, recent).run()
 
     def _review_history(self, plan: Plan) -> None:
         seen, history = plan.seen, self.history
@@ -92,8 +92,8 @@ class Planner:
             for node_id in set(move.before) - set(move.after):
                 self._deleting_until_ms[node_id] = seen.now_ms + plan.settings.balancer_interval_ms
         rest_ms = REST_WINDOWS * plan.settings.balancer_load_window_ms
-        resting = {k: at for k, at in history.resting.items() if abs(seen.wall_ms - at) < rest_ms}
-        self.history = replace(history.with_moves(ended), resting=resting)
+        recent = {k: at for k, at in history.recent.items() if abs(seen.wall_ms - at) < rest_ms}
+        self.history = replace(history.with_moves(ended), recent=recent)
 
     def _relieve_disks(self, plan: Plan) -> Steps:
         before = self.history.relieving

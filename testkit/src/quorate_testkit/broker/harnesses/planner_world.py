@@ -15,7 +15,7 @@ from quorate_broker.cluster.balancing.reports import BrokerReport, Rate
 from quorate_broker.cluster.balancing.status import BalancerMove, BalancerStatus
 from quorate_broker.cluster.image import PartitionInfo
 from quorate_broker.cluster.records import FEATURE_LEVEL, Member
-from quorate_testkit.broker.harnesses.metadata import MetadataLeader
+from quorate_testkit.broker.harnesses.metadata import ClusterLeader
 
 MIB, HOUR_MS = 1 << 20, 3_600_000
 
@@ -31,7 +31,7 @@ class World:
         pinned: bool = False,
         **settings: Any,
     ) -> None:
-        self.leader, self.ids = MetadataLeader(), range(1, brokers + 1)
+        self.leader, self.ids = ClusterLeader(), range(1, brokers + 1)
         self.leader.do(commands.FormCluster("c", tuple(Member(i, f"d{i}") for i in self.ids)))
         for i, rack in itertools.zip_longest(self.ids, racks):
             self.leader.do(
