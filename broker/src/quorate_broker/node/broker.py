@@ -154,7 +154,7 @@ class Broker:
         self._peer_addresses = PeerAddresses(peers, seed_ids)
         self.transfers = Transfers(manager, peers, clock, leaders)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
-        self.balancer = Balancer(parts, disk_space, self._dns, refresh)
+        self.balancer: Balancer = Balancer(parts, disk_space, self._dns, refresh)
         self._gossip = GossipService(
             manager, peers, leaders, self.flanking_nodes, refresh, (rpc.host, rpc.port)
         )

@@ -5,8 +5,6 @@ These goals need no measured load. Read next: `disks`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from quorate_broker.cluster.balancing.plan import (
     NO_ROOM,
     NOT_IN_SYNC,
@@ -18,12 +16,9 @@ from quorate_broker.cluster.balancing.plan import (
     replaced,
 )
 from quorate_broker.cluster.balancing.status import Goal
-from quorate_broker.cluster.replicas import placement
-from quorate_broker.cluster.topics.topic_names import SCHEMAS_TOPIC
-from quorate_broker.config import Settings
+from quorate_broker.cluster.replicas import placement, replication_factor
 from quorate_broker.text import counted
 
-AUTOMATIC, MAX_AUTOMATIC_FACTOR = -1, 3
 NO_MAJORITY = (
     "The partitions have no majority without it, so their replicas cannot be replaced. Start the "
     "broker again. If its data is lost, recover the partitions."
@@ -81,28 +76,16 @@ def _extend(kept: list[int], count: int, takers: list[int], plan: Plan) -> tuple
     return after
 
 
-def _internal_factors(settings: Settings) -> dict[str, int]:
-    own = {
-        SCHEMAS_TOPIC: settings.offsets_topic_replication_factor,
-        "__consumer_offsets": settings.offsets_topic_replication_factor,
-        "__transaction_state": settings.transaction_state_log_replication_factor,
-    }
-    default = settings.default_replication_factor
-    return {name: default if factor == AUTOMATIC else factor for name, factor in own.items()}
-
-
 def replicate_internal_topics(plan: Plan) -> Steps:
     """Give internal topics the replication factor that they would get if they were created now."""
-    factors = _internal_factors(plan.settings)
-    automatic = min(MAX_AUTOMATIC_FACTOR, len(plan.members))
+    factors = replication_factor.internal_factors(plan.seen.image, plan.settings)
     for one in [one for one in plan.partitions.values() if one.topic.name in factors]:
         factor = factors[one.topic.name]
-        factor = automatic if factor == AUTOMATIC else factor
         if len(one.replicas) < factor:
             _raise_factor(one, plan, factor)
         yield
     if plan.seen.image.draining:
-        yield from _follow_scale_down(plan, factors)
+        yield from _follow_scale_down(plan)
 
 
 def _raise_factor(one: Assignment, plan: Plan, factor: int) -> None:
@@ -118,12 +101,12 @@ def _raise_factor(one: Assignment, plan: Plan, factor: int) -> None:
         plan.report(goal, f"{reason} {NO_ROOM}", (), one, waiting=bool(plan.seen.restarting))
 
 
-def _follow_scale_down(plan: Plan, factors: Mapping[str, int]) -> Steps:
+def _follow_scale_down(plan: Plan) -> Steps:
     """Lower the automatic replication factors, if nothing else blocks a decommission. Otherwise a
     cluster that has grown from one broker to three could never shrink again."""
-    count = len(plan.members)
+    count, factors = len(plan.members), replication_factor.configured_factors(plan.settings)
     stuck = [one for one in plan.partitions.values() if len(one.replicas) > count]
-    if any(one.is_pinned or factors.get(one.topic.name) != AUTOMATIC for one in stuck):
+    if any(one.is_pinned or factors.get(one.topic.name) != -1 for one in stuck):
         return
     reason = f"The cluster is shrinking to {counted(count, 'broker')}."
     for one in stuck:

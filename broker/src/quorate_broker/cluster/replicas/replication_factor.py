@@ -19,18 +19,23 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.text import counted
 
 
-def internal_factors(image: Image, settings: Settings) -> dict[str, int]:
-    """Return the factor that each existing internal topic should have with the present brokers."""
+def configured_factors(settings: Settings) -> dict[str, int]:
+    """Return each internal topic's configured factor, or -1 if it follows the cluster's size."""
     default = settings.default_replication_factor
     configured = {
         "__consumer_offsets": settings.offsets_topic_replication_factor,
         "__transaction_state": settings.transaction_state_log_replication_factor,
         SCHEMAS_TOPIC: settings.offsets_topic_replication_factor,
     }
+    return {name: default if factor == -1 else factor for name, factor in configured.items()}
+
+
+def internal_factors(image: Image, settings: Settings) -> dict[str, int]:
+    """Return the factor that each existing internal topic should have with the present brokers."""
     brokers = len(eligible_brokers(image))
     return {
-        name: min(brokers, next(one for one in (factor, default, 3) if one != -1))
-        for name, factor in configured.items()
+        name: min(brokers, 3 if factor == -1 else factor)
+        for name, factor in configured_factors(settings).items()
         if name in image.topics
     }
 
