@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pathlib
 import random
+import subprocess
+import sys
 import threading
 
 import confluent_kafka
@@ -162,9 +164,9 @@ def test_the_report_page_counts_the_faults() -> None:
 def test_the_version_before_this_one_is_in_the_history_and_can_be_run(
     tmp_path: pathlib.Path,
 ) -> None:
-    source = repository.source_of(repository.PREVIOUS, tmp_path / "older")
-    module = repository.PREVIOUS_SABOTAGED.replace(".", "/")
-    assert (source / module).with_suffix(".py").exists()
+    path = repository.import_path_with_testkit(repository.RELEASED, tmp_path)
+    command = [sys.executable, "-c", f"import {repository.SABOTAGED} as it; print(it.__file__)"]
+    assert str(tmp_path) in subprocess.check_output(command, env={"PYTHONPATH": path}, text=True)
     assert not repository.has("0" * 40)
 
 

@@ -175,7 +175,7 @@ class Connect:
             return None
 
 
-@pytest.mark.full
+@pytest.mark.timeout(900)
 def test_kafka_connect_copies_each_line_once_while_brokers_are_killed(
     three: Cluster, jars: pathlib.Path, tmp_path: pathlib.Path
 ) -> None:

@@ -19,7 +19,7 @@ from quorate_testkit.broker.processes import Cluster, eventually
 
 pytestmark = pytest.mark.process
 
-RELEASED = "34af608"
+RELEASED = repository.FIRST_RELEASE
 """It formed clusters with topics of four partitions, and did not store that in the metadata."""
 TIMEOUT_S = 60
 TOPIC, APPEND = 2, 2
@@ -79,7 +79,6 @@ def test_a_new_cluster_gives_one_partition_also_after_a_restart(
 def test_a_cluster_of_the_released_version_keeps_four_while_it_is_upgraded_and_afterwards(
     make_cluster: Callable[..., Cluster], tmp_path: pathlib.Path
 ) -> None:
-    assert repository.has(RELEASED), f"{RELEASED} is not in this clone: git fetch --unshallow"
     cluster = make_cluster()
     source = repository.source_of(RELEASED, tmp_path / "released")
     cluster.sources = dict.fromkeys(cluster.brokers, source)

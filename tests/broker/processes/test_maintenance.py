@@ -20,7 +20,7 @@ from quorate_testkit.broker.processes import Cluster, eventually
 pytestmark = pytest.mark.process
 
 TIMEOUT_S = 60
-RELEASED = "34af608"
+RELEASED = repository.FIRST_RELEASE
 
 
 def make_topic(made: Cluster, name: str, partitions: int, replicas: int) -> None:
@@ -146,7 +146,6 @@ def test_maintenance_mode_is_compatible_with_brokers_of_the_released_version(
     make_cluster: Callable[..., Cluster], tmp_path: pathlib.Path
 ) -> None:
     """Refused with a reason while one of them leads the metadata; a downgrade stays possible."""
-    assert repository.has(RELEASED), f"{RELEASED} is not in this clone: git fetch --unshallow"
     source = repository.source_of(RELEASED, tmp_path / "released")
     cluster = make_cluster()
     cluster.sources = {3: source}

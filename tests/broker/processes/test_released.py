@@ -6,12 +6,10 @@ They are the real ones: their source, taken from the repository's history.
 
 from __future__ import annotations
 
-import io
+import functools
 import pathlib
 import shutil
 import signal
-import subprocess
-import tarfile
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -33,45 +31,42 @@ from quorate_testbed import native
 from quorate_testkit.broker import repository, usage
 from quorate_testkit.broker.processes import Cluster, eventually
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.timeout(900)]
 
-FIRST = "34af608"
-"""The first released version; the first storage format is its format."""
-FIRST_NATIVE = "f83b6a7a"
-"""It runs with its own native extension, which is built for that."""
-WITH_EXTENSION = pytest.param(FIRST_NATIVE, marks=[pytest.mark.full, pytest.mark.timeout(900)])
-RELEASED = (
-    (FIRST, "stopped"),
-    ("2e4b7dee", "stopped"),
-    pytest.param(FIRST_NATIVE, "stopped", marks=WITH_EXTENSION.marks),
-    pytest.param(FIRST_NATIVE, "killed", marks=WITH_EXTENSION.marks),
-)
-"""The first version and the two newest ones, each with the way in which its brokers end."""
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+FIRST = repository.FIRST_RELEASE
+BETWEEN_RELEASES = "2e4b7dee"
+"""A late commit without the native extension, whose data must open too."""
 TIMEOUT_S = 60
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "20000", "retention.ms": "-1"}
 GROUP = "readers"
 
 
+def case(version: str, *others: str) -> Any:
+    """A release needs a build of its native extension, so those in the middle are long tests."""
+    is_long = version in repository.RELEASES[1:-1]
+    return pytest.param(version, *others, marks=[pytest.mark.full] if is_long else [])
+
+
+ENDS = (
+    *(case(version, "stopped") for version in (*repository.RELEASES, BETWEEN_RELEASES)),
+    *(case(version, "killed") for version in repository.RELEASES[1:]),
+)
+"""Each version, with the way in which its brokers end."""
+
+
 @pytest.fixture(scope="session")
 def source_of(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], pathlib.Path]:
     """The folder of a released version's package, by its commit."""
 
+    @functools.cache
     def unpack(version: str) -> pathlib.Path:
-        command = ["git", "archive", version, "broker/src"]
-        found = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
-        assert found.returncode == 0, (
-            f"the released version {version} is not in this clone "
-            f"({found.stderr.decode().strip()}): git fetch --unshallow"
-        )
         folder = tmp_path_factory.mktemp("released")
-        with tarfile.open(fileobj=io.BytesIO(found.stdout)) as archive:
-            archive.extractall(folder, filter="data")
-        if version == FIRST_NATIVE:
+        source = repository.source_of(version, folder)
+        if version in repository.RELEASES[1:]:
             library = native.build(sources=repository.native_sources_of(version, folder))
-            shutil.copy(library, folder / "broker" / "src")
-        return folder / "broker" / "src"
+            shutil.copy(library, source)
+        return source
 
     return unpack
 
@@ -238,7 +233,7 @@ def fill(cluster: Cluster) -> None:
     consumer.close()
 
 
-@pytest.mark.parametrize(("version", "end"), RELEASED)
+@pytest.mark.parametrize(("version", "end"), ENDS)
 def test_what_a_released_version_stored_opens_whole(
     make_cluster: Callable[..., Cluster],
     source_of: Callable[[str], pathlib.Path],
@@ -269,7 +264,7 @@ def test_what_a_released_version_stored_opens_whole(
         cluster.stop()
 
 
-@pytest.fixture(params=[FIRST, WITH_EXTENSION])
+@pytest.fixture(params=list(map(case, repository.RELEASES)))
 def mixed(
     request: pytest.FixtureRequest,
     make_cluster: Callable[..., Cluster],
@@ -309,7 +304,7 @@ def test_released_brokers_are_upgraded_one_by_one_and_back_under_load(
     assert values == list(range(load.sent)), "every record once, and in order"
 
 
-@pytest.mark.parametrize("mixed", [WITH_EXTENSION], indirect=True)
+@pytest.mark.parametrize("mixed", [case(repository.FIRST_NATIVE_RELEASE)], indirect=True)
 def test_killed_brokers_change_their_version_until_the_append_journal_is_enabled(
     mixed: tuple[Cluster, pathlib.Path],
 ) -> None:

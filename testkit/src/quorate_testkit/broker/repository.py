@@ -9,15 +9,14 @@ from __future__ import annotations
 import pathlib
 import subprocess
 
-PREVIOUS = "3fad5ddfdc09"
-"""The previous version. Brokers of both versions must be able to form a cluster together, and to
-use each other's disks during a rolling upgrade. Updated with each release."""
-RELEASED = "a8ec7ac2"
-"""The latest release. Restarts under load are compared with it, and upgrades start from it."""
+RELEASES = ("34af608", "f83b6a7a", "a8ec7ac2")
+"""The released commits, oldest first. This version opens the data of each of them, and forms a
+cluster with its brokers during a rolling upgrade."""
+FIRST_RELEASE, FIRST_NATIVE_RELEASE = RELEASES[:2]
+RELEASED = RELEASES[-1]
+"""The latest release, which tests of mixed versions and benchmarks use."""
 SABOTAGED = "quorate_testkit.broker.sabotaged"
 """Runs a broker with faults in its disk and clock."""
-PREVIOUS_SABOTAGED = "quorate_broker.testing.sabotaged"
-"""The name of that module in the previous version, whose package contained its test code."""
 TESTKIT = pathlib.Path(__file__).parents[2]
 """The import path of this package, for an interpreter that has only the broker's package."""
 _HERE = pathlib.Path(__file__).parent
@@ -52,6 +51,11 @@ def source_of(revision: str, folder: pathlib.Path) -> pathlib.Path:
     return _extract(revision, "broker/src", folder)
 
 
+def import_path_with_testkit(revision: str, folder: pathlib.Path) -> str:
+    """Like `source_of`, but also extracts the commit's `SABOTAGED`. Returns a PYTHONPATH."""
+    return f"{source_of(revision, folder)}:{_extract(revision, 'testkit/src', folder)}"
+
+
 def native_sources_of(revision: str, folder: pathlib.Path) -> pathlib.Path | None:
     """Like `source_of`, for the native extension. Returns None for a commit without one."""
     has_extension = _git("ls-tree", "--full-tree", revision, "native")
@@ -59,6 +63,7 @@ def native_sources_of(revision: str, folder: pathlib.Path) -> pathlib.Path | Non
 
 
 def _extract(revision: str, path: str, folder: pathlib.Path) -> pathlib.Path:
+    assert has(revision), f"{revision} is not in this clone: run `git fetch --unshallow`"
     folder.mkdir(exist_ok=True)
     root = _git("rev-parse", "--show-toplevel").decode().strip()
     packed = _git("-C", root, "archive", "--format=tar", revision, path)

@@ -105,9 +105,9 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
 
 def _possible() -> tuple[str, ...]:
     """The faults that this checkout can inject."""
-    if repository.has(repository.PREVIOUS):
+    if repository.has(repository.RELEASED):
         return tuple(FAULTS)
-    print(f"no mixed versions: this clone is too shallow to have {repository.PREVIOUS}")
+    print(f"no mixed versions: this clone is too shallow to have {repository.RELEASED}")
     return tuple(kind for kind in FAULTS if kind != MIXED)
 
 

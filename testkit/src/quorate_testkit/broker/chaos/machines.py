@@ -7,6 +7,7 @@ ends.
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -80,28 +81,28 @@ class Machines:
             self._start(node_id)
 
     def start_older(self, node_id: int) -> None:
-        """Starts a broker of the previous version; its next start uses this version again."""
-        place = self.folder / "older"
-        source = place / "broker" / "src"
-        if not place.exists():
-            assert source == repository.source_of(repository.PREVIOUS, place)
+        """Starts a broker of the latest release; its next start uses this version again."""
         self._older.add(node_id)
-        self._start(node_id, source)
+        self._start(node_id, self._released_path)
 
-    def _start(self, node_id: int, older: pathlib.Path | None = None) -> None:
-        """Starts a broker. `older` is the source folder of the previous version, if that runs."""
+    @functools.cached_property
+    def _released_path(self) -> str:
+        return repository.import_path_with_testkit(repository.RELEASED, self.folder / "older")
+
+    def _start(self, node_id: int, older: str = "") -> None:
+        """Starts a broker. `older` is the import path of the latest release, if that runs."""
         command = ["setpriv", "--pdeathsig", "KILL", *self.network.inside(node_id)]
-        entry = [repository.PREVIOUS_SABOTAGED if older else repository.SABOTAGED]
+        entry = [repository.SABOTAGED]
         environ = os.environ | {"PYTHONPATH": str(older or repository.TESTKIT)}
         if self._sabotage:
             environ |= {TROUBLE: str(self._trouble(node_id))}
         else:
             entry = ["quorate_broker", "run"]
-        # The previous version needs packages that the images no longer have.
+        # A release may need packages that the images no longer have.
         python = sys.executable if older else broker_python()
         command += [python, "-m", *entry, "--config", str(self._config(node_id))]
         settings = self._settings
-        if not older and not self._newest_level:  # a downgrade stays possible
+        if not self._newest_level:  # a downgrade stays possible
             settings += ("feature.level.raise=asked",)
         for setting in settings:
             command += ["--set", setting]
