@@ -12,6 +12,8 @@ from quorate_testkit.broker.simulation.mistakes.site import DAMAGED_WRITE, LIES,
 
 SWEEPS_S = 6
 """Enough time for a new leader to find and delete garbage."""
+WATCH_S = 10
+"""How long a relocated cluster watches the marker, with the settings of `Site`."""
 TAKE_OWNERSHIP = "quorate store take-ownership"
 
 
@@ -23,7 +25,7 @@ async def _use_clone(clone: Site) -> None:
     async with clone.running():
         await clone.append()
         await clone.led.move_start(clone.kept.stop - 4)
-        await asyncio.sleep(SWEEPS_S)
+        await asyncio.sleep(WATCH_S + SWEEPS_S)
         changes = [key for one in clone.clients.values() for key in one.changes]
         must(not changes, f"O: a copy has changed the store: {changes[:3]}")
         await _expect_report(clone, TAKE_OWNERSHIP)

@@ -30,6 +30,7 @@ def copied_files_keep_the_ownership(patch: Patch) -> None:
 
 def the_marker_is_not_renewed(patch: Patch) -> None:
     patch.setattr(StoreOwner, "_renewal_ms", 1 << 40)
+    patch.setattr(relocation, "WATCHED_RENEWALS", 0)  # or else a copy would wait forever
 
 
 def a_moved_broker_does_not_wait(patch: Patch) -> None:
