@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import selectors
+import threading
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
@@ -15,17 +16,26 @@ T = TypeVar("T")
 EPOCH_MS = 1_767_225_600_000
 TURN_S = 0.000_1
 """The duration of one turn of the loop, so that time passes even in a busy loop."""
+TURNS_PER_POLL = 64
+"""Without sockets, only a signal needs the system call, so most turns omit it."""
 
 
 class _Selector(selectors.DefaultSelector):
     """A selector that adds up its timeouts. It really waits only while a test has sockets."""
 
     now_s = 0.0
+    is_polling = False
+    _turns = 0
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        has_sockets = len(self.get_map()) > 1  # the loop has one socket of its own
-        events = super().select(timeout if has_sockets or timeout is None else 0)
-        self.now_s += TURN_S if events else max(TURN_S, timeout or 0)
+        events = []
+        self._turns += 1
+        waits = timeout is None or len(self.get_map()) > 1  # the loop has one socket of its own
+        if waits or self._turns % TURNS_PER_POLL == 0:
+            self.is_polling = True
+            events = super().select(timeout if waits else 0)
+            self.is_polling = False
+        self.now_s += TURN_S if events or not timeout else max(TURN_S, timeout)
         return events
 
 
@@ -34,10 +44,16 @@ class NodeLoop(asyncio.SelectorEventLoop):
 
     def __init__(self) -> None:
         self._waits = _Selector()
+        self._own_thread = threading.get_ident()
         super().__init__(self._waits)
 
     def time(self) -> float:
         return self._waits.now_s
+
+    def _write_to_self(self) -> None:
+        """Wakes the loop, unless its own running callback has scheduled the work."""
+        if self._waits.is_polling or threading.get_ident() != self._own_thread:
+            super()._write_to_self()  # type: ignore[misc]
 
     def skip(self, seconds: float) -> None:
         """Moves the clock forward, as if the process had been paused."""
