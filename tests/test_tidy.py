@@ -135,7 +135,7 @@ def test_no_test_waits_by_sleeping() -> None:
         if "bench" not in folders(file)
         for call in sleeps(parsed(file), in_loop=False)
     ]
-    assert found == [], "wait for what is meant, with a deadline (polling.eventually)"
+    assert found == [], "wait for what is meant, with a deadline (quorate_testkit.waiting)"
 
 
 def sleeps(node: ast.AST, *, in_loop: bool) -> Iterator[ast.Call]:

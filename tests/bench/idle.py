@@ -13,7 +13,6 @@ import argparse
 import json
 import os
 import pathlib
-import socket
 import subprocess
 import sys
 import tempfile
@@ -23,6 +22,8 @@ from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 
 from confluent_kafka.admin import AdminClient, NewTopic
+
+from quorate_testkit.broker.processes import options_on_free_ports
 
 NODES = 3
 CPU_BAR = 5.0
@@ -44,22 +45,10 @@ class Cost:
         return self.cpu <= CPU_BAR and self.rss <= MEMORY_BAR
 
 
-def free_ports(count: int) -> int:
-    """Returns the first of `count` consecutive ports that are currently free."""
-    for first in range(20_000, 60_000, 100):
-        try:
-            for port in range(first, first + count):
-                socket.create_server(("127.0.0.1", port)).close()
-        except OSError:
-            continue
-        return first
-    raise SystemExit("no free ports")
-
-
 @contextmanager
 def cluster(folder: pathlib.Path) -> Iterator[tuple[str, list[int]]]:
     """Starts three brokers, and yields their bootstrap address and process ids."""
-    first = free_ports(4 * NODES)
+    first = options_on_free_ports(NODES, 0).port
     names = ("--port", "--admin-port", "--proxy-port", "--rpc-port")
     ports = [part for at, name in enumerate(names) for part in (name, str(first + at * NODES))]
     command = [sys.executable, "-m", "quorate_broker", "dev", "--nodes", str(NODES), *ports]

@@ -21,13 +21,14 @@ import argparse
 import asyncio
 import contextlib
 import dataclasses
+import functools
 import json
 import os
 import pathlib
 import sys
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from typing import Any
 
 import aiohttp
@@ -35,6 +36,8 @@ from aiohttp import web
 
 from quorate_operator import model
 from quorate_operator.runtime.watches import watch_events
+from quorate_testkit import waiting
+from quorate_testkit.broker.processes import free_port
 from quorate_testkit.operator.objects import Objects
 from quorate_testkit.operator.watched_kubernetes import WatchedKubernetes, kubeconfig
 
@@ -190,7 +193,7 @@ async def measure(clusters: int, brokers: int, seconds: float) -> Figures:
         api.put(model.PLURAL, _cluster(number, brokers))
     with tempfile.TemporaryDirectory() as name:
         async with api.serve() as configuration, admin.serve():
-            folder, port = pathlib.Path(name), _free_port()
+            folder, port = pathlib.Path(name), free_port()
             async with Operator(folder, port, configuration.host) as operator:
                 began_s = time.perf_counter()
                 await _until(lambda: _is_converged(api.store, clusters), CONVERGE_LIMIT_S)
@@ -261,17 +264,7 @@ async def _quiet(api: WatchedKubernetes) -> None:
         await asyncio.sleep(QUIET_S)
 
 
-async def _until(holds: Callable[[], bool], limit_s: float) -> None:
-    async with asyncio.timeout(limit_s):
-        while not holds():
-            await asyncio.sleep(0.5)
-
-
-def _free_port() -> int:
-    import socket
-
-    with socket.create_server(("127.0.0.1", 0)) as one:
-        return int(one.getsockname()[1])
+_until = functools.partial(waiting.until, every_s=0.5)
 
 
 def main() -> int:

@@ -11,7 +11,6 @@ import argparse
 import json
 import os
 import pathlib
-import socket
 import statistics
 import subprocess
 import sys
@@ -19,6 +18,8 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+
+from quorate_testkit.broker.processes import free_port
 
 HERE = pathlib.Path(__file__).parent
 RECORD = 1024
@@ -52,19 +53,9 @@ class Target:
         return pages * PAGE / 1e6
 
 
-def free_ports(count: int) -> list[int]:
-    held = [socket.socket() for _ in range(count)]
-    for one in held:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in held]
-    for one in held:
-        one.close()
-    return ports
-
-
 @contextmanager
 def probe(folder: pathlib.Path) -> Iterator[Target]:
-    (port,) = free_ports(1)
+    port = free_port()
     command = [sys.executable, str(HERE / "probe.py"), str(port), str(folder / "probe.log")]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
         try:
@@ -78,7 +69,7 @@ def probe(folder: pathlib.Path) -> Iterator[Target]:
 @contextmanager
 def broker(folder: pathlib.Path, source: pathlib.Path | None = None) -> Iterator[Target]:
     """Starts a broker of this version, or of the version in the folder `source`."""
-    kafka, admin, proxy, rpc = free_ports(4)
+    kafka, admin, proxy, rpc = (free_port() for _ in range(4))
     ports = ["--port", kafka, "--admin-port", admin, "--proxy-port", proxy, "--rpc-port", rpc]
     command = [sys.executable, "-m", "quorate_broker", "dev", "--nodes", "1"]
     command += [*map(str, ports), "--data", str(folder), "--set", "num.partitions=1"]

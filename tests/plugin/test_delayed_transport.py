@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from pytest_quorate.delayed_transport import DelayedTransport
+from quorate_testkit import waiting
 
 
 class Recorded(asyncio.Transport):
@@ -45,8 +46,7 @@ def run(story: Callable[[Recorded, DelayedTransport, list[float]], Awaitable[Non
 
 
 async def until(count: int, inner: Recorded) -> None:
-    while len(inner.calls) < count:
-        await asyncio.sleep(0.001)
+    await waiting.until(lambda: len(inner.calls) >= count)
 
 
 def test_responses_leave_later_and_in_their_order_when_the_delay_ends() -> None:

@@ -17,7 +17,7 @@ from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from pytest_quorate import Kafka
 from pytest_quorate.brokers import Brokers
 from pytest_quorate.plugin import BrokerPool
-from quorate_broker.dev.admin_api import eventually
+from quorate_testkit.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.kafka(brokers=1)]
 

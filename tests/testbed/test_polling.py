@@ -6,9 +6,8 @@ import time
 
 import pytest
 
-from quorate_broker.dev import admin_api
 from quorate_testbed import polling
-from quorate_testkit.broker import processes
+from quorate_testkit import waiting
 
 BUSY = "import time\nwhile time.process_time() < 0.2: pass"
 
@@ -26,8 +25,8 @@ def test_a_check_that_starts_a_program_is_followed_by_a_longer_pause(pauses: lis
             subprocess.run([sys.executable, "-c", BUSY], check=True)
         return len(pauses) == 2
 
-    polling.eventually(check, deadline_s=300, every_s=0.02)
-    assert pauses == [polling.LONGEST_PAUSE_S, 0.02]
+    polling.eventually(check, deadline_s=300, every_s=0.2)
+    assert pauses == [waiting.LONGEST_CHILD_PAUSE_S, 0.2]
 
 
 def test_a_check_that_computes_is_followed_by_a_longer_pause(pauses: list[float]) -> None:
@@ -37,5 +36,5 @@ def test_a_check_that_computes_is_followed_by_a_longer_pause(pauses: list[float]
             pass
         return bool(pauses)
 
-    processes.eventually(check, "a pause")
-    assert pauses == [processes.LONGEST_PAUSE_S, admin_api.POLL_INTERVAL_S]
+    waiting.eventually(check, "a pause")
+    assert pauses == [waiting.LONGEST_OWN_PAUSE_S]

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import inspect
 import json
 import os
 import pathlib
 import select
 import signal
 import subprocess
-import time
 import urllib.request
 import weakref
 from collections.abc import Callable, Iterator
@@ -18,6 +16,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from quorate_broker.dev import free_ports
+from quorate_testkit import waiting
 from quorate_testkit.broker.processes import broker_python
 
 HOST = "127.0.0.1"
@@ -99,18 +98,13 @@ def eventually() -> Callable[[Callable[[], bool]], None]:
     """Wait until a condition holds; fails after the timeout of these tests."""
 
     def wait(holds: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while True:
-            seen: object = False
-            try:
-                if holds():
-                    return
-            except (OSError, ValueError) as error:
-                seen = error
-            if time.monotonic() > deadline:
-                wanted = " ".join(inspect.getsource(holds).split())
-                pytest.fail(f"not within {PATIENCE_SECONDS:g} s ({seen!r}): {wanted}")
-            time.sleep(0.05)
+        waiting.eventually(
+            lambda: bool(holds()),
+            "the condition",
+            PATIENCE_SECONDS,
+            every_s=0.05,
+            retried=(OSError, ValueError),
+        )
 
     return wait
 

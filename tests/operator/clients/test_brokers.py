@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import gc
 import time
-from collections.abc import Callable
 
 import pytest
 
 from quorate_broker.admin.app import MAX_WATCH_TIMEOUT_MS
 from quorate_operator.clients.brokers import Brokers, Timing, parse
 from quorate_operator.facts import LeaderTerm, View
+from quorate_testkit import waiting
 from quorate_testkit.operator.fake_broker import FakeBroker, answer
 
 QUICK = Timing(hold_ms=2000, slack_s=10, pause_s=0.01)
@@ -29,10 +30,7 @@ async def following(broker: FakeBroker, timing: Timing = QUICK):
         task.cancel()
 
 
-async def until(holds: Callable[[], bool]) -> None:
-    async with asyncio.timeout(60):
-        while not holds():
-            await asyncio.sleep(0)
+until = functools.partial(waiting.until, every_s=0)
 
 
 def test_a_change_arrives_through_the_open_long_poll():

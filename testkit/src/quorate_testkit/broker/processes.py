@@ -17,46 +17,26 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
-from quorate_broker.dev import admin_api, free_ports, plan
+from quorate_broker.dev import free_ports, plan
 from quorate_broker.dev.admin_api import AdminApi
 from quorate_testkit.broker import repository
 from quorate_testkit.broker.certificates import Identity
+from quorate_testkit.waiting import eventually as eventually
 
 if TYPE_CHECKING:
     from quorate_testkit.broker.forking import ForkedProcess, Launcher
 
-T = TypeVar("T")
 
-PAUSE_PER_CPU_S = 40
-LONGEST_PAUSE_S = 0.15
 READY_S = 120.0
 STOP_S = 60.0
 RESERVED_PORTS = 64
 _reservations: deque[socket.socket] = deque()
-
-
-def eventually(check: Callable[[], T | None], what: str, timeout_s: float = 60.0) -> T:
-    """Polls `check` until it returns neither None nor False. Raises AssertionError on timeout.
-
-    An expensive check, such as a request for metrics, is repeated less often than a cheap one.
-    To measure how long something takes, use `admin_api.eventually`, whose interval is fixed.
-    """
-
-    def check_and_pause() -> T | None:
-        before_s = time.thread_time()
-        result = check()
-        if result is None or result is False:
-            time.sleep(min(PAUSE_PER_CPU_S * (time.thread_time() - before_s), LONGEST_PAUSE_S))
-        return result
-
-    return admin_api.eventually(check_and_pause, what, timeout_s)
 
 
 def broker_python() -> str:

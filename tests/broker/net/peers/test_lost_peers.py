@@ -24,6 +24,7 @@ from quorate_broker.net.peers.mesh import Mesh
 from quorate_broker.net.peers.peer_connections import ALIVE_TIMEOUT_MS, IDLE_TIMEOUT_MS
 from quorate_broker.net.peers.rpc import Frame, FrameReader, Kind
 from quorate_broker.raft.messages import Message, Peer
+from quorate_testkit import waiting
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
 from quorate_testkit.broker.processes import free_port
 
@@ -127,8 +128,7 @@ class MeshHarness:
         return dict([await self.dialled.get(), await self.dialled.get()])
 
     async def until(self, seen: Callable[[], object]) -> None:
-        while not seen():
-            await asyncio.sleep(0.002)
+        await waiting.until(seen, None, every_s=0.002)
 
     def watch(self, after_ms: int) -> None:
         """Let this much time pass, with broker 1 checking its connections all the while."""

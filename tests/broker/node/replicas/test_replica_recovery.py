@@ -13,6 +13,7 @@ from quorate_broker.node.events.event_log import EventLog
 from quorate_broker.node.replicas.replica_recovery import MIN_REFILL_INTERVAL_MS, ReplicaRecovery
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica import CorruptReplica
+from quorate_testkit import waiting
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
 
@@ -72,8 +73,7 @@ class Ward:
         self.part = cast(Partition, Part())
 
     async def until(self, seen: Callable[[], object]) -> None:
-        while not seen():
-            await asyncio.sleep(0)
+        await waiting.until(seen, None, every_s=0)
 
 
 def run(test: Callable[[Ward], Awaitable[None]]) -> None:

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import ssl
 import struct
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from typing import Any
 
 from quorate_broker import config
@@ -20,6 +20,7 @@ from quorate_broker.wire import batch, frames
 from quorate_broker.wire.apis import BY_REQUEST
 from quorate_broker.wire.messages import alter_client_quotas, fetch, produce
 from quorate_testkit.broker.fakes.stub_node import LISTENER, StubNode
+from quorate_testkit.waiting import until as until
 
 _SIZE = struct.Struct(">i")
 
@@ -151,13 +152,6 @@ def committed_records(answer: Any, offset: int = 0) -> tuple[list[bytes], int]:
             ]
         offset = header.next_offset
     return values, offset
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    """Runs the event loop until the condition holds, for at most ten seconds."""
-    async with asyncio.timeout(10):
-        while not condition():  # noqa: ASYNC110 - a state without an event
-            await asyncio.sleep(0.001)
 
 
 def some_batch(*values: bytes, timestamp_ms: int = 1_000) -> bytearray:

@@ -24,6 +24,7 @@ from quorate_broker.partition.partition import Partition
 from quorate_broker.raft import encoding
 from quorate_broker.raft.messages import Message, Peer
 from quorate_broker.schemas.engine import InProcessEngine
+from quorate_testkit import waiting
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.single_node import InlineWorkers
@@ -206,8 +207,7 @@ class InProcessCluster:
         return Node(config.load(None, {}, own), world, self.stop)
 
     async def until(self, seen: Callable[[], object]) -> None:
-        while not seen():  # noqa: ASYNC110 - no event covers every condition that tests wait for
-            await asyncio.sleep(0.005)
+        await waiting.until(seen, None, every_s=0.005)
 
     def replicas(self, topic: str) -> dict[int, Partition]:
         """The replicas of a topic's first partition, by node id."""

@@ -25,6 +25,7 @@ from quorate_broker.node.workers import Work, WorkQueue
 from quorate_broker.partition.partition import AppendResult, Partition
 from quorate_broker.raft.messages import Message, Peer
 from quorate_broker.wire import batch
+from quorate_testkit import waiting
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.fakes.virtual_time import LoopClock
 
@@ -138,8 +139,7 @@ class SingleNode:
         return self.node.broker.disk_space
 
     async def until(self, seen: Callable[[], object]) -> None:
-        while not seen():  # noqa: ASYNC110 - no event covers every condition that tests wait for
-            await asyncio.sleep(0.005)
+        await waiting.until(seen, None, every_s=0.005)
 
     async def topic(self, name: str, **of_topic: str) -> tuple[Topic, Partition]:
         """Creates a one-partition topic and waits for its leader. Setting names use `_` for `.`."""

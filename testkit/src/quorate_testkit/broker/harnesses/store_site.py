@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
@@ -19,6 +20,7 @@ from quorate_broker.node.main import Node
 from quorate_broker.object_store.retrying import RetryingStore
 from quorate_broker.partition.partition import Partition
 from quorate_broker.wire.messages import delete_records
+from quorate_testkit import waiting
 from quorate_testkit.broker.fakes import stub_node, virtual_time
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.fakes.simdisk import SimDisk
@@ -33,10 +35,7 @@ SETTINGS = (
 )
 
 
-async def until(holds: Callable[[], object]) -> None:
-    async with asyncio.timeout(600):
-        while not holds():  # noqa: ASYNC110 - a state without an event
-            await asyncio.sleep(0.1)
+until = functools.partial(waiting.until, timeout_s=600, every_s=0.1)
 
 
 class Site:

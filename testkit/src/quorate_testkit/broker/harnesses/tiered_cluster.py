@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 from collections.abc import Awaitable, Callable
 
 from quorate_broker.cluster import commands
@@ -13,6 +14,7 @@ from quorate_broker.object_store.store import Piece, StoreUnavailableError
 from quorate_broker.partition.partition import Partition
 from quorate_broker.tiering import keys, objects, tree
 from quorate_broker.wire import batch
+from quorate_testkit import waiting
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster
@@ -33,10 +35,7 @@ def value_at(offset: int) -> bytes:
     return str(offset).encode().ljust(VALUE_BYTES)
 
 
-async def until(holds: Callable[[], object]) -> None:
-    async with asyncio.timeout(60):
-        while not holds():  # noqa: ASYNC110 - no event covers every condition
-            await asyncio.sleep(0.05)
+until = functools.partial(waiting.until, every_s=0.05)
 
 
 def is_of_partition(key: str) -> bool:
