@@ -1,13 +1,16 @@
 """What holds for all tests: they do not depend on how pytest was started, none of them watches how
 long an example of Hypothesis takes, and each may have real brokers (`kafka`)."""
 
+import functools
 import os
 import signal
 import sys
 from collections.abc import Iterator
 
+import httpx
 import hypothesis
 import pytest
+import yaml
 
 pytest_plugins = [
     "pytest_quorate.plugin",
@@ -29,6 +32,25 @@ sys.dont_write_bytecode = False
 for number in (signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGTERM):
     if signal.getsignal(number) is signal.SIG_IGN:
         signal.signal(number, lambda *_: None)
+
+# `yaml.safe_load` then uses libyaml, which reads the CRDs and charts many times faster.
+yaml.SafeLoader = yaml.CSafeLoader
+
+
+@pytest.fixture(autouse=True, scope="session")
+def shared_trust_store() -> Iterator[None]:
+    """httpx parses all public CAs for each client, and so for each `httpx.get`, even without TLS.
+    Clients with default settings share the result instead."""
+    shared = functools.cache(lambda trust_env, *_: httpx.create_ssl_context(trust_env=trust_env))
+
+    def create(verify, cert, trust_env):
+        if verify is True and cert is None:
+            return shared(trust_env, os.getenv("SSL_CERT_FILE"), os.getenv("SSL_CERT_DIR"))
+        return httpx.create_ssl_context(verify, cert, trust_env)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("httpx._transports.default.create_ssl_context", create)
+        yield
 
 
 @pytest.fixture(autouse=True, scope="session")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from decimal import Decimal
 from typing import Final
@@ -14,6 +15,7 @@ _FACTORS: Final = {
 }
 
 
+@functools.lru_cache(maxsize=128)
 def parse(text: str) -> Decimal | None:
     """Returns the amount, or None if the text is not a quantity."""
     match = _FORM.fullmatch(text)

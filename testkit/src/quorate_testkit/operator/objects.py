@@ -11,6 +11,7 @@ Read next: `fake_kubernetes.py` (over HTTP), `simulation/api.py` (in virtual tim
 
 from __future__ import annotations
 
+import functools
 import itertools
 from collections.abc import Callable, Iterator
 from typing import Any, Final, TypeVar
@@ -256,9 +257,15 @@ def _conflicts(
     )
 
 
+@functools.cache
+def _terms(selector: str) -> list[tuple[str, str, str]]:
+    return [term.partition("=") for term in selector.split(",") if term]
+
+
 def _selected(item: Json, selector: str) -> bool:
+    if not (terms := _terms(selector)):
+        return True
     labels = item["metadata"].get("labels", {})
-    terms = (term.partition("=") for term in selector.split(",") if term)
     return all(labels.get(key) == value if sign else key in labels for key, sign, value in terms)
 
 

@@ -52,11 +52,12 @@ def is_by_admission(difference: Difference, found: Json) -> bool:
 def _compare(wanted: Any, found: Any, path: str, steps: _Steps) -> Iterator[Difference]:
     if wanted == found or (found is None and wanted in _ZERO_VALUES):
         return
-    if isinstance(wanted, dict | list) and not wanted and not found:
+    if not wanted and not found and isinstance(wanted, dict | list):
         return
     if isinstance(wanted, dict) and isinstance(found, dict):
         for key, value in wanted.items():
-            yield from _compare(value, found.get(key), f"{path}.{key}", (*steps, key))
+            if value != (other := found.get(key)):  # most fields are equal, and need no path
+                yield from _compare(value, other, f"{path}.{key}", (*steps, key))
     elif isinstance(wanted, list) and isinstance(found, list):
         yield from _compare_lists(wanted, found, path, steps)
     elif not _is_same_scalar(wanted, found):
@@ -83,7 +84,8 @@ def _compare_lists(
     else:
         pairs = list(zip(wanted, found, strict=True))
     for index, (one, other) in enumerate(pairs):
-        yield from _compare(one, other, f"{path}[{index}]", (*steps, one))
+        if one != other:
+            yield from _compare(one, other, f"{path}[{index}]", (*steps, one))
 
 
 def _key(items: list[Any]) -> str:
