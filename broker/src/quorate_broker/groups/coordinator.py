@@ -203,7 +203,8 @@ class Coordinator:
                 records.check_length(command.group_id, ErrorCode.INVALID_GROUP_ID)
                 self._check_commit(result, command)
                 kept = self.offsets.of(command.group_id)
-                offsets.commit(result, ticket, command, self.settings, kept)
+                codes = offsets.commit(result, command, self.settings, kept, self._in_transactions)
+                result.answer(ticket, codes)
             case commands.OffsetFetch():
                 self._check_fetch(command)
                 kept = self.offsets.of(command.group_id)

@@ -21,6 +21,8 @@ from quorate_broker.wire.schema import ZERO_UUID
 
 Partition = tuple[str, int]
 """A partition, as (topic name, partition index)."""
+REWRITE_MS = 1_000
+"""An unchanged offset is written again after this time, to renew the time of its commit."""
 
 
 class Offsets:
@@ -63,23 +65,36 @@ class Offsets:
 
 def commit(
     result: OutcomeBuilder,
-    ticket: int,
     command: OffsetCommit,
     settings: GroupSettings,
     kept: dict[Partition, OffsetValue],
-) -> None:
-    """Write the offsets of a valid commit; the reply has a code per partition.
+    in_transactions: Container[OffsetKey],
+) -> tuple[ErrorCode, ...]:
+    """Writes the offsets of a valid commit, and returns a code per partition.
 
-    `kept` has the group's committed offsets.
+    `kept` has the group's committed offsets. A consumer that commits after each poll repeats the
+    offsets of all its partitions, so an offset that was just written is left out. At least one
+    record is written, because only its commit proves that this broker is still the coordinator.
     """
-    expire_wall_ms = result.wall_ms + command.retention_ms if command.retention_ms >= 0 else -1
     codes = []
+    valid: dict[Partition, CommittedOffset] = {}
     for wanted in command.offsets:
         if wanted.metadata and _is_too_long(wanted.metadata, settings.offset_metadata_max_bytes):
             codes.append(ErrorCode.OFFSET_METADATA_TOO_LARGE)
-            continue
-        codes.append(ErrorCode.NONE)
-        key = OffsetKey(command.group_id, wanted.topic, wanted.partition)
+        else:
+            codes.append(ErrorCode.NONE)
+            valid[wanted.topic, wanted.partition] = wanted
+    written = list(valid)
+    if command.producer is None and command.retention_ms < 0:
+        written = [
+            where
+            for where, wanted in valid.items()
+            if not _was_just_written(kept.get(where), wanted, result.wall_ms)
+            or (command.group_id, *where) in in_transactions
+        ] or written[:1]
+    expire_wall_ms = result.wall_ms + command.retention_ms if command.retention_ms >= 0 else -1
+    for where in written:
+        wanted = valid[where]
         value = OffsetValue(
             offset=wanted.offset,
             leader_epoch=wanted.leader_epoch,
@@ -87,11 +102,23 @@ def commit(
             commit_wall_ms=result.wall_ms,
             expire_wall_ms=expire_wall_ms,
             topic_id=wanted.topic_id,
-            moved_wall_ms=_first_commit_ms(kept.get((wanted.topic, wanted.partition)), wanted),
+            moved_wall_ms=_first_commit_ms(kept.get(where), wanted),
         )
-        result.records.append(records.offset_record(key, value))
+        result.records.append(records.offset_record(OffsetKey(command.group_id, *where), value))
     result.producer = command.producer
-    result.answer(ticket, tuple(codes))
+    return tuple(codes)
+
+
+def _was_just_written(before: OffsetValue | None, wanted: CommittedOffset, wall_ms: int) -> bool:
+    return (
+        before is not None
+        and before.offset == wanted.offset
+        and 0 <= wall_ms - before.commit_wall_ms < REWRITE_MS
+        and before.leader_epoch == wanted.leader_epoch
+        and before.metadata == wanted.metadata
+        and before.topic_id.int == wanted.topic_id.int
+        and before.expire_wall_ms < 0
+    )
 
 
 def _first_commit_ms(before: OffsetValue | None, wanted: CommittedOffset) -> int:
