@@ -232,6 +232,37 @@ class Borrower:
     def take_ended_writes(self) -> list[EndedWrite]:
         """Returns the writes that failed, were slow, or ended after their loan was recalled."""
 
+class ChangedOffset:
+    """The last offset that the extension has written for a partition."""
+
+    topic_id: bytes
+    partition: int
+    offset: int
+    leader_epoch: int
+    commit_wall_ms: int
+    moved_wall_ms: int
+
+class OffsetChanges:
+    """The extension's commits for one group since the last pause."""
+
+    offsets: list[ChangedOffset]
+    clients: list[tuple[int, int]]
+    """Each connection that has committed, with the monotonic time of its last commit."""
+    last_index: int
+    """The index of the last record, which may not be committed yet, or -1."""
+
+class GroupOffsets:
+    """The offsets of a group that the extension may replace. A new instance is paused."""
+
+    def put(self, topic_id: bytes, partition: int, value: object) -> None:
+        """Lends an offset. `value` is a `groups.records.OffsetValue`."""
+
+    def remove(self, topic_id: bytes, partition: int) -> None: ...
+    def pause(self) -> OffsetChanges:
+        """Leaves the group's commits to Python until `resume` is called."""
+
+    def resume(self) -> None: ...
+
 class Allowance:
     """The amount that the clients of one quota may use. Python handles a request beyond it."""
 
@@ -355,6 +386,9 @@ class DataPath(Borrower):
     def adopt_consumer(self, stream: object, limits: object, subscription: object) -> int:
         """Like `adopt_producer`, for an `api.grants.Subscription`, whose files it reopens."""
 
+    def adopt_committer(self, stream: object, limits: object, committer: object) -> int:
+        """Like `adopt_producer`, for an `api.grants.Committer`."""
+
     def adopt_link(self, stream: object) -> int:
         """Takes over a connection to another broker until it closes, and returns its id."""
 
@@ -445,6 +479,9 @@ class Simulation(Borrower):
         Returns 0 if the request is answered, its maximum wait in milliseconds if it waits for
         records, or None if Python has to handle it.
         """
+
+    def commit_offsets(self, client: int, frame: bytes, committer: object, wall_ms: int) -> bool:
+        """Handles an OffsetCommit request. Returns False if Python has to handle it."""
 
     def produce(self, client: int, frame: bytes, grant: object, wall_ms: int) -> bool:
         """Handles a Produce request. Returns False if Python has to handle it."""

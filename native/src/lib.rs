@@ -26,7 +26,7 @@ mod quorate_native {
     #[pymodule_export]
     use crate::python::{
         allowance::Allowance, appender::Appender, borrower::Borrower, count_cores,
-        data_path::DataPath, simulation::JournalLayout, simulation::Simulation, skip_records,
-        tls::TlsSession,
+        data_path::DataPath, offset_commit::GroupOffsets, simulation::JournalLayout,
+        simulation::Simulation, skip_records, tls::TlsSession,
     };
 }

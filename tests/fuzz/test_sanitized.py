@@ -15,6 +15,7 @@ import pytest
 from quorate_broker.raft.messages import Append, AppendReply
 from quorate_broker.wire import batch, frames
 from quorate_broker.wire.compression import Codec
+from quorate_broker.wire.messages import offset_commit
 from quorate_testbed import native
 from quorate_testkit.broker.clients.kafka_client import fetch_request, produce_request, some_batch
 from quorate_testkit.broker.simulation import lending
@@ -42,6 +43,11 @@ def list_examples():
     begun = batch.build(records, timestamp_ms=1, attributes=batch.TRANSACTIONAL, **numbers)
     transactional = produce_request(lending.TOPIC, begun)
     transactional.transactional_id = "id"
+    partitions = [offset_commit.OffsetCommitRequestPartition()]
+    topic = offset_commit.OffsetCommitRequestTopic(name=lending.TOPIC, partitions=partitions)
+    commit = offset_commit.OffsetCommitRequest(
+        group_id="g", generation_id_or_member_epoch=1, member_id="m", topics=[topic]
+    )
     return [
         [path.read_bytes() for path in CORPUS.iterdir()],
         [batch.build(records, timestamp_ms=1, attributes=codec) for codec in Codec],
@@ -50,6 +56,7 @@ def list_examples():
         [lending.encode_frame(message) for message in messages],
         [b"".join(frames.encode_request(transactional, version, 1)) for version in (3, 12)],
         [b"\2\x17data\n\x16\4\0\0\1t\n\x16\x18\0\0\1\1\n", b"\1\x15\1\0\n\x17\3\3\0\1x"],
+        [bytes([it]) + b"".join(frames.encode_request(commit, it, 1)) for it in (2, 9)],
     ]
 
 

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use wire::batch::{self, HEADER_SIZE, Rules};
 use wire::fields::TopicName;
 use wire::produce::{self, BatchError, Grant, LeaderHint, Offsets, Response};
-use wire::{fetch, records, rpc};
+use wire::{fetch, offset_commit, records, rpc};
 
 const RULES: Rules = Rules {
     log_append_time: false,
@@ -36,6 +36,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         Some((4, rest)) => read_frame(rest.to_vec()),
         Some((5, rest)) => read_produce(rest, Some(b"id")),
         Some((6, [step, rest @ ..])) => read_records(rest, usize::from(*step) + 1),
+        Some((7, [version, rest @ ..])) => read_commit(rest, (*version).into()),
         _ => {}
     }
 });
@@ -112,6 +113,22 @@ fn read_fetch(frame: &[u8]) {
         });
         let response = fetch::encode(&request, &topics, &answers.collect::<Vec<_>>()).concat();
         assert_eq!(response[..4], (response.len() as u32 - 4).to_be_bytes());
+    }
+}
+
+fn read_commit(frame: &[u8], version: i16) {
+    let grant = offset_commit::Grant {
+        client_id: None,
+        version,
+        group_id: b"g".to_vec(),
+        generation: 1,
+        member_id: b"m".to_vec(),
+        instance_id: None,
+        topics: vec![make_topic()],
+    };
+    if let Some((wanted, mut response)) = offset_commit::parse(frame, &grant) {
+        assert!(!wanted.is_empty());
+        response.fail(16);
     }
 }
 

@@ -22,11 +22,12 @@ use super::pacing::Pacing;
 use super::socket::Socket;
 use crate::lending::Verdict;
 use crate::lending::allowance::Quota;
+use crate::lending::offset_commit::Committer;
 use crate::lending::subscription::{Outcome, Response};
 use crate::tls::{self, MAX_RECORD_BYTES};
 use crate::wire::fields::PREFIX_SIZE;
 use crate::wire::produce::{self, Grant};
-use crate::wire::{fetch, rpc};
+use crate::wire::{fetch, offset_commit, rpc};
 
 /// A client goes back to Python, which has the deadlines, when a request is incomplete for this
 /// time. Some clients also go back after this time without records: see `is_too_quiet`.
@@ -44,6 +45,7 @@ const READS_PER_TURN: usize = 8;
 pub enum Kind {
     Producer(Session, Grant),
     Consumer(Session, Box<Consumer>),
+    Committer(Session, Box<Committer>),
     Link,
 }
 
@@ -103,7 +105,9 @@ impl Connection {
 
     fn session(&self) -> Option<&Session> {
         match &self.kind {
-            Kind::Producer(session, _) | Kind::Consumer(session, _) => Some(session),
+            Kind::Producer(session, _)
+            | Kind::Consumer(session, _)
+            | Kind::Committer(session, _) => Some(session),
             Kind::Link => None,
         }
     }
@@ -234,6 +238,7 @@ impl Connection {
         let (api, session) = match &self.kind {
             Kind::Producer(session, _) => (produce::API, session),
             Kind::Consumer(session, _) => (fetch::API, session),
+            Kind::Committer(session, _) => (offset_commit::API, session),
             Kind::Link if (rpc::HEADER_SIZE..=rpc::MAX_FRAME_BYTES).contains(&size) => {
                 return (bytes.len() < size).then_some(Stop::Incomplete(size));
             }
@@ -273,6 +278,18 @@ impl Connection {
                 }
             }
             Kind::Consumer(..) => self.handle_fetch(tools, size),
+            Kind::Committer(_, committer) => {
+                self.active_ms = monotonic_ms();
+                self.request_ms = self.active_ms;
+                match (shared.borrower).commit_offsets(id, committer, &bytes[..size], wall_ms()) {
+                    Verdict::Taken => {
+                        bytes.advance(size);
+                        None
+                    }
+                    Verdict::Later => Some(Stop::Paused),
+                    Verdict::Refused => Some(Stop::Refused),
+                }
+            }
             Kind::Link => {
                 let frame = bytes.split_to(size).freeze();
                 self.socket.received_ms.store(monotonic_ms(), Relaxed);

@@ -4,11 +4,33 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::wire::produce::{BatchError, Response};
+use crate::wire::offset_commit;
+use crate::wire::produce::{self, BatchError};
 
 /// The same limit as Python's `ConnectionLimits.max_in_flight`.
 const MAX_REQUESTS: usize = 64;
 const MAX_BYTES: usize = 8 << 20;
+
+pub enum Response {
+    Produce(produce::Response),
+    OffsetCommit(offset_commit::Response),
+}
+
+impl Response {
+    fn fail(&mut self, batch: usize, error: &BatchError) {
+        match self {
+            Self::Produce(response) => response.fail(batch, error),
+            Self::OffsetCommit(response) => response.fail(error.code),
+        }
+    }
+
+    fn finish(self) -> Vec<u8> {
+        match self {
+            Self::Produce(response) => response.finish(),
+            Self::OffsetCommit(response) => response.frame,
+        }
+    }
+}
 
 struct Pending {
     response: Response,

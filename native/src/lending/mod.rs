@@ -16,6 +16,7 @@ mod clients;
 mod directory;
 pub mod journal;
 mod loan;
+pub mod offset_commit;
 mod producers;
 mod recent;
 pub mod shard;
@@ -246,6 +247,22 @@ impl Borrower {
         size: usize,
     ) -> Verdict {
         let loans = read(&self.directory).find_leaders(request);
+        self.offer_request(socket, |client| {
+            let call = (socket, client.count_requests());
+            let offsets = self.append_all(call, request, &loans?, received, size)?;
+            let response = clients::Response::Produce(Response::new(request, &offsets));
+            client.add(response, offsets.len(), size);
+            self.traffic.count_produced(&request.batches);
+            Some(())
+        })
+    }
+
+    /// Calls `take` if the client may start another request. `take` returns None to refuse it.
+    fn offer_request(
+        &self,
+        socket: SocketId,
+        take: impl FnOnce(&mut Client) -> Option<()>,
+    ) -> Verdict {
         let verdict = self.with_client(socket, |client| {
             if client.is_revoked {
                 return None;
@@ -254,11 +271,7 @@ impl Borrower {
                 client.is_paused = true;
                 return Some(Verdict::Later);
             }
-            let call = (socket, client.count_requests());
-            let offsets = self.append_all(call, request, &loans?, received, size)?;
-            client.add(Response::new(request, &offsets), offsets.len(), size);
-            self.traffic.count_produced(&request.batches);
-            Some(Verdict::Taken)
+            take(client).map(|()| Verdict::Taken)
         });
         verdict.flatten().unwrap_or(Verdict::Refused)
     }

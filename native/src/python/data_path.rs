@@ -18,7 +18,7 @@ use super::allowance::Allowance;
 use super::borrower::{Borrower, Driver};
 use super::results::{self, Frame, copy, join, wrap_all};
 use super::tls::TlsSession;
-use super::values::{read_grant, read_journal_file, read_subscription};
+use super::values::{read_committer, read_grant, read_journal_file, read_subscription};
 use crate::io::appends::write_all;
 use crate::io::connection::{Kind, Session};
 use crate::io::consumer::Consumer;
@@ -198,6 +198,16 @@ impl DataPath {
         grant: &Bound<PyAny>,
     ) -> PyResult<SocketId> {
         let kind = Kind::Producer(limits.into(), read_grant(grant)?);
+        self.adopt(stream, kind)
+    }
+
+    fn adopt_committer(
+        &self,
+        stream: LentStream,
+        limits: ClientLimits,
+        committer: &Bound<PyAny>,
+    ) -> PyResult<SocketId> {
+        let kind = Kind::Committer(limits.into(), Box::new(read_committer(committer)?));
         self.adopt(stream, kind)
     }
 

@@ -6,6 +6,7 @@ pub mod allowance;
 pub mod appender;
 pub mod borrower;
 pub mod data_path;
+pub mod offset_commit;
 mod results;
 pub mod simulation;
 pub mod tls;

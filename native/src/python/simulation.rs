@@ -14,7 +14,7 @@ use pyo3::types::PyBytes;
 
 use super::borrower::{Borrower, Driver};
 use super::results::{Frame, Session, copy, wrap_all};
-use super::values::{read_grant, read_journal_file, read_subscription};
+use super::values::{read_committer, read_grant, read_journal_file, read_subscription};
 use crate::lending::journal::{Layout, Record, Token};
 use crate::lending::shard::EndedWrite;
 use crate::lending::spec::{LoanId, LoanSpec, Recalled, SocketId};
@@ -294,6 +294,18 @@ impl Simulation {
                 is_sent.then_some(0)
             }
         })
+    }
+
+    fn commit_offsets(
+        &self,
+        client: SocketId,
+        frame: &[u8],
+        committer: &Bound<PyAny>,
+        wall_ms: i64,
+    ) -> PyResult<bool> {
+        let borrower = self.0.get(committer.py())?;
+        let verdict = borrower.commit_offsets(client, &read_committer(committer)?, frame, wall_ms);
+        Ok(verdict == Verdict::Taken)
     }
 
     fn produce(

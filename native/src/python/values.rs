@@ -6,7 +6,9 @@ use bytes::Bytes;
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
+use super::offset_commit::GroupOffsets;
 use crate::lending::journal;
+use crate::lending::offset_commit::Committer;
 use crate::lending::spec::{Follower, Leader, Limits, LoanSpec, Role, Segment};
 use crate::lending::subscription::{Cursor, Session, Source, Subscription};
 use crate::lending::summary::IndexTail;
@@ -14,6 +16,7 @@ use crate::lending::transactions::Aborted;
 use crate::wire::batch::{Rules, Sequence};
 use crate::wire::fetch::Wanted;
 use crate::wire::fields::TopicName;
+use crate::wire::offset_commit;
 use crate::wire::produce::{Grant, LeaderHint};
 use crate::wire::rpc::{AppendHead, Reply};
 
@@ -143,6 +146,28 @@ pub fn read_grant(grant: &Object) -> PyResult<Grant> {
         client_id: client_id.map(String::into_bytes),
         transactional_id: transactional_id.map(String::into_bytes),
         topics: read_all(get!(grant, topics), read_writable)?,
+    })
+}
+
+pub fn read_committer(committer: &Object) -> PyResult<Committer> {
+    let (member, offsets): (Object, Py<GroupOffsets>) =
+        (get!(committer, member), get!(committer, offsets));
+    let client_id: Option<String> = get!(committer, client_id);
+    let group_id: String = get!(member, group_id);
+    let member_id: String = get!(member, member_id);
+    let instance_id: Option<String> = get!(member, instance_id);
+    Ok(Committer {
+        grant: offset_commit::Grant {
+            client_id: client_id.map(String::into_bytes),
+            version: get!(committer, version),
+            group_id: group_id.into_bytes(),
+            generation: get!(member, generation),
+            member_id: member_id.into_bytes(),
+            instance_id: instance_id.map(String::into_bytes),
+            topics: read_all(get!(committer, topics), read_topic)?,
+        },
+        loan: get!(committer, loan),
+        offsets: offsets.get().0.clone(),
     })
 }
 

@@ -1,5 +1,7 @@
 //! Record batches. The references are `quorate_broker.wire.batch` and `partition.admission`.
 
+use bytes::{BufMut, BytesMut};
+
 use super::fields::require;
 use super::reader::Reader;
 use super::{compression, records};
@@ -214,6 +216,28 @@ impl Stored {
         };
         (magic == MAGIC && crc32c::crc32c(&batch[CRC_FROM..]) == crc).then_some(stored)
     }
+}
+
+/// Builds an uncompressed batch without a producer from `count` encoded records.
+pub fn build(records: &[u8], count: i32, timestamp: i64) -> BytesMut {
+    let mut batch = BytesMut::with_capacity(HEADER_SIZE + records.len());
+    batch.put_i64(0); // the base offset, which `stamp` writes
+    batch.put_i32((HEADER_SIZE - LENGTH_END + records.len()) as i32);
+    batch.put_i32(0); // the leader epoch, which `stamp` writes
+    batch.put_u8(MAGIC);
+    batch.put_u32(0); // the checksum
+    batch.put_i16(0); // the attributes
+    batch.put_i32(count - 1);
+    batch.put_i64(timestamp);
+    batch.put_i64(timestamp);
+    batch.put_i64(-1); // the producer id
+    batch.put_i16(-1); // the producer epoch
+    batch.put_i32(NO_SEQUENCE);
+    batch.put_i32(count);
+    batch.put_slice(records);
+    let crc = crc32c::crc32c(&batch[CRC_FROM..]).to_be_bytes();
+    batch[CRC_FROM - crc.len()..CRC_FROM].copy_from_slice(&crc);
+    batch
 }
 
 /// The size of the batch that begins with these bytes.

@@ -120,6 +120,14 @@ impl<'a> Decoder<'a> {
     }
 }
 
+pub fn put_varint(target: &mut Vec<u8>, mut left: usize) {
+    while left >= 0x80 {
+        target.put_u8(left as u8 | 0x80);
+        left >>= 7;
+    }
+    target.put_u8(left as u8);
+}
+
 pub struct Encoder {
     pub bytes: Vec<u8>,
     call: Call,
@@ -170,22 +178,14 @@ impl Encoder {
         if !self.call.is_flexible {
             return self.bytes.put_i32(size as i32);
         }
-        self.put_varint(size + 1);
-    }
-
-    fn put_varint(&mut self, mut left: usize) {
-        while left >= 0x80 {
-            self.bytes.put_u8(left as u8 | 0x80);
-            left >>= 7;
-        }
-        self.bytes.put_u8(left as u8);
+        put_varint(&mut self.bytes, size + 1);
     }
 
     /// Encodes a section of tagged fields that has only tag 0, whose value `put_value` writes.
     pub fn encode_first_tag(call: Call, put_value: impl FnOnce(&mut Self)) -> Vec<u8> {
         let [mut section, mut value] = [vec![1, 0], Vec::new()].map(|bytes| Self { bytes, call });
         put_value(&mut value);
-        section.put_varint(value.bytes.len());
+        put_varint(&mut section.bytes, value.bytes.len());
         [section.bytes, value.bytes].concat()
     }
 

@@ -7,6 +7,7 @@ pub mod batch;
 mod compression;
 pub mod fetch;
 pub mod fields;
+pub mod offset_commit;
 pub mod produce;
 mod reader;
 pub mod records;

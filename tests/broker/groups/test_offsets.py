@@ -47,6 +47,23 @@ def test_the_newest_commit_counts(bench: Bench) -> None:
     assert bench.call(fetch()) == (CommittedOffset("t", 0, 5),)
 
 
+def test_an_unchanged_offset_is_written_once_a_second_and_each_commit_writes(bench: Bench) -> None:
+    def count_records(first: CommittedOffset, **more: Any) -> int:
+        before = len(bench.log)
+        bench.call(commit(CommittedOffset("t", 1, before), first, **more))
+        return len(bench.log) - before
+
+    assert [count_records(NOTED), count_records(NOTED)] == [2, 1]
+    for change in ({"metadata": ""}, {"leader_epoch": 8}, {"topic_id": uuid.UUID(int=1)}):
+        assert [count_records(NOTED._replace(**change)), count_records(NOTED)] == [2, 2]
+    assert [count_records(NOTED, retention_ms=DAY_MS), count_records(NOTED)] == [2, 2]
+    bench.pass_time(1_000)
+    assert count_records(NOTED) == 2
+    before = len(bench.log)
+    bench.call(commit())
+    assert len(bench.log) == before + 1
+
+
 def test_an_offset_that_was_never_committed_is_minus_one_without_error(bench: Bench) -> None:
     bench.call(commit())
     nothing = CommittedOffset("t", 1, -1, -1, "")

@@ -11,20 +11,26 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.api.context import Call
+from quorate_broker.api.groups import offset_commit
 from quorate_broker.api.produce.context import ProduceContext
 from quorate_broker.cluster import records
 from quorate_broker.cluster.image import Topic
 from quorate_broker.cluster.topics.append_rules import AppendRules
 from quorate_broker.config.settings import RACK_AWARE
+from quorate_broker.groups.commands import OffsetCommit
 from quorate_broker.log.lending import Cursor
 from quorate_broker.partition import admission
 from quorate_broker.partition.transaction_table import AbortedTransaction
 from quorate_broker.quotas.allowances import ClientQuota
 from quorate_broker.quotas.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE
 from quorate_broker.security.principal import Operation, ResourceType
+from quorate_broker.wire.messages.offset_commit import OffsetCommitRequest
+
+if TYPE_CHECKING:
+    from quorate_native import GroupOffsets
 
 FAST_DISK_BYTES_PER_S = 400_000_000
 """A disk that reads more slowly than this counts as slow. When a second consumer reads the same
@@ -130,6 +136,27 @@ class Subscription(NamedTuple):
     """Whether the consumer asked for a fetch session while the session cache was full."""
 
 
+class CommitGrant(NamedTuple):
+    """The OffsetCommit requests that the extension may accept on one connection."""
+
+    client_id: str | None
+    version: int
+    member: OffsetCommit
+    """The group, member and generation that each request must name."""
+    topics: list[ReadableTopic]
+
+
+class Committer(NamedTuple):
+    """A `CommitGrant`, together with the coordinator's lent log and the group's lent offsets."""
+
+    client_id: str | None
+    version: int
+    member: OffsetCommit
+    topics: list[ReadableTopic]
+    loan: int
+    offsets: GroupOffsets
+
+
 def grant_writes(
     context: ProduceContext, call: Call, wanted: Iterable[uuid.UUID], transactional_id: str | None
 ) -> Grant:
@@ -162,6 +189,20 @@ def grant_reads(context: ProduceContext, call: Call, wanted: Iterable[uuid.UUID]
         max_bytes = int(min(max_bytes, max(1, byte_rate.burst)))
     fast = FAST_DISK_BYTES_PER_S if settings.log_direct_io_enable else None
     return ReadGrant(topics, max_bytes, ignores_racks, fast)
+
+
+def grant_commits(
+    context: ProduceContext, call: Call, request: OffsetCommitRequest, wanted: Iterable[uuid.UUID]
+) -> CommitGrant:
+    """Build the grant for the topics whose offsets the sender of `request` may commit."""
+    if not context.authorizer.grants(
+        call.client, Operation.READ, ResourceType.GROUP, request.group_id
+    ):
+        wanted = ()
+    granted = _list_granted(context, call, Operation.READ, wanted)
+    topics = [ReadableTopic(topic.name, topic.id.bytes) for topic in granted]
+    member = offset_commit.make_command(call, request)
+    return CommitGrant(call.client_id, call.version, member, topics)
 
 
 def find_quotas(context: ProduceContext, call: Call, is_producer: bool) -> ClientQuotas:

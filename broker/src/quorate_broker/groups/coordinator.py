@@ -182,6 +182,27 @@ class Coordinator:
                 self.classic.remove_if_unused(group_id)
         return self._build(result)
 
+    # --- commits that the native extension writes
+
+    def is_current_member(self, commit: commands.OffsetCommit) -> bool:
+        """Whether the sender may commit the offset of any partition, until its group changes."""
+        if (group := self.consumer.groups.get(commit.group_id)) is not None:
+            member = group.members.get(commit.member_id)
+            is_current = member is not None and member.epoch == commit.generation
+            return is_current and commit.knows_unknown_group
+        return self.classic.is_current_member(commit)
+
+    def find_plain_offset(self, key: records.OffsetKey) -> records.OffsetValue | None:
+        """Returns an offset, unless it has metadata, an expiry time or an open transaction."""
+        value = self.offsets.of(key.group_id).get((key.topic, key.partition))
+        if value is None or value.metadata or value.expire_wall_ms >= 0:
+            return None
+        return None if key in self._in_transactions else value
+
+    def extend_session(self, commit: commands.OffsetCommit, at_ms: int) -> None:
+        """Counts a current member's commit as a heartbeat, if its protocol says so."""
+        self._check_commit(OutcomeBuilder(at_ms, self._wall_ms()), commit)
+
     # --- commands
 
     def _dispatch(self, result: OutcomeBuilder, ticket: int, command: object) -> None:

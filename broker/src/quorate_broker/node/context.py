@@ -219,12 +219,16 @@ class NodeContext:
         if result.code not in (0, ErrorCode.TOPIC_ALREADY_EXISTS):
             raise KafkaError(ErrorCode(result.code), result.message)
 
-    async def coordinate(self, group_id: str, command: GroupCommand[R]) -> R:
+    def find_group_host(self, group_id: str) -> Host | None:
+        """Return the host of a group's coordinator, if this broker has a replica of its log."""
         topic = self.image.topics.get(OFFSETS_TOPIC)
         if topic is None:
-            raise KafkaError(ErrorCode.NOT_COORDINATOR, None)
+            return None
         index = placement.partition_for(group_id, len(topic.partitions))
-        host = self._coordinators.get((topic.id, index))
+        return self._coordinators.get((topic.id, index))
+
+    async def coordinate(self, group_id: str, command: GroupCommand[R]) -> R:
+        host = self.find_group_host(group_id)
         if host is None:
             raise KafkaError(ErrorCode.NOT_COORDINATOR, None)
         # Before the coordinator answers an OffsetFetch, a majority of the replicas must confirm

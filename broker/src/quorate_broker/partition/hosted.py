@@ -27,9 +27,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import struct
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Protocol, TypeVar, runtime_checkable
 
 from quorate_broker.clock import Clock
@@ -63,6 +64,23 @@ class SnapshotRestorer(Protocol):
 
     def restore(self, content: bytes) -> None:
         """Replace the state with the snapshot `content`. Raises ValueError if it is invalid."""
+        ...
+
+
+class Delegate(Protocol):
+    """Appends routine records to the lent log on behalf of a state machine."""
+
+    def pause(self, command: object) -> None:
+        """Stop the appends that concern `command`, and apply them to the machine. For a timer,
+        `command` is None."""
+        ...
+
+    def resume(self, command: object, written: Sequence[batches.Record]) -> None:
+        """Continue with the appends that are still allowed after the machine's decision."""
+        ...
+
+    def close(self) -> None:
+        """Stop all appends, because the machine is dropped."""
         ...
 
 
@@ -239,6 +257,7 @@ class Host:
         self._timer: asyncio.TimerHandle | None = None
         self._armed_ms: int | None = None
         """When the timer will call the machine's `expire`."""
+        self.delegate: Delegate | None = None
         self.on_loaded: Callable[[], None] = lambda: None
         """Called in each term in which this node leads, once the machine accepts commands."""
         partition.add_waiter(self._changed, is_urgent=False)
@@ -254,6 +273,16 @@ class Host:
         """Whether this node leads, but has not replayed the whole log yet."""
         return self._loading is not None
 
+    @property
+    def loan_id(self) -> int | None:
+        """The loan through which a delegate of the active machine may append, or None."""
+        loan = self._partition.state.loan
+        return loan.id if loan is not None and self._leads() else None
+
+    def record_append(self, last_index: int) -> None:
+        """Makes the following replies wait until the entry at `last_index` is committed."""
+        self._appended_index = max(self._appended_index, last_index)
+
     def submit(self, command: MachineCommand[R], confirmed: bool = False) -> asyncio.Future[R]:
         """Run a command. The future raises KafkaError when this node does not lead (any more).
 
@@ -264,8 +293,8 @@ class Host:
         ticket = self._issue_ticket(future)
         if ticket is not None:
             assert self._machine is not None, "a ticket requires an active state machine"
-            outcome = self._machine.handle(ticket, command, self._clock.monotonic_ms())
-            self._carry_out(outcome, confirmed)
+            handle = functools.partial(self._machine.handle, ticket, command)
+            self._decide(command, handle, confirmed)
         return future
 
     def end_transaction(self, marker: TransactionMarker, version: int = 0) -> asyncio.Future[None]:
@@ -327,7 +356,6 @@ class Host:
         if not self._leads():
             self._drop()
         if not self._partition.is_leader:
-            self._partition.add_waiter(self._changed, is_urgent=False)
             return
         if self._machine is not None:
             self._release()
@@ -338,7 +366,6 @@ class Host:
     def _begin_to_load(self) -> None:
         machine = self._make()
         self._partition.recall_loan()
-        self._partition.add_waiter(self._changed)
         try:
             self._loading = (machine, _Reader(self._partition, machine))
         except (_RecordDeleted, ValueError) as error:
@@ -376,6 +403,9 @@ class Host:
         self._partition.fail(error)
 
     def _drop(self) -> None:
+        if self.delegate is not None:
+            self.delegate.close()
+            self.delegate = None
         self._machine = None
         self._loading = None
         self._held.clear()
@@ -389,6 +419,16 @@ class Host:
                 future.set_exception(KafkaError(self._not_leader, None))
 
     # -- outcomes
+
+    def _decide(
+        self, command: object, decide: Callable[[int], Outcome], confirmed: bool = False
+    ) -> None:
+        if self.delegate is not None:
+            self.delegate.pause(command)
+        outcome = decide(self._clock.monotonic_ms())
+        self._carry_out(outcome, confirmed)
+        if self.delegate is not None:
+            self.delegate.resume(command, outcome.records)
 
     def _carry_out(self, outcome: Outcome, confirmed: bool = False) -> None:
         outcome = self._without_late_producer(outcome)
@@ -421,6 +461,8 @@ class Host:
         index = max(self._appended_index, self._partition.replica.log.last_index)
         self._held.extend((index, ticket, reply) for ticket, reply in outcome.replies)
         self._release()
+        if self._held:
+            self._partition.await_commit(index)
 
     def _confirmed(self, round_: asyncio.Future[Any], outcome: Outcome) -> None:
         """Continues the read-only commands that waited for a majority to confirm the leadership.
@@ -526,7 +568,7 @@ class Host:
         self._timer = self._armed_ms = None
         if self._machine is not None:
             try:
-                self._carry_out(self._machine.expire(self._clock.monotonic_ms()))
+                self._decide(None, self._machine.expire)
             except Exception as error:  # noqa: BLE001 - see `_broken`
                 self._broken(error)
 

@@ -461,6 +461,7 @@ class Lender:
 
 
 def _answer(offer: Offer, waiter: Waiter, code: int) -> None:
+    code = offer.error_codes.get(ErrorCode(code), code)
     has_moved = code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     offer.borrower.answer(waiter, code, offer.find_leader(waiter.client) if has_moved else None)
 

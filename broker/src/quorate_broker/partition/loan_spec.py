@@ -6,9 +6,10 @@ until the replica takes the log back (a *recall*). Next: `lending`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from quorate_broker.errors import ErrorCode
 from quorate_broker.log.append_journal.journal import AppendJournal
 from quorate_broker.log.lending import LogEnd
 from quorate_broker.log.settings import LogSettings
@@ -55,6 +56,8 @@ class Offer(NamedTuple):
     find_leader: Callable[[int], LeaderHint | None] = lambda _: None
     """Returns the partition's current leader for a client. The argument is the extension's id of
     the client's connection."""
+    error_codes: Mapping[ErrorCode, ErrorCode] = {}
+    """Replacements for the partition's error codes, if its clients are not producers."""
 
     def has_link(self, peer: Peer) -> bool:
         return self.find_link(peer) is not None

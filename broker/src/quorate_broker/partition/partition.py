@@ -22,26 +22,25 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import itertools
 import logging
 import sys
 from collections.abc import Callable, Collection, Iterator
 from typing import TypeVar, TypeVarTuple
 
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.log.disk import FULL
 from quorate_broker.log.errors import CorruptLogError
 from quorate_broker.log.jobs import Job
 from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log.segments.prefetch import Prefetch
 from quorate_broker.partition.effects import Effects
+from quorate_broker.partition.empty_batches import read_past_empty
 from quorate_broker.partition.ports import Ports
 from quorate_broker.partition.ports import Traffic as Traffic
 from quorate_broker.partition.replica import CorruptReplica, Replica
 from quorate_broker.partition.replica_state import ReplicaState
 from quorate_broker.partition.verifications import Verification, Verifications
 from quorate_broker.partition.waiters import AppendResult as AppendResult
-from quorate_broker.partition.waiters import Waiter, Waiters, make_answering_waiter
+from quorate_broker.partition.waiters import Waiter, Waiters, as_write_error, make_answering_waiter
 from quorate_broker.raft.messages import HardState, Message, Peer
 from quorate_broker.raft.state import FOREVER_MS, Role
 from quorate_broker.raft.state_machine import ProducerIdAndEpoch
@@ -82,6 +81,7 @@ class Partition:
         self._watchers: dict[Callable[[], None], bool] = {}
         """The callbacks that run when the high watermark or the leader changes. Each value is the
         `is_urgent` argument of `add_waiter`."""
+        self._awaited_index = -1
         self._verifications = Verifications()
         self._known_term = replica.state.term
         self._in_sync: frozenset[int] = frozenset()
@@ -130,7 +130,7 @@ class Partition:
             if self._closed:  # a waiter would never be resolved
                 raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
             if self.replica.error is not None:
-                raise _as_kafka(self.replica.error)
+                raise as_write_error(self.replica.error)
             if header.is_transactional:
                 self.check_verified(ProducerIdAndEpoch(header.producer_id, header.producer_epoch))
             written = self.replica.propose(batch, header)
@@ -233,26 +233,11 @@ class Partition:
             end = min(end, replica.state.last_stable_offset)
         if offset >= end:
             return []
-        return self._read_records(offset, max_bytes, end)
+        return read_past_empty(lambda at: self.scan(at, max_bytes, end), offset, end)
 
     def fetched(self, size: int) -> None:
         """Counts `size` bytes of records that were sent to a consumer."""
         self._ports.traffic.count_fetched(self.group, size)
-
-    def _read_records(self, offset: int, max_bytes: int, end: int) -> list[memoryview]:
-        """Reads batches, and skips any leading empty batches.
-
-        Some clients make no progress if a response contains only batches that compaction has
-        emptied. Leading empty batches are therefore returned only if no batch with records follows
-        them.
-        """
-        first = read = self.scan(offset, max_bytes, end)
-        while read and batches.is_empty(read[0]):
-            offset = batches.parse_header(read[-1]).next_offset
-            read = list(itertools.dropwhile(batches.is_empty, read))
-            if not read and offset < end:
-                read = self.scan(offset, max_bytes, end)
-        return read or first
 
     def prefetch(self, offset: int, max_bytes: int) -> asyncio.Future[None] | None:
         """Have a disk thread read old data into memory. Returns None if no prefetch is needed.
@@ -327,6 +312,11 @@ class Partition:
         if is_urgent and self.state.loan is not None:
             self.replica.record_read(self._ports.clock.monotonic_ms())
             self.replica.watch_commit()
+
+    def await_commit(self, index: int) -> None:
+        """Makes all callbacks of `add_waiter` urgent until `index` is committed."""
+        self._awaited_index = index
+        self.kick()
 
     def remove_waiter(self, callback: Callable[[], None]) -> None:
         self._watchers.pop(callback, None)
@@ -558,6 +548,7 @@ class Partition:
             # `_fail_waiters`, which removes the waiters of an earlier term.
             self._synced.reached(self.replica.log.synced_index)
         is_awaited = self._committed.waiting or self._synced.waiting or self._received.waiting
+        is_awaited |= self._awaited_index > self.state.commit_index
         if is_awaited or any(self._watchers.values()):
             self.replica.watch_commit()
 
@@ -669,7 +660,7 @@ class Partition:
         if error is self._reported_failure or not isinstance(error, Exception):
             return
         self._reported_failure = error
-        self._fail_waiters(_as_kafka(error))
+        self._fail_waiters(as_write_error(error))
         self._loop.call_soon(self._notify_watchers)  # deferred: a watcher may be the caller
         self._ports.partition_failed(self, error)
         self.kick()
@@ -681,15 +672,3 @@ class Partition:
         message = None if why is None else why.message
         for waiters in self._all_waiters():
             waiters.fail(lambda: KafkaError(code, message))
-
-
-def _as_kafka(error: BaseException) -> KafkaError:
-    """Returns the error for writes to a failed replica.
-
-    A full disk is reported as a storage error, because there may be no other replica to take over.
-    Any other failure is reported as NOT_LEADER_OR_FOLLOWER, so that the client looks for the new
-    leader.
-    """
-    if isinstance(error, OSError) and error.errno in FULL:
-        return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the broker's disk is full; try again")
-    return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.log.disk import FULL
 
 FOREVER_MS = 2**62
 
@@ -92,3 +93,15 @@ class Waiters:
         heapq.heapify(self._heap)
         left = (entry[2].deadline_ms for entry in self._heap)
         self.deadline_ms = min(left, default=FOREVER_MS)
+
+
+def as_write_error(error: BaseException) -> KafkaError:
+    """Returns the error for writes to a failed replica.
+
+    A full disk is reported as a storage error, because there may be no other replica to take over.
+    Any other failure is reported as NOT_LEADER_OR_FOLLOWER, so that the client looks for the new
+    leader.
+    """
+    if isinstance(error, OSError) and error.errno in FULL:
+        return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the broker's disk is full; try again")
+    return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)

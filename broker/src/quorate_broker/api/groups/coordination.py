@@ -17,7 +17,7 @@ from quorate_broker.security.principal import Operation, ResourceType
 
 R = TypeVar("R")
 
-_GROUP_ERRORS = {
+GROUP_ERRORS = {
     ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
     ErrorCode.KAFKA_STORAGE_ERROR: ErrorCode.NOT_COORDINATOR,
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -38,8 +38,8 @@ async def coordinate(context: GroupContext, group_id: str, command: GroupCommand
     try:
         return await context.coordinate(group_id, command)
     except KafkaError as error:
-        if error.code in _GROUP_ERRORS:
-            raise KafkaError(_GROUP_ERRORS[error.code], error.message) from error
+        if error.code in GROUP_ERRORS:
+            raise KafkaError(GROUP_ERRORS[error.code], error.message) from error
         raise
 
 

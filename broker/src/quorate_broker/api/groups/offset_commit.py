@@ -42,7 +42,18 @@ async def handle(
 ) -> offset_commit.OffsetCommitResponse:
     if not coordination.allowed(context, call, Operation.READ, request.group_id):
         return failed(call, request, ErrorCode.GROUP_AUTHORIZATION_FAILED)
-    command = commands.OffsetCommit(
+    command = make_command(call, request)
+    codes = await commit(context, call, command, request.topics)
+    if command.generation < 0 and any(ErrorCode.NONE in of_topic for of_topic in codes):
+        lines = audit_lines.of_commit(request.group_id, _list_committed(context, request, codes))
+        source = (call.connection, call.client_id, request.group_id)
+        context.commit_log.write(call.client, source, lines, context.clock.monotonic_ms())
+    return _response(request, codes)
+
+
+def make_command(call: Call, request: offset_commit.OffsetCommitRequest) -> commands.OffsetCommit:
+    """Returns the command of a request, without its offsets."""
+    return commands.OffsetCommit(
         group_id=request.group_id,
         offsets=(),
         member_id=request.member_id,
@@ -51,12 +62,6 @@ async def handle(
         retention_ms=request.retention_time_ms,
         knows_unknown_group=call.version >= _UNKNOWN_GROUP_SINCE_VERSION,
     )
-    codes = await commit(context, call, command, request.topics)
-    if command.generation < 0 and any(ErrorCode.NONE in of_topic for of_topic in codes):
-        lines = audit_lines.of_commit(request.group_id, _list_committed(context, request, codes))
-        source = (call.connection, call.client_id, request.group_id)
-        context.commit_log.write(call.client, source, lines, context.clock.monotonic_ms())
-    return _response(request, codes)
 
 
 def _list_committed(

@@ -111,6 +111,17 @@ class ClassicGroups:
             raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
         self.rebalancer.extend_session(result, group, member)
 
+    def is_current_member(self, commit: commands.OffsetCommit) -> bool:
+        """Whether the commit is from a member of a stable group, and of its current generation."""
+        group = self.groups.get(commit.group_id)
+        if group is None or group.state is not State.STABLE:
+            return False
+        try:
+            group.find(commit.member_id, commit.instance_id)
+        except KafkaError:
+            return False
+        return commit.generation == group.generation
+
     def expire(self, result: OutcomeBuilder, key: Key) -> None:
         group = self.groups.get(key.group_id)
         if group is None:

@@ -328,11 +328,11 @@ class Connection(asyncio.BufferedProtocol):
     def _is_lent(self) -> bool:
         return self._loan.socket is not None
 
-    def _lend(self, fetch: object = None) -> bool:
+    def _lend(self, request: object = None) -> bool:
         self._flush()
         may_lend = self._session.is_open and not self._writing_paused
         expires_ms = self._session.expires_ms
-        if may_lend and self._loan.lend(self._transport, self._received, expires_ms, fetch):
+        if may_lend and self._loan.lend(self._transport, self._received, expires_ms, request):
             self._reading_paused = True
             self.release_buffer()
         return self._is_lent

@@ -7,6 +7,7 @@ gets a *grant* with the client's permissions and topic settings. A loan begins a
               -> all requests in progress are answered -> the data path takes the connection
     consumer: Python decodes a Fetch request, and checks the permissions
               -> the data path takes the connection, and answers that request
+    member:   the same with an OffsetCommit request, if the member commits often
     return:   the data path cannot handle a frame, the grant is revoked, or the client is idle
               -> the data path answers its requests in progress
               -> Python gets the connection back, together with the unhandled bytes
@@ -20,7 +21,7 @@ from __future__ import annotations
 
 import asyncio
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from quorate_broker.api import grants
@@ -29,12 +30,14 @@ from quorate_broker.api.fetch.fetch_sessions import FIRST_EPOCH
 from quorate_broker.api.produce.context import ProduceContext
 from quorate_broker.api.topics import lookup
 from quorate_broker.bounded_map import BoundedMap
+from quorate_broker.net.clients.frequent_commits import FrequentCommits
 from quorate_broker.net.clients.receive_buffer import ReceiveBuffer
 from quorate_broker.net.lent_sockets import LentSocket, LentSockets
 from quorate_broker.quotas.allowances import Allowance
 from quorate_broker.raft.progress import NEVER_MS
 from quorate_broker.wire.apis import ApiKey
 from quorate_broker.wire.messages.fetch import FetchRequest
+from quorate_broker.wire.messages.offset_commit import OffsetCommitRequest
 from quorate_broker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
@@ -88,6 +91,15 @@ class ClientLending(Protocol):
         cannot answer `request`."""
         ...
 
+    def lend_offsets(
+        self,
+        loan: ConnectionLoan,
+        grant: grants.CommitGrant,
+        partitions: Iterable[tuple[uuid.UUID, int]],
+    ) -> grants.Committer | None:
+        """Lend a member's offsets. Returns None if the data path cannot answer its commits."""
+        ...
+
     def lend_quotas(self, loan: ConnectionLoan) -> list[Allowance | None]:
         """Return one allowance for each element of `loan.quotas`.
 
@@ -113,7 +125,7 @@ class ConnectionLoan:
     """Decides when to lend one connection to the data path, and tracks the loan."""
 
     call: Call
-    """The client id, principal, listener and API version of the last Produce or Fetch request."""
+    """The client id, principal, listener and API version of the last request that counted."""
 
     def __init__(
         self,
@@ -141,7 +153,10 @@ class ConnectionLoan:
         """Whether the last Produce request was this connection's first one for some topic."""
         self._declines_sessions = False
         self._transactional_id: str | None = None
-        self._grant: grants.Grant | grants.ReadGrant | None = None
+        self._commits = FrequentCommits()
+        self._commit: OffsetCommitRequest | None = None
+        """The request with which a member's connection is lent."""
+        self._grant: grants.Grant | grants.ReadGrant | grants.CommitGrant | None = None
         self.quotas: grants.ClientQuotas = (None, None)
         self.socket: LentSocket | None = None
         """The lent socket, or None while Python serves the connection."""
@@ -149,7 +164,7 @@ class ConnectionLoan:
     # -- while Python serves the connection
 
     def count(self, call: Call, request: object, size: int) -> bool:
-        """Count a decoded request of `size` bytes. Returns True for a Fetch request that should be
+        """Count a decoded request of `size` bytes. Returns True for a request that should be
         passed to `lend`."""
         if self._lending is None:
             return False
@@ -165,6 +180,11 @@ class ConnectionLoan:
             self._add(ApiKey.PRODUCE, call, 1 + size // REQUEST_BYTES)
         elif type(request) is FetchRequest and self._count_fetch(call, request, answered):
             return self._is_due
+        elif type(request) is OffsetCommitRequest:
+            now_ms = self._context.clock.monotonic_ms()
+            if self._commits.count(request, self._context.image, now_ms):
+                self._api_key, self.call, self._commit = ApiKey.OFFSET_COMMIT, call, request
+                return True
         return False
 
     def _count_fetch(self, call: Call, request: FetchRequest, answered: int | None) -> bool:
@@ -239,12 +259,12 @@ class ConnectionLoan:
         transport: asyncio.Transport,
         received: ReceiveBuffer,
         expires_ms: int,
-        fetch: object,
+        request: object,
     ) -> bool:
         """Try to lend the connection. On success, the data path takes the bytes in `received`.
 
         Call this only if `is_due` or `count` has returned True, and no request is in progress. For
-        a consumer, `fetch` is the first request in `received`.
+        a consumer, `request` is the first request in `received`.
         """
         lending = self._lending
         assert lending is not None, "a loan requires the native data path"
@@ -257,11 +277,16 @@ class ConnectionLoan:
             self.socket = lending.sockets.lend(
                 self, transport, unread, lambda it: path.adopt_producer(it, limits, grant)
             )
-        elif isinstance(grant, grants.ReadGrant) and type(fetch) is FetchRequest:
-            wanted = lending.subscribe(self, grant, self._offsets, fetch)
+        elif isinstance(grant, grants.ReadGrant) and type(request) is FetchRequest:
+            wanted = lending.subscribe(self, grant, self._offsets, request)
             self._declines_sessions = wanted is not None and wanted.declines_sessions
             self.socket = wanted and lending.sockets.lend(
                 self, transport, unread, lambda it: path.adopt_consumer(it, limits, wanted)
+            )
+        elif grant.topics and isinstance(grant, grants.CommitGrant):
+            member = lending.lend_offsets(self, grant, self._commits.partitions)
+            self.socket = member and lending.sockets.lend(
+                self, transport, unread, lambda it: path.adopt_committer(it, limits, member)
             )
         if self.socket is None:
             self._end(0, None)
@@ -270,13 +295,17 @@ class ConnectionLoan:
         received.clear()
         return True
 
-    def _make_grant(self) -> grants.Grant | grants.ReadGrant:
+    def _make_grant(self) -> grants.Grant | grants.ReadGrant | grants.CommitGrant:
+        if self._api_key == ApiKey.OFFSET_COMMIT and self._commit is not None:
+            topics = dict.fromkeys(topic_id for topic_id, _ in self._commits.partitions)
+            return grants.grant_commits(self._context, self.call, self._commit, topics)
         if self._api_key == ApiKey.FETCH:
             return grants.grant_reads(self._context, self.call, self._topics)
         return grants.grant_writes(self._context, self.call, self._topics, self._transactional_id)
 
     def _find_quotas(self) -> grants.ClientQuotas:
-        return grants.find_quotas(self._context, self.call, self._api_key == ApiKey.PRODUCE)
+        quotas = grants.find_quotas(self._context, self.call, self._api_key == ApiKey.PRODUCE)
+        return (None, quotas[1]) if self._api_key == ApiKey.OFFSET_COMMIT else quotas
 
     # -- while the connection is lent
 
@@ -294,7 +323,8 @@ class ConnectionLoan:
         """Takes the connection back from the data path. Implements `lent_sockets.Owner`."""
         self._end(returned.requests, returned.session)
         self._waited_ms = returned.idle_ms
-        self._requests_before_return = returned.requests if returned.unread else None
+        is_refused = returned.unread and self._api_key != ApiKey.OFFSET_COMMIT
+        self._requests_before_return = returned.requests if is_refused else None
         if returned.session is not None and self._grant is not None:
             topic_ids = [uuid.UUID(bytes=topic.id) for topic in self._grant.topics]
             for one in returned.session.partitions:
@@ -311,9 +341,12 @@ class ConnectionLoan:
         assert self._lending is not None, "a loan requires the native data path"
         self._lending.remove(self, session)
         now_ms = self._context.clock.monotonic_ms()
+        self.socket, self._requests, self._is_due = None, 0, False
+        if self._api_key == ApiKey.OFFSET_COMMIT:
+            self._commits.end_loan(taken, now_ms)
+            return
         is_brief = now_ms - self._lent_ms < SHORT_LOAN_MS
         is_short = is_brief and taken < min(self._needed, 4 * LEAST_REQUESTS)
         most = MOST_REQUESTS if len(self._offsets) < MANY_PARTITIONS else 4 * LEAST_REQUESTS
         self._needed = min(2 * self._needed, most) if is_short else LEAST_REQUESTS
         self._paused_until_ms = now_ms + is_short * self._needed * PAUSE_MS_PER_REQUEST
-        self.socket, self._requests, self._is_due = None, 0, False

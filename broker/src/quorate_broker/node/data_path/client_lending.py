@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import uuid
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker import native
@@ -28,6 +28,7 @@ from quorate_broker.net.clients.connection_loan import ConnectionLoan, Offsets
 from quorate_broker.net.file_budget import FileBudget
 from quorate_broker.net.lent_sockets import LentSockets
 from quorate_broker.node.context import NodeContext
+from quorate_broker.node.data_path.offset_lending import OffsetLending
 from quorate_broker.node.data_path.python_requests import Reason, find_reason
 from quorate_broker.partition.loan_spec import LeaderHint
 from quorate_broker.partition.partition import Partition
@@ -69,6 +70,8 @@ class ClientLending:
         self._has_loans, self._on_lent = has_loans, on_lent
         self._lent: dict[ConnectionLoan, None] = {}
         self._consumers: dict[ConnectionLoan, _Consumer] = {}
+        self._committers: dict[ConnectionLoan, tuple[OffsetLending, str]] = {}
+        """The coordinator and the group id of each member's connection."""
         self._readers: dict[Partition, dict[ConnectionLoan, object]] = {}
         """The lent consumer connections of each partition, with the partition's state at the start
         of each loan."""
@@ -79,6 +82,18 @@ class ClientLending:
     @property
     def has_loans(self) -> bool:
         return self._has_loans()
+
+    def lend_offsets(
+        self,
+        loan: ConnectionLoan,
+        grant: grants.CommitGrant,
+        partitions: Iterable[tuple[uuid.UUID, int]],
+    ) -> grants.Committer | None:
+        lending = OffsetLending.of(self._context.find_group_host(grant.member.group_id))
+        if lending is None or (committer := lending.add(loan, grant, partitions)) is None:
+            return None
+        self._committers[loan] = lending, grant.member.group_id
+        return committer
 
     def lend_quotas(self, loan: ConnectionLoan) -> list[Allowance | None]:
         quotas, now_ms = self._context.quota_manager, self._context.clock.monotonic_ms()
@@ -104,6 +119,9 @@ class ClientLending:
         self._on_lent()
 
     def remove(self, loan: ConnectionLoan, session: Session | None) -> None:
+        if loan in self._committers:
+            lending, group_id = self._committers.pop(loan)
+            lending.remove(loan, group_id)
         self._lent.pop(loan, None)
         for applied in filter(None, loan.quotas):
             self._context.quota_manager.take_back(applied, self._context.clock.monotonic_ms())

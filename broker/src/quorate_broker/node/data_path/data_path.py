@@ -29,6 +29,7 @@ import uuid
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker import native
+from quorate_broker.api.groups.coordination import GROUP_ERRORS
 from quorate_broker.cluster import records
 from quorate_broker.log.disk import FULL
 from quorate_broker.log.disk_layers.ballast import BallastDisk
@@ -185,6 +186,7 @@ class DataPath:
             self._parts.settings.log_direct_io_enable,
             journal=self._journal if self._group_commit.is_started else None,
             find_leader=functools.partial(self.clients.find_leader, spec.topic_id, spec.index),
+            error_codes=GROUP_ERRORS if spec.is_internal else {},
         )
         if (loan := replica.lend(offer)) is not None:
             self._partitions[loan.id], self._loan_ids[partition] = partition, loan.id

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
-from quorate_broker.api.grants import Grant, Subscription
+from quorate_broker.api.grants import Committer, Grant, Subscription
 from quorate_broker.log.disk import Buffer, close_quietly
 from quorate_broker.net.lent_sockets import Stream
 from quorate_broker.net.peers import rpc
@@ -60,7 +60,7 @@ class _Connection:
     id: int
     transport: SimTransport
     unread: bytes
-    grant: Grant | Subscription | None
+    grant: Grant | Subscription | Committer | None
     """None for a link."""
     request_ms: int
     received_ms: int = NEVER_MS
@@ -95,6 +95,9 @@ class NativeSockets:
         self._adopt(socket, stream, subscription).files = files
         return socket
 
+    def adopt_committer(self, stream: Stream, limits: object, committer: Committer) -> int:
+        return self._adopt(self._core.add_client(), stream, committer).id
+
     def adopt_link(self, stream: Stream) -> int:
         return self._adopt(self._core.add_link(), stream, None).id
 
@@ -126,7 +129,7 @@ class NativeSockets:
         self._path.schedule(delay_us, functools.partial(self._serve, socket))
 
     def _adopt(
-        self, socket: int, stream: Stream, grant: Grant | Subscription | None
+        self, socket: int, stream: Stream, grant: Grant | Subscription | Committer | None
     ) -> _Connection:
         transport = self._path.cluster.fabric.find_transport(self._path.loop, stream.handle)
         transport.on_readable = functools.partial(self.resume, socket)
@@ -165,14 +168,23 @@ class NativeSockets:
         while frame := client.peek_frame():
             if not client.is_waiting:
                 client.request_ms = self._clock.monotonic_ms()
-            handle = self._produce if isinstance(client.grant, Grant) else self._fetch
-            if not handle(client, frame):
+            if not self._handle(client, frame):
                 return False
             if client.is_waiting:
                 return client.unread == frame
             client.unread = client.unread[len(frame) :]
             client.request_ms = self._clock.monotonic_ms()
         return True
+
+    def _handle(self, client: _Connection, frame: bytes) -> bool:
+        if isinstance(client.grant, Committer):
+            return self._commit(client, frame)
+        return (self._produce if isinstance(client.grant, Grant) else self._fetch)(client, frame)
+
+    def _commit(self, client: _Connection, frame: bytes) -> bool:
+        is_taken = self._core.commit_offsets(client.id, frame, client.grant, self._clock.wall_ms())
+        self._seen["offset committed natively"] += is_taken
+        return is_taken
 
     def _produce(self, client: _Connection, frame: bytes) -> bool:
         is_taken = self._core.produce(client.id, frame, client.grant, self._clock.wall_ms())
