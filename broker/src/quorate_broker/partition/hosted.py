@@ -47,6 +47,7 @@ LOAD_BYTES_PER_TURN = 1 << 16
 which take 10 ms. A new leader may load many logs concurrently, and must still send the heartbeats
 of its other partitions."""
 RELOAD_S = 0.05
+_NO_TICKET = 0
 
 R = TypeVar("R")
 
@@ -307,7 +308,7 @@ class Host:
         ticket = self._issue_ticket(future)
         if ticket is None:
             return future
-        self._partition.kick()  # the check of the marker may recall the loan
+        self._partition.send_appended()  # even the check of the marker may end the loan
         reply = None
         try:
             is_repeated = self._partition.replica.check_marker(marker, version) is not None
@@ -335,7 +336,10 @@ class Host:
 
     def notify(self, command: MachineCommand[object]) -> None:
         """Run a command without waiting for its reply. A rejected command has no effect."""
-        self.submit(command).add_done_callback(lambda done: done.exception())
+        if not self._leads():
+            self._drop()
+        if self._machine is not None:
+            self._decide(command, functools.partial(self._machine.handle, _NO_TICKET, command))
 
     def wake(self) -> None:
         """Have the machine check its deadlines now, because an outside event changed them."""
@@ -459,10 +463,10 @@ class Host:
     def _hold(self, outcome: Outcome) -> None:
         """Holds the outcome's replies until all entries appended so far are committed."""
         index = max(self._appended_index, self._partition.replica.log.last_index)
-        self._held.extend((index, ticket, reply) for ticket, reply in outcome.replies)
+        self._held.extend((index, *one) for one in outcome.replies if one[0] != _NO_TICKET)
         self._release()
         if self._held:
-            self._partition.await_commit(index)
+            self._partition.await_commit(self._held[-1][0])
 
     def _confirmed(self, round_: asyncio.Future[Any], outcome: Outcome) -> None:
         """Continues the read-only commands that waited for a majority to confirm the leadership.
@@ -518,7 +522,7 @@ class Host:
         """Appends a batch and returns the offset of its first record. Raises KafkaError."""
         written = self._partition.replica.propose(memoryview(raw), batches.parse_header(raw))
         self._appended_index = written.last_index
-        self._partition.kick()
+        self._partition.send_appended()
         return written.base_offset
 
     @contextlib.contextmanager

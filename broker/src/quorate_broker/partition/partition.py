@@ -70,7 +70,7 @@ class Partition:
         self._names = names
         self._ports = ports
         self._loop = asyncio.get_running_loop()
-        self._scheduled = False
+        self._scheduled = self._is_sending = False
         self._closed = False
         self._reported_failure: Exception | None = None
         self._committed = Waiters()
@@ -146,7 +146,7 @@ class Partition:
             future.set_result(appended)
         else:
             waiters.add(written.last_index, Waiter(future, appended, now_ms + timeout_ms))
-        self.kick()
+        self.send_appended()
         return future
 
     def _choose_waiters(self, acks: int, header: batches.BatchHeader) -> tuple[Waiters, int]:
@@ -212,7 +212,7 @@ class Partition:
         else:
             deadline_ms = self._ports.clock.monotonic_ms() + MARKER_MS
             self._committed.add(index, Waiter(future, result, deadline_ms))
-        self.kick()
+        self.send_appended()
         return future
 
     def record_refusal(self) -> None:
@@ -316,7 +316,7 @@ class Partition:
     def await_commit(self, index: int) -> None:
         """Makes all callbacks of `add_waiter` urgent until `index` is committed."""
         self._awaited_index = index
-        self.kick()
+        self.send_appended()
 
     def remove_waiter(self, callback: Callable[[], None]) -> None:
         self._watchers.pop(callback, None)
@@ -506,6 +506,24 @@ class Partition:
             self._scheduled = True
             self._loop.call_soon(self._drive)
 
+    def send_appended(self) -> None:
+        """Like `kick`, after an append. If the native extension has taken the batch, the replica
+        itself has no work, and only the extension is asked to start its I/O."""
+        if self.state.loan is None:
+            self.kick()
+        elif not (self._scheduled or self._is_sending):
+            self._is_sending = True
+            self._loop.call_soon(self._send_appended)
+
+    def _send_appended(self) -> None:
+        self._is_sending, loan = False, self.state.loan
+        if loan is None or not loan.is_drained or not self._is_commit_awaited:
+            self.kick()
+            return
+        self.replica.watch_commit()
+        if self._has_waiting_appends:
+            self._ports.deadline_moved(self)
+
     def _drive(self) -> None:
         self._scheduled = False
         if self._closed:
@@ -547,10 +565,16 @@ class Partition:
             # The extension may have synced the batches of these waiters. This check must run after
             # `_fail_waiters`, which removes the waiters of an earlier term.
             self._synced.reached(self.replica.log.synced_index)
-        is_awaited = self._committed.waiting or self._synced.waiting or self._received.waiting
-        is_awaited |= self._awaited_index > self.state.commit_index
-        if is_awaited or any(self._watchers.values()):
+        if self._is_commit_awaited or any(self._watchers.values()):
             self.replica.watch_commit()
+
+    @property
+    def _has_waiting_appends(self) -> bool:
+        return self._committed.waiting or self._synced.waiting or self._received.waiting
+
+    @property
+    def _is_commit_awaited(self) -> bool:
+        return self._awaited_index > self.state.commit_index or self._has_waiting_appends
 
     def _let_followers_read(self) -> None:
         """Lets the state machines read their records before a new log start offset deletes them."""

@@ -429,7 +429,7 @@ class Replica:
     @recalls_if(_is_outdated)
     def drain(self, now_ms: int) -> Effects:
         """Returns the effects that have accumulated since the last drain."""
-        self._lender.remove_lost_followers()
+        self._lender.begin_drain()
         try:
             ready = self._raft.ready(now_ms)
         except (OSError, CorruptLogError) as error:  # from a disk read for a lagging follower

@@ -19,6 +19,11 @@ from quorate_broker.wire.schema import Buffer
 _KEY = struct.Struct(">hh")  # version, type
 _VALUE = struct.Struct(">hi")  # version, epoch of the coordinator
 _ABORT, _COMMIT = 0, 1
+_ATTRIBUTES = batch.CONTROL | batch.TRANSACTIONAL
+_RECORD = struct.Struct(">8sB3siB")
+"""The record that `build` writes: `_HEAD`, the type, `_MIDDLE`, the epoch, and no headers. Every
+replica parses every marker, so this layout bypasses the general decoder."""
+_HEAD, _MIDDLE = bytes((32, 0, 0, 0, 8, 0, 0, 0)), bytes((12, 0, 0))
 
 
 class TransactionMarker(NamedTuple):
@@ -38,7 +43,7 @@ def build(marker: TransactionMarker, timestamp_ms: int) -> bytearray:
         timestamp_ms=timestamp_ms,
         producer_id=marker.producer_id,
         producer_epoch=marker.producer_epoch,
-        attributes=batch.CONTROL | batch.TRANSACTIONAL,
+        attributes=_ATTRIBUTES,
     )
 
 
@@ -50,6 +55,13 @@ def parse(buf: Buffer, at: int = 0) -> TransactionMarker | None:
     header = batch.parse_header(buf, at)
     if not header.is_control or header.is_internal or header.producer_id < 0:
         return None
+    body = buf[at + batch.HEADER_SIZE : at + header.size]
+    if len(body) == _RECORD.size and header.count == 1 and header.attributes == _ATTRIBUTES:
+        head, kind, middle, epoch, headers = _RECORD.unpack(body)
+        if (head, middle, headers) == (_HEAD, _MIDDLE, 0) and kind <= _COMMIT:
+            return TransactionMarker(
+                header.producer_id, header.producer_epoch, kind == _COMMIT, epoch
+            )
     for record in batch.records(buf, at):
         key, value = record.key or b"", record.value or b""
         if len(key) < _KEY.size or len(value) < _VALUE.size:

@@ -31,6 +31,8 @@ RETRY_S = 0.05
 MAX_RETRY_S = 1.0
 REPORT_MS = 30_000
 """The interval between warnings about a marker that still cannot be written."""
+MAX_WAIT_S = 0.1
+"""How long the next transaction of a producer waits for the markers of the previous one."""
 MAX_CONCURRENT = 1_000
 """The maximum number of in-flight requests per coordinator."""
 
@@ -60,6 +62,14 @@ class MarkerWriter:
         self._epoch = coordinator_epoch
         self._requests = requests
         self._slots = asyncio.Semaphore(MAX_CONCURRENT)
+        self._ending: dict[str, asyncio.Event] = {}
+
+    async def wait_for(self, transactional_id: str) -> None:
+        """Wait until the markers of this id's transaction are written, or `MAX_WAIT_S` is over."""
+        if (ended := self._ending.get(transactional_id)) is not None:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(MAX_WAIT_S):
+                    await ended.wait()
 
     async def run(self) -> None:
         try:
@@ -84,11 +94,16 @@ class MarkerWriter:
 
     async def _end(self, due: commands.Markers) -> None:
         marker = TransactionMarker(*due.producer, due.committed, self._epoch)
-        async with asyncio.TaskGroup() as tasks:
-            for group in self._requests.group(due.partitions):
-                tasks.create_task(self._end_on(group, marker, due))
-        with contextlib.suppress(KafkaError):  # the next coordinator writes the markers again
-            await self._host.submit(commands.MarkersWritten(due.transactional_id, due.producer))
+        ended = self._ending[due.transactional_id] = asyncio.Event()
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                for group in self._requests.group(due.partitions):
+                    tasks.create_task(self._end_on(group, marker, due))
+            # If this record is lost, the next coordinator writes the markers again.
+            self._host.notify(commands.MarkersWritten(due.transactional_id, due.producer))
+        finally:
+            self._ending.pop(due.transactional_id, None)
+            ended.set()
 
     async def _end_on(
         self, group: MarkerGroup, marker: TransactionMarker, due: commands.Markers

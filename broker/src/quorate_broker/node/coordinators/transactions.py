@@ -73,6 +73,7 @@ class TransactionCoordinators:
         self._parts = parts
         self.marker_requests = marker_requests
         self._hosts: dict[tuple[uuid.UUID, int], Host] = {}
+        self._writers: dict[Host, MarkerWriter] = {}
         self._producer_ids: list[int] = []
         """Producer ids fetched in advance, because coordinators cannot wait while they handle a
         command."""
@@ -95,6 +96,7 @@ class TransactionCoordinators:
         host = self._hosts.pop((topic_id, index), None)
         if host is not None:
             host.close()
+            self._writers.pop(host, None)
 
     def configure(self) -> None:
         """Apply the current settings to the coordinators."""
@@ -134,6 +136,7 @@ class TransactionCoordinators:
                 if key in self._hosts:
                     requests = self.marker_requests
                     writer = MarkerWriter(self._parts, self._hosts[key], epoch, requests)
+                    self._writers[self._hosts[key]] = writer
                     writers[key] = tasks.create_task(writer.run())
 
     def report(self) -> TransactionReport:
@@ -191,6 +194,9 @@ class TransactionCoordinators:
         return await self._submit(host, command)
 
     async def _submit(self, host: Host, command: commands.TransactionCommand[R]) -> R:
+        if isinstance(command, commands.AddPartitions) and host in self._writers:
+            # Without this wait, the producer would get CONCURRENT_TRANSACTIONS, and would poll.
+            await self._writers[host].wait_for(command.transactional_id)
         is_commit = isinstance(command, commands.EndTransaction) and command.committed
         while is_commit and self.hold is not None and self.hold.is_intact:
             await self.hold.wait()
