@@ -3,6 +3,7 @@
 Usage: .venv/bin/python tests/bench/balancer.py
 """
 
+import gc
 import itertools
 import time
 
@@ -21,6 +22,7 @@ def measure(case: str) -> tuple[float, float]:
     world.load = lambda index: 3 if case == "busy broker" and index % 6 == 0 else 1
     world.absent = {1: HOUR_MS} if case == "dead broker" else {}
     world.foreign[1] = 45 if case == "full disk" else 0
+    gc.collect()  # the garbage of the setup
     world.plan()
     plan = Plan(world.observe())
     times = [time.thread_time()]

@@ -24,6 +24,12 @@ with_kills = pytest.mark.parametrize(
 )
 
 
+@pytest.fixture(autouse=True)
+def no_round_fails(caplog):
+    yield
+    assert not [one.exc_text for one in caplog.get_records("call") if "round failed" in one.msg]
+
+
 @pytest.fixture
 def begin():
     with contextlib.ExitStack() as stack:

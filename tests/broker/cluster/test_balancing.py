@@ -60,6 +60,14 @@ def test_a_replica_that_cannot_be_replaced_stalls_with_the_cause(brokers, row, p
     assert not world.moves
 
 
+def test_manual_moves_do_not_delay_healing():
+    world = World(5, [(2, 3, 4)] * 9 + [(1, 2, 3)])
+    manual = tuple(commands.Reassignment("t", index, (2, 3, 5)) for index in range(9))
+    world.leader.do(commands.ReassignPartitions(manual))
+    world.absent = {1: HOUR_MS}
+    assert [(one.partition, one.state) for one in world.run().moves] == [(9, "running")]
+
+
 def test_a_new_broker_gets_no_replica_of_a_pinned_topic():
     world = World(4, [(1, 2, 3)] * 8, pinned=True)
     world.leader.do(commands.Rebalance())

@@ -11,6 +11,8 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
+import msgspec
+
 from quorate_broker.cluster.balancing.reports import BrokerReport
 from quorate_broker.cluster.balancing.status import BalancerMove, BalancerProblem, Goal, Key
 from quorate_broker.cluster.image import Image, PartitionInfo, Topic
@@ -50,9 +52,11 @@ class Observation:
     """Whether a user has asked to level the leaders now."""
 
 
-@dataclass(slots=True)
-class Assignment:
-    """One partition. `replicas` are its brokers after all running and planned moves."""
+class Assignment(msgspec.Struct, gc=False):
+    """One partition. `replicas` are its brokers after all running and planned moves.
+
+    The garbage collector ignores these objects, because their number would cause full collections.
+    """
 
     topic: Topic
     info: PartitionInfo
@@ -79,7 +83,9 @@ class Plan:
         self.led: Counter[int] = Counter()
         self.arriving_bytes: Counter[int] = Counter()
         self.copies = 0
-        """The number of running and planned moves that copy data."""
+        """The number of running and planned moves that copy data, and can make progress."""
+        self.replacements = 0
+        """How many of `copies` replace an absent broker. Other moves never delay these."""
         self.moves: list[BalancerMove] = []
         self.problems: dict[str, BalancerProblem] = {}
         self.without_majority: list[Key] = []
@@ -102,7 +108,9 @@ class Plan:
             self.held[node_id] += change
 
     def _count_copy(self, one: Assignment, targets: Collection[int]) -> None:
-        self.copies += bool(targets) and all(i in self.takers for i in targets)
+        if targets and all(i in self.takers for i in targets) and self.has_majority(one):
+            self.copies += 1
+            self.replacements += any(i in self.seen.absent_ms for i in one.info.replicas)
         for node_id in targets:
             self.arriving_bytes[node_id] += max(0, self.size(one) - self.size_on(one, node_id))
 

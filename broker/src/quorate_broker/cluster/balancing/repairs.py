@@ -57,7 +57,7 @@ def _replace(one: Assignment, plan: Plan, gone: list[int]) -> None:
         plan.report(goal, f"{reason} {PINNED}", first, one)
     elif not (takers := plan.find_takers(one, goal)):
         plan.report(goal, f"{reason} {NO_ROOM}", first, one)
-    elif plan.is_full or not all(node_id in plan.members for node_id in one.replicas):
+    elif plan.replacements >= plan.seen.max_moves or not set(plan.members).issuperset(one.replicas):
         plan.report(goal, f"{reason} Other moves have to finish first.", first, one, waiting=True)
     else:
         kept = [node_id for node_id in one.replicas if node_id not in overdue[: len(takers)]]

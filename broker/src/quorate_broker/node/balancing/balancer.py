@@ -23,6 +23,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.cluster.balancing import reports
 from quorate_broker.cluster.balancing.absences import Absences
 from quorate_broker.cluster.balancing.history import History
+from quorate_broker.cluster.balancing.load import LEADER_MOVES_PER_COPY
 from quorate_broker.cluster.balancing.plan import Observation, Plan
 from quorate_broker.cluster.balancing.planner import Planner, find_pause
 from quorate_broker.cluster.balancing.reports import BrokerReport, Rate
@@ -102,6 +103,8 @@ class Balancer:
                     await self._plan_if_due(now_ms)
                 except KafkaError as error:
                     log.info("The balancer could not start its moves, and will retry: %s", error)
+                except Exception:  # the same input would stop one cluster leader after another
+                    log.exception("The balancer's round failed with an internal error")
 
     # -- the rounds of the cluster leader
 
@@ -123,7 +126,8 @@ class Balancer:
         planner.record(started)
         self._publish(planner.describe(plan))
         is_paused = find_pause(plan) is not None
-        if plan.seen.is_requested and not (started or is_paused or image.filling):
+        has_more = len(started) >= LEADER_MOVES_PER_COPY * plan.seen.max_moves
+        if plan.seen.is_requested and not (has_more or is_paused or image.filling):
             self._requested_ms = None
         # A broker that has just restarted, which pauses the balancer, has lost its copy.
         if planner.history != self._history or (is_paused and planner.history != History()):
