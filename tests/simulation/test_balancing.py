@@ -166,6 +166,23 @@ def test_a_full_disk_is_relieved_with_few_bytes(begin, kills):
     assert story.count_moves() == 9 - sum(2 in one for one in story.replicas())
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("factor", [1, 2, 3])
+def test_a_disk_that_already_rejects_writes_is_relieved(begin, factor):
+    story = begin(4, record_bytes=80_000, think_us=20_000, native=0)
+    story.begin_writing(factor)
+    story.wait(6 / factor)
+    story.slow_down()
+    for machine in story.machines:
+        machine.disk.capacity = 1 << 30
+    disk = story.machines[1].disk
+    disk.capacity -= disk.free_bytes("/data") - 30_000
+    story.until(lambda: 2 in story.leader.parts.leaders.short, 2)
+    story.until(lambda: disk.free_bytes("/data") > 0.3 * disk.capacity, 30)
+    story.until(story.is_replicated, 30)
+    story.check_end()
+
+
 @with_kills
 def test_a_topic_from_the_outage_of_a_rack_spans_all_racks_after_it(begin, kills):
     racks = "aabbc" if kills else "aabbcc"
