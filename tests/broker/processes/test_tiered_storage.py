@@ -26,7 +26,7 @@ from confluent_kafka.admin import AdminClient
 from quorate_broker.object_store.cloud import CloudStore
 from quorate_broker.wire.messages import list_offsets
 from quorate_testbed import binaries, nodejs, paths
-from quorate_testkit.broker import azure_server, s3_server, usage
+from quorate_testkit.broker import azure_server, repository, s3_server, usage
 from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.clients import clients, secure_clients
 from quorate_testkit.broker.clients.kafka_client import KafkaClient, fetch_request, set_client_quota
@@ -275,6 +275,24 @@ def test_records_move_to_azure_and_their_objects_are_deleted(tmp_path: Path) -> 
             admin = AdminClient(topic.client_settings())
             wait(admin.delete_records([TopicPartition(topic.name, 0, topic.count)]))
             eventually(lambda: count_objects() == 0, "the deletion of the objects", PATIENCE_S)
+
+
+def test_the_objects_of_the_last_release_stay_readable_and_get_an_owner(tmp_path: Path) -> None:
+    brokers = Cluster(
+        tmp_path / "broker", 1, settings=(*SETTINGS, f"object.store.url={tmp_path}/s")
+    )
+    brokers.sources[1] = repository.source_of(repository.RELEASED, tmp_path / "source")
+    with running(brokers):
+        topic = Topic(brokers, "upgraded")
+        topic.write(6)
+        topic.wait_uploaded()
+    brokers.sources.clear()
+    with running(brokers):
+        eventually(lambda: any(tmp_path.glob("s/tiered/*/owner")), "the marker")
+        topic.write(6)
+        topic.wait_uploaded()
+        with topic.consumer() as consumer:
+            topic.expect(consumer)
 
 
 def test_a_connection_moves_between_the_store_and_the_native_path(brokers: Cluster) -> None:
