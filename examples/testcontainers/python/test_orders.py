@@ -20,7 +20,7 @@ class QuorateContainer(DockerContainer):
     def __init__(self, image="quorate-broker"):
         super().__init__(image, command=["-c", START], entrypoint="sh")
         for port in (KAFKA_PORT, REGISTRY_PORT):
-            self.with_bind_ports(port, ("127.0.0.1", None))  # a free port, for this machine only
+            self.ports[str(port)] = ("127.0.0.1", None)  # a free port, for this machine only
 
     def start(self):
         super().start()
