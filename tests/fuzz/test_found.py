@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import struct
 
+import msgspec
 import pytest
 from crc32c import crc32c
 from msgspec.structs import replace
@@ -17,9 +18,12 @@ from quorate_broker.log.errors import CorruptLogError, DataDirError, JournalErro
 from quorate_broker.log.log import Log, LogSettings
 from quorate_broker.log.segments.index import IndexTail, SparseIndex
 from quorate_broker.node.settings import config_cache
+from quorate_broker.object_store.store import StoreError
 from quorate_broker.tcp import x509
+from quorate_broker.tiering import objects
 from quorate_broker.wire import batch
 from quorate_testkit.broker.fakes.simdisk import SimDisk
+from quorate_testkit.broker.fuzzing import disks, stores
 
 PATH = "/g"
 SETTINGS = LogSettings(segment_bytes=400, index_interval_bytes=100, cache_bytes=0)
@@ -137,3 +141,24 @@ def test_an_endless_object_identifier_in_a_certificate_is_refused() -> None:
     kind, value = der(6, b"\x81" * 90_000 + b"\x01"), der(12, b"a")
     with pytest.raises(ValueError, match="an object identifier of 90001 bytes"):
         x509.read_name(der(0x30, der(0x31, der(0x30, kind + value))))
+
+
+@pytest.mark.parametrize("number", range(3))
+@pytest.mark.parametrize("damage", [{"position": -3}, {"base_offset": 5}, {"base_offset": 99}])
+def test_a_rebuilt_partition_reports_an_index_that_misplaces_a_block(
+    number: int, damage: dict[str, int]
+) -> None:
+    batches = [batch.build([batch.Record(b"k", b"v")] * 4, timestamp_ms=1) for _ in range(3)]
+    for place, one in enumerate(batches):
+        batch.stamp(one, 4 * place, 1)
+    pieces, span = objects.pack("name", batches)
+    blocks = list(objects.decode_index(span, b"".join(pieces)[span.size :]).blocks)
+    blocks[number] = blocks[number]._replace(**damage)
+    index = msgspec.msgpack.encode(objects.ObjectIndex(tuple(blocks), ()))
+    with pytest.raises(StoreError, match="is damaged"):
+        stores.rebuild_and_read(b"".join([*batches, index]))
+
+
+def test_the_append_journal_has_no_record_beyond_the_largest_file() -> None:
+    name = f"orders-0/{0:020}.log".encode()
+    disks.append_journal(struct.pack(">HIQ", len(name), 1, 2**63) + name + b"x")

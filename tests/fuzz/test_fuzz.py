@@ -1,4 +1,4 @@
-"""Every reader of foreign bytes under atheris: briefly here, for ten minutes each in the long run.
+"""The readers of foreign bytes under atheris: briefly here, for minutes each in the long run.
 
 A run starts from the corpus beside this file and from a fixed seed, so the short one always does
 the same. A crash, an input that takes a minute (of the clock: the machine may be busy), or 1 GB of
@@ -20,12 +20,13 @@ import pytest
 from quorate_testkit.broker.fuzzing.targets import TARGETS
 
 CORPUS = pathlib.Path(__file__).parent / "corpus"
-MINUTES = 10
+MINUTES = 8
+"""All targets together must fit into the six hours that GitHub allows for a job."""
 SLOW = {
-    **dict.fromkeys(("checkpoint", "index", "rot"), 300),
-    **dict.fromkeys(("segment", "node", "journal", "client_hello"), 1_000),
+    **dict.fromkeys(("checkpoint", "index", "rot", "schema_texts"), 300),
+    **dict.fromkeys(("segment", "node", "journal", "client_hello", "tiered"), 1_000),
 }
-"""Number of runs of the targets that use a disk or OpenSSL; the others run 4,000 times."""
+"""Number of runs of the targets that use a disk or a library; the others run 4,000 times."""
 RUNS = {name: SLOW.get(name, 4_000) for name in TARGETS}
 
 
@@ -70,5 +71,5 @@ def test_readers_refuse_invalid_input(tmp_path: pathlib.Path) -> None:
 @pytest.mark.full
 @pytest.mark.timeout(60 * MINUTES + 300)
 @pytest.mark.parametrize("target", TARGETS)
-def test_ten_minutes_find_nothing_that_breaks_a_reader(target: str, tmp_path: pathlib.Path) -> None:
+def test_a_long_run_finds_nothing_that_breaks_a_reader(target: str, tmp_path: pathlib.Path) -> None:
     fuzz([target], tmp_path, f"-max_total_time={60 * MINUTES}")

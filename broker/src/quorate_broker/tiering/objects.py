@@ -107,9 +107,19 @@ def find_index(tail: bytes, object_size: int) -> tuple[bytes, tuple[Block, ...]]
     while (at := tail.rfind(_INDEX_START, 0, at)) >= 0:
         with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError):
             blocks = _indexes.decode(memoryview(tail)[at:]).blocks
-            if blocks and sum(one.size for one in blocks) == object_size - len(tail) + at:
+            if _are_consecutive(blocks, object_size - len(tail) + at):
                 return tail[at:], blocks
     return None
+
+
+def _are_consecutive(blocks: Sequence[Block], size: int) -> bool:
+    """Whether the blocks fill `size` bytes without a gap, in the order of their offsets."""
+    position, offset = 0, -1
+    for block in blocks:
+        if block.position != position or block.size <= 0 or block.base_offset <= offset:
+            return False
+        position, offset = position + block.size, block.base_offset
+    return 0 < position == size
 
 
 def _divide(chunks: Sequence[Buffer]) -> Iterator[tuple[Block, int]]:
@@ -170,3 +180,7 @@ def check_block(span: Span, block: Block, data: Buffer) -> None:
     """Raises DamagedObjectError unless `data` is the block as it was uploaded."""
     if len(data) != block.size or crc32c(data) != block.crc:
         raise DamagedObjectError(span, f"the block at byte {block.position} has a wrong checksum")
+    # A rebuild finds an index without its checksum, so the index may have a wrong offset.
+    if len(data) < batch.HEADER_SIZE or int.from_bytes(data[:8]) != block.base_offset:
+        reason = f"the block at byte {block.position} does not begin at offset {block.base_offset}"
+        raise DamagedObjectError(span, reason)

@@ -27,6 +27,7 @@ _SEGMENT_NAME = re.compile(r"[\w-]+/\d{20}\.log")
 _BLOCK = struct.Struct(">IIQQ")
 _RECORD = struct.Struct(">HIQ")
 _TOKEN_AT = 8
+_MAX_FILE_BYTES = 2**63 - 1
 _ALIGNMENTS = (1, 512, 1024, 2048, 4096)
 
 
@@ -116,6 +117,8 @@ def _parse_records(rest: memoryview) -> list[Record] | None:
         begin = _RECORD.size + name_bytes
         name, data = str(rest[_RECORD.size : begin], "latin-1"), rest[begin : begin + data_bytes]
         if len(data) < data_bytes or not _SEGMENT_NAME.fullmatch(name):
+            return None
+        if position + data_bytes > _MAX_FILE_BYTES:
             return None
         records.append(Record(name, position, data))
         rest = rest[begin + data_bytes :]

@@ -81,6 +81,8 @@ class Chunk:
         block = blocks[bisect_right(blocks, offset, key=attrgetter("base_offset")) - 1]
         positions, offsets = self._list_borders(block)
         after = bisect_right(offsets, offset)
+        if after == len(offsets):
+            raise objects.DamagedObjectError(self._range.span, f"it lacks the offset {offset}")
         return positions[after - 1], (positions[after], offsets[after])
 
     def _find_border(self, position: int) -> tuple[int, int]:

@@ -1,4 +1,4 @@
-"""Coverage-guided fuzzing of all code that reads untrusted bytes, from disks and sockets.
+"""Coverage-guided fuzzing of the code that reads untrusted bytes, from disks and sockets.
 
 `targets` has one function per reader: it passes the bytes to the reader, and raises only if the
 reader breaks its documented behaviour. `__main__` runs one of them under atheris:

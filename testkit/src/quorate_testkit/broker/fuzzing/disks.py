@@ -18,6 +18,7 @@ from crc32c import crc32c
 from quorate_broker.log import checkpoint as checkpoints
 from quorate_broker.log import datadir, statefile
 from quorate_broker.log import vote_journal as journals
+from quorate_broker.log.append_journal import blocks, replay
 from quorate_broker.log.compaction import cleaner
 from quorate_broker.log.errors import (
     BelowLogStartError,
@@ -244,3 +245,16 @@ def _checksum_for(data: bytes) -> bytes:
         return datadir.checksum(fields).encode()
     except (ValueError, KeyError, AttributeError, TypeError, RecursionError):
         return b""
+
+
+def append_journal(data: bytes) -> None:
+    """A file of the append journal, and the same bytes as the records of a valid first block."""
+    token = 7
+    block = struct.pack(">IQQ", 24 + len(data), token, 0) + data
+    for content in (data, crc32c(block).to_bytes(4) + block):
+        disk = _disk({"journal": content})
+        disk.mkdirs(folder := f"{_PATH}/{blocks.FOLDER}")
+        disk.rename(f"{_PATH}/journal", f"{folder}/{blocks.make_file_name(0, token)}")
+        for path, records in replay.read_journal(disk, _PATH).segments.items():
+            assert ".." not in path, "a record stays in the data directory"
+            assert all(record.end < 2**63 for record in records), "pwrite accepts the position"

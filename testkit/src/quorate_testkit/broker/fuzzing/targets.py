@@ -2,7 +2,8 @@
 
 Checksums would reject nearly every input, so most formats are fuzzed twice: unchanged, and with a
 valid checksum (as a bug in this or an older version could write). `disks` has the targets that need
-a log, `strangers` those for clients that are not authenticated.
+a log, `strangers` those for clients that are not authenticated. `http_requests`, `schemas` and
+`stores` have the targets of these subjects.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from quorate_broker.security import jwks, oauth
 from quorate_broker.security.sasl import AuthenticationFailed
 from quorate_broker.wire import apis, batch, codec, compression, frames, records, walker
 from quorate_broker.wire.messages import consumer_protocol, group_records
-from quorate_testkit.broker.fuzzing import disks, strangers
+from quorate_testkit.broker.fuzzing import disks, http_requests, schemas, stores, strangers
 
 Target = Callable[[bytes], None]
 _CAP = 1 << 20
@@ -209,12 +210,18 @@ def telemetry(data: bytes) -> None:
 
 
 TARGETS: dict[str, Target] = {
+    "append_journal": disks.append_journal,
+    "backup": stores.backup,
     "batches": batches,
     "certificates": strangers.certificates,
     "checkpoint": disks.checkpoint,
     "client_hello": strangers.client_hello,
     "codecs": codecs,
     "groups": groups,
+    "http_consumers": http_requests.consumers,
+    "http_encodings": http_requests.encodings,
+    "http_produce": http_requests.produce,
+    "http_read": http_requests.read,
     "index": disks.index,
     "journal": disks.journal,
     "lines": lines,
@@ -228,9 +235,13 @@ TARGETS: dict[str, Target] = {
     "responses": responses,
     "rot": disks.rot,
     "sasl": strangers.sasl,
+    "schema_records": schemas.records,
+    "schema_texts": schemas.texts,
+    "schema_topic": schemas.topic,
     "segment": disks.segment,
     "state": disks.state,
     "telemetry": telemetry,
+    "tiered": stores.tiered,
     "tokens": tokens,
     "walks": walks,
 }
