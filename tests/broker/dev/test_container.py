@@ -34,7 +34,7 @@ def test_nothing_in_the_container_depends_on_the_mapped_port(start: Any) -> None
             for port in (dev.proxy_port, dev.proxy_port + 1):
                 url = f"http://127.0.0.1:{port}/topics/orders/records"
                 assert client.post(url, json={}).json() == {"stored": 1}
-        ready.main(admin)
+        ready.main(str(dev.admin_port))
         dev.stop(signal.SIGTERM)
         with pytest.raises(SystemExit, match="is not ready"):
-            ready.main(admin)
+            ready.main(str(dev.admin_port))

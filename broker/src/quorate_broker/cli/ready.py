@@ -1,25 +1,27 @@
 """The health check of the broker's image. It exits with code 0 if the node is ready.
 
-    python3 -m quorate_broker.cli.ready [URL of the Admin API]
+    python3 -m quorate_broker.cli.ready [PORT of the Admin API]
 
-The image has no curl. The check runs every few seconds, so it imports nothing of the broker.
+The image has no curl. The check runs every few seconds, so it imports only the Admin API's client.
 """
 
 from __future__ import annotations
 
-import http.client
 import sys
-import urllib.request
+
+from quorate_broker.web.admin_client import AdminClient
 
 TIMEOUT_S = 5
 
 
-def main(admin_url: str = "http://127.0.0.1:9644") -> None:
-    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+def main(port: str = "9644") -> None:
     try:
-        without_proxy.open(f"{admin_url}/v1/status/ready", timeout=TIMEOUT_S).close()
-    except (OSError, ValueError, http.client.HTTPException) as error:
-        sys.exit(f"the node at {admin_url} is not ready: {error}")
+        client = AdminClient("127.0.0.1", int(port))
+        status, _ = client.send("GET", "/v1/status/ready", None, TIMEOUT_S)
+    except (OSError, ValueError) as error:
+        sys.exit(f"the node on port {port} is not ready: {error}")
+    if status != 200:
+        sys.exit(f"the node on port {port} is not ready: it responds with status {status}")
 
 
 if __name__ == "__main__":
