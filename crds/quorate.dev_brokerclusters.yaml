@@ -2534,6 +2534,21 @@ spec:
                     type: string
                     maxLength: 7
                     pattern: ^[1-9][0-9]{0,5}(s|m|h|d)$
+              balancer:
+                description: The balancer, which replaces lost replicas, repairs the spread over racks,
+                  relieves full disks and levels the load.
+                type: object
+                properties:
+                  mode:
+                    description: '`"on"`: move replicas and leaders. `advise`: only report the moves.
+                      `"off"`: plan nothing. YAML needs the quotes. By default, the mode is on in a new
+                      cluster, and advise in a cluster that a version without the balancer has created.
+                      A change needs no restart.'
+                    type: string
+                    enum:
+                    - 'off'
+                    - advise
+                    - 'on'
               disruption:
                 description: Handling of voluntary disruptions, for example when a Kubernetes node is
                   drained.
@@ -2950,6 +2965,91 @@ spec:
                   - stopsMetadata
                   - message
                 maxItems: 32
+              balancer:
+                description: Work of the balancer, as the cluster leader reports it.
+                type: object
+                properties:
+                  mode:
+                    description: Mode that is in effect. One of off, advise, on.
+                    type: string
+                    maxLength: 253
+                  paused:
+                    description: Why the balancer postpones its work, for example because a broker restarts.
+                    type: string
+                    maxLength: 1024
+                  moves:
+                    description: Ten newest moves.
+                    type: array
+                    items:
+                      description: A partition reassignment that the balancer has started or advises.
+                      type: object
+                      properties:
+                        topic:
+                          description: Name of the topic.
+                          type: string
+                          maxLength: 253
+                        partition:
+                          description: Number of the partition.
+                          type: integer
+                          format: int64
+                        before:
+                          description: Broker IDs before the move, with the preferred leader first.
+                          type: array
+                          items:
+                            type: integer
+                            format: int64
+                          maxItems: 99
+                        after:
+                          description: Broker IDs after the move.
+                          type: array
+                          items:
+                            type: integer
+                            format: int64
+                          maxItems: 99
+                        state:
+                          description: State of the move. One of advised, running, done, cancelled.
+                          type: string
+                          maxLength: 253
+                        reason:
+                          description: Human-readable reason for the move.
+                          type: string
+                          maxLength: 1024
+                      required:
+                      - topic
+                      - partition
+                      - before
+                      - after
+                      - state
+                      - reason
+                    maxItems: 10
+                  problems:
+                    description: Ten most urgent problems.
+                    type: array
+                    items:
+                      description: A problem that no move can solve now.
+                      type: object
+                      properties:
+                        message:
+                          description: Cause of the problem, and what to do.
+                          type: string
+                          maxLength: 1024
+                        topics:
+                          description: First ten of the affected topics.
+                          type: array
+                          items:
+                            type: string
+                            maxLength: 253
+                          maxItems: 10
+                        waiting:
+                          description: Whether the balancer expects to solve the problem later.
+                          type: boolean
+                      required:
+                      - message
+                      - topics
+                      - waiting
+                    maxItems: 10
+                required:
+                - mode
               rollout:
                 description: Progress of a rolling restart. Set only while a restart is pending.
                 type: object

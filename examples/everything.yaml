@@ -191,6 +191,10 @@ spec:
   scaling:
     timeout: 2h
 
+  # "on" heals and balances the cluster, advise only reports the moves, and "off" plans nothing.
+  balancer:
+    mode: "on"
+
   # Auto: evictions may take one broker while all are up and in sync. None: no PodDisruptionBudget.
   disruption:
     pdb: Auto

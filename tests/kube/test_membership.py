@@ -26,23 +26,47 @@ found = admin.list_topics(sys.argv[2], timeout=30).topics[sys.argv[2]]
 print(json.dumps([sorted(each.replicas) for each in found.partitions.values()]))
 """
 
+INTERNAL = """
+import json, sys, urllib.request
+from confluent_kafka import Consumer, TopicPartition
+
+bootstrap, action = sys.argv[1:]
+url = "http://grown-registry:8081/subjects/a-value/versions"
+consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "kept"})
+if action == "write":
+    body, kind = json.dumps({"schema": '"string"'}).encode(), {"content-type": "application/json"}
+    urllib.request.urlopen(urllib.request.Request(url, body, kind), timeout=30)
+    consumer.commit(offsets=[TopicPartition("_schemas", 0, 7)], asynchronous=False)
+(found,) = consumer.committed([TopicPartition("_schemas", 0)], 30)
+print(json.dumps([found.offset, json.load(urllib.request.urlopen(url, timeout=30))]))
+"""
+
 
 @pytest.fixture
 def lone(cluster: clusters.Cluster, api: product.Api) -> Iterator[BrokerCluster]:
     """One broker that serves, with a client pod, in a namespace of its own."""
     with kube.namespace(cluster, "growing") as name:
         made = BrokerCluster(kube.Kubectl(cluster, name), api, "grown", brokers=1)
-        made.apply()
+        made.apply(schemaRegistry={"enabled": True}, config={"balancer.interval.ms": 1000})
         made.client.start()
         made.settle()
         eventually(made.reached, what="its Service leads to it")
         yield made
 
 
-def test_one_broker_grows_to_three_under_load_and_new_topics_are_on_all_of_them(
+def test_one_broker_grows_to_three_under_load_and_can_then_lose_its_volume(
     lone: BrokerCluster,
 ) -> None:
+    def internal(action: str) -> bool:
+        """Whether the cluster has the committed offset and the schema."""
+        try:
+            return bool(lone.client.python(INTERNAL, lone.bootstrap, action) == [7, [1]])
+        except CommandError as error:
+            raise AssertionError(error) from error
+
+    eventually(lambda: internal("write"), deadline_s=120, what="an offset and a schema")
     first = lone.status()
+    assert [one["brokers"] for one in first["singlePointsOfFailure"]] == [[1]]
     with lone.load("before", per_second=LIGHT) as load:
         lone.kubectl.patch("bc", lone.name, {"spec": {"replicas": 3}})
 
@@ -51,11 +75,39 @@ def test_one_broker_grows_to_three_under_load_and_new_topics_are_on_all_of_them(
             assert [node["role"] for node in status["nodes"]] == ["broker"] * 3
             return status
 
-        status = eventually(voting, deadline_s=GROWN_S, what="three brokers")
+        with product.watched(lone.kubectl, "bc", lone.name) as states:
+            status = eventually(voting, deadline_s=GROWN_S, what="three brokers")
+        assert list_endangered(status) == {load.topic}
+        declare_replicas(lone, load.topic, 3)
+        eventually(lambda: lone.settled()["singlePointsOfFailure"] == [], what="no risk")
         load.finish()
+    for one in (state["status"] for state in states):
+        is_replicated = product.condition(one, "FullyReplicated")["status"] == "True"
+        if is_replicated and one["observedGeneration"] > first["observedGeneration"]:
+            assert list_endangered(one) <= {load.topic}, "FullyReplicated came too early"
+    assert status["balancer"]["mode"] == "on"
+    assert status["balancer"]["moves"][0]["reason"]
     assert status["clusterId"] == first["clusterId"]
     assert status["leader"] == first["leader"], "nobody has to be elected for it"
     assert lone.client.python(REPLICATED, lone.bootstrap, "after") == [[1, 2, 3]] * 3
+
+    lone.kubectl("delete", "pvc", f"data-{lone.pod_of(1)}", "--wait=false")
+    lone.kubectl.delete_pods(lone.pod_of(1))
+    lost = ("", first["nodes"][0]["incarnation"])
+    eventually(lambda: identity(lone, 1) not in lost, deadline_s=BACK_S, what="an empty volume")
+    eventually(lambda: internal("read"), deadline_s=BACK_S, what="the offset and the schema")
+
+
+def list_endangered(status: Json) -> set[str]:
+    return {topic for one in status["singlePointsOfFailure"] for topic in one["topics"]}
+
+
+def declare_replicas(cluster: BrokerCluster, topic: str, replicas: int) -> None:
+    spec = {"clusterRef": {"name": cluster.name}, "replicas": replicas}
+    kind = {"apiVersion": "quorate.dev/v1alpha1", "kind": "BrokerTopic"}
+    cluster.kubectl.apply({**kind, "metadata": {"name": topic}, "spec": spec})
+    ready = ("--for=condition=Ready", "--timeout=120s")
+    cluster.kubectl("wait", f"brokertopic/{topic}", *ready, timeout_s=130)
 
 
 @pytest.mark.usefixtures("operator_chaos")

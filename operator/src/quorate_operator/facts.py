@@ -13,7 +13,7 @@ from typing import Any, Final, Generic, Literal, TypeVar
 
 from quorate_operator.model.backup import BrokerBackupSpec, BrokerBackupStatus
 from quorate_operator.model.backup_reports import RestoreProgress
-from quorate_operator.model.balancing import FailurePoint
+from quorate_operator.model.balancing import BalancerStatus, FailurePoint
 from quorate_operator.model.base import Model
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.status import DeclaredStatus
@@ -129,6 +129,8 @@ class View:
     """The limit of each broker that has more partition replicas than that, by node id."""
     failure_points: tuple[FailurePoint, ...] | None = None
     """The single points of failure. Older brokers report None."""
+    balancer: BalancerStatus | None = None
+    """Only the cluster leader reports moves and problems. Older brokers report None."""
     short_internal_topics: tuple[str, ...] = ()
     """The internal topics that have fewer replicas than a cluster of this size gives them."""
 

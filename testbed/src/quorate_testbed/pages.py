@@ -45,6 +45,7 @@ ON_THEIR_OWN = {
     "backups": "tests/broker/cli/test_backup.py",
     "disaster-recovery": "tests/kube/test_backups.py",
     "tiered-storage": "tests/broker/cli/test_topic_storage.py",
+    "balancing": "tests/broker/cli/test_with_brokers.py",
     "command-line": "tests/broker/cli/test_with_brokers.py",
     "containers": "tests/packages/test_containers.py",
     "dashboard": "tests/broker/dashboard/test_in_browser.py",

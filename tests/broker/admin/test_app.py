@@ -452,6 +452,7 @@ def test_a_watch_answers_at_once_when_the_version_is_another_one() -> None:
             "too_many_replicas": [],
             "single_points_of_failure": [],
             "short_internal_topics": [],
+            "balancer": None,
             "topics_version": 0,
             "store_holds_records": False,
             "users_version": 0,

@@ -306,6 +306,15 @@ def test_one_command_changes_the_replication_factor_and_keeps_the_records(quorat
     assert "from 1 to 3" in quorate("topics alter a-few --replicas 4", 1)
 
 
+def test_the_balancer_and_the_traffic_are_shown(quorate) -> None:
+    fill(quorate, "invoices", 900)
+    eventually(lambda: "invoices" in quorate("topics traffic --limit 1000"), "the measurement")
+    printed = [quorate(line.removeprefix("quorate")) for line in pages.commands("balancing")]
+    assert "LEADER" in printed[-1]
+    eventually(lambda: quorate("balancer").count("iB/s") == 3, "the load of three brokers")
+    assert quorate.json("explain")["balancer"]["mode"] == "on"
+
+
 def test_settings_are_changed_together_or_not_at_all(quorate) -> None:
     name = "log.retention.bytes"
     assert "num.partitions" in quorate(f"settings set {name}=7000000 num.partitions=many", 1)

@@ -15,17 +15,26 @@ import ssl
 import time
 from collections.abc import Iterator
 from typing import Any
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 import confluent_kafka
 import httpx
 import pytest
 from confluent_kafka.admin import NewTopic
-from playwright.sync_api import Browser, Locator, Page, expect
+from playwright.sync_api import Browser, Page, expect
 
 from quorate_broker.cli import record_text
 from quorate_broker.dashboard.app import ACTIONS
 from quorate_testbed import browser as browsers
+from quorate_testbed.dashboard_page import (
+    cells,
+    check_accessibility,
+    click,
+    confirm,
+    review,
+    sign_in,
+    visit,
+)
 from quorate_testkit.broker import processes, sample_shop
 from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.processes import Cluster, eventually
@@ -92,47 +101,6 @@ def page(browser: Browser, cluster: Cluster, shop: Shop) -> Iterator[Page]:
         made.on("console", lambda line: errors.extend(re.findall(".* violates .*", line.text)))
         yield made
         assert errors == []
-
-
-def visit(page: Page, view: str, **params: object) -> None:
-    """Opens a view, and waits until it has replaced the previous one."""
-    with page.expect_response(re.compile(rf"/views/{view}\?")):
-        page.goto(f"/ui/#/{view}?{urlencode(params)}")
-    expect(page.locator("#header .badge")).to_have_text(re.compile("Live|Connected"))
-
-
-def click(within: Page | Locator, name: str) -> None:
-    within.get_by_role("button", name=name, exact=True).click()
-
-
-def cells(page: Page, column: int) -> Locator:
-    return page.locator(f"main tbody td:nth-child({column})")
-
-
-def review(page: Page, **fields: str) -> None:
-    for name, value in fields.items():
-        page.locator(f"dialog [name={name}]").fill(value)
-    click(page, "Review")
-
-
-def confirm(page: Page, effect: str) -> None:
-    expect(page.get_by_role("dialog")).to_contain_text(effect)
-    page.locator("dialog .primary").click()
-    expect(page.get_by_role("dialog")).to_have_count(0)
-
-
-def sign_in(page: Page, user: str, password: str) -> None:
-    page.get_by_label("User", exact=True).fill(user)
-    page.get_by_label("Password").fill(password)
-    page.keyboard.press("Enter")
-
-
-def check_accessibility(page: Page) -> None:
-    if not page.evaluate("'axe' in window"):
-        page.evaluate(browsers.axe_source())
-    found = page.evaluate("axe.run({resultTypes: ['violations']}).then((all) => all.violations)")
-    assert [(one["id"], one["nodes"][0]["html"]) for one in found] == [], page.url
-    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), page.url
 
 
 def api(cluster: Cluster, path: str, body: object = None, **more: Any) -> httpx.Response:
@@ -304,6 +272,29 @@ def test_backups_are_listed_for_users_who_may_describe_the_cluster(
     expect(page.locator("main dd").first).to_contain_text("ago")
     check_accessibility(page)
     assert api(cluster, "views/backups", auth=READER).status_code == 403
+
+
+def test_the_busiest_topics_and_the_single_points_of_failure_are_shown(
+    page: Page, cluster: Cluster, shop: Shop
+) -> None:
+    sample_shop.wait(shop.admin.create_topics([NewTopic("fragile", 1, 1)]))
+    visit(page, "traffic", search="fragile")
+    busiest = page.get_by_role("region", name="Busiest partitions")
+
+    def is_listed() -> bool:
+        shop.write("fragile", random.Random(1).randbytes(20_000))
+        return busiest.get_by_role("link", name="fragile").count() > 0
+
+    eventually(is_listed, "the measured traffic")
+    expect(page.get_by_role("region", name="Topics")).to_contain_text("B/s")
+    check_accessibility(page)
+    page.get_by_role("link", name="Balance").click()
+    expect(page.get_by_text(re.compile("Losing broker . would stop .*fragile"))).to_be_visible()
+    expect(page.get_by_role("region", name="Brokers").get_by_role("row")).to_have_count(4)
+    check_accessibility(page)
+    sample_shop.wait(shop.admin.delete_topics(["fragile"]))
+    for view in ("balance", "traffic"):
+        assert api(cluster, f"views/{view}", auth=READER).status_code == 403
 
 
 def test_a_tiered_topic_shows_what_is_local_and_remote(page: Page, shop: Shop) -> None:

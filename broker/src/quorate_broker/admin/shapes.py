@@ -346,6 +346,7 @@ def watch(overview: Overview) -> responses.ClusterState:
         "too_many_replicas": _too_many_replicas(overview),
         "single_points_of_failure": failure_points(overview, MAX_LISTED_TOPICS),
         "short_internal_topics": list(overview.short_internal_topics),
+        "balancer": overview.balancer,
         "topics_version": overview.topics_version,
         "users_version": overview.users_version,
         "store_holds_records": overview.store_holds_records,

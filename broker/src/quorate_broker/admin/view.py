@@ -16,6 +16,7 @@ from typing import NamedTuple, Protocol, TypeVar
 
 import msgspec
 
+from quorate_broker.admin.brokers.balancer_summary import BalancerSummary
 from quorate_broker.admin.brokers.replica_limit import Excess
 from quorate_broker.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.api.client_metrics.collector import ClientReport
@@ -237,6 +238,7 @@ class Overview:
     unwritable_partitions: tuple[str, ...] = ()
     """The partitions with a leader, but fewer in-sync replicas than `min.insync.replicas`."""
     too_many_replicas: tuple[Excess, ...] = ()
+    balancer: BalancerSummary | None = None
     failure_points: tuple[FailurePoint, ...] = ()
     short_internal_topics: tuple[str, ...] = ()
     """The internal topics that have fewer replicas than a cluster of this size gives them."""

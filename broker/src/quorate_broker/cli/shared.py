@@ -74,6 +74,20 @@ def describe_findings(findings: Sequence[Json]) -> Iterator[Line]:
             yield Line(f"    {one['advice']}", "yellow")
 
 
+def describe_balancer(found: Json) -> Iterator[Line]:
+    """Yields the balancer's mode, and its pause, problems and moves with their reasons."""
+    yield Line(f"The balancer's mode is {found['mode']}.")
+    if found.get("paused"):
+        yield Line(f"  paused: {found['paused']}")
+    for one in found.get("problems", ()):
+        topics = f" Topics: {', '.join(one['topics'])}." if one["topics"] else ""
+        label = "waiting" if one["waiting"] else "problem"
+        yield Line(f"  {label}: {one['message']}{topics}", "yellow")
+    for one in found.get("moves", ()):
+        move = "{topic}/{partition} from brokers {before} to {after}".format_map(one)
+        yield Line(f"  {one['state']}: move {move}. {one['reason']}")
+
+
 def explain_group(found: Json) -> Iterator[Line]:
     """Yields the brokers' diagnosis of a group: the summary, the findings and the members."""
     first, *others = found["findings"]

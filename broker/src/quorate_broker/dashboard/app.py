@@ -36,6 +36,7 @@ from quorate_broker.dashboard.survey import INTERVAL_S, Survey
 from quorate_broker.dashboard.user import User
 from quorate_broker.dashboard.views import (
     backups,
+    balance,
     cluster,
     groups,
     processors,
@@ -77,6 +78,8 @@ MAX_SEARCHES = 4
 VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "session": security.session,
     "cluster": cluster.describe,
+    "balance": balance.describe,
+    "traffic": balance.list_traffic,
     "topics": topics.list_topics,
     "deleted": topics.list_deleted,
     "topic": topics.list_partitions,

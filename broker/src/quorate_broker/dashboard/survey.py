@@ -34,6 +34,7 @@ BACKUPS_INTERVAL_S = 10.0
 """How long the list of backups is cached, because cloud providers charge for each listing."""
 ITEMS_PER_S = 1_000
 """Each further thousand partitions or committed offsets adds a second between two surveys."""
+MAX_BUSY_TOPICS = 1_000
 MAX_SAMPLES = 90
 MAX_GAP_MS = 15_000
 
@@ -99,6 +100,8 @@ class Survey:
         self.events = Shared(self._collect_events)
         self.contents = Shared(self._collect_contents)
         self.processors = Shared(lambda: processors.describe(backend.view))
+        self.balancer = Shared(lambda: backend.view.balancer_status())
+        self.traffic = Shared(lambda: backend.view.traffic(MAX_BUSY_TOPICS))
         self._stored_backups = StoredBackups(backend.view)
         self.backups = Shared(self._collect_backups)
         self.backups.max_age_s = BACKUPS_INTERVAL_S

@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from quorate_broker import config, portability
-from quorate_broker.admin.brokers import replica_limit
+from quorate_broker.admin.brokers import balancer_summary, replica_limit
 from quorate_broker.admin.brokers.controller_status import ControllerStatus
 from quorate_broker.admin.coordinators.transactions import OpenTransaction, PartitionTransaction
 from quorate_broker.admin.flanking.flanking_registry import (
@@ -440,6 +440,9 @@ class NodeView:
             under_replicated_partitions=found.under_replicated,
             unwritable_partitions=found.unwritable,
             too_many_replicas=replica_limit.find_excess(controller.image),
+            balancer=balancer_summary.summarize(
+                parts.settings.balancer_mode, self.balancer.latest if self.balancer else None
+            ),
             failure_points=partition_health.find_failure_points(parts, found.quorums),
             short_internal_topics=find_short_internal_topics(controller.image, parts.settings),
             feature_level=controller.image.feature_level,

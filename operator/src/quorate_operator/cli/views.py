@@ -104,6 +104,7 @@ def status(cluster: Json) -> Json:
         "objectStore",
         "recovery",
         "blockedBy",
+        "balancer",
         "singlePointsOfFailure",
         "schemaRegistryUrl",
     )
@@ -148,7 +149,13 @@ def status_table(cluster: Json, troubles: Mapping[str, str] | None = None) -> Re
         *_backups(reported),
         verdicts,
         *_failure_points(reported.get("singlePointsOfFailure"), word(cluster)),
+        *_balancer(reported.get("balancer")),
     )
+
+
+def _balancer(found: Json | None) -> list[Text]:
+    lines = shared.describe_balancer(found) if found else ()
+    return [Text(f"  {one.text}", one.style) for one in lines]
 
 
 def _failure_points(points: list[Json] | None, state: str) -> list[Text]:
@@ -237,6 +244,7 @@ def explanation(cluster: Json, pods: Mapping[str, str] | None = None, absence: s
         "waits": reported.get("blockedBy", []),
         "needs a person": stalled["message"] if stalled.get("status") == "True" else None,
         "single points of failure": reported.get("singlePointsOfFailure"),
+        "balancer": reported.get("balancer"),
         "allowed": found.get("ConsentGiven", {}).get("message"),
     }
 
@@ -283,7 +291,7 @@ def explanation_text(name: str, found: Json) -> RenderableType:
     if found["allowed"]:
         lines.append(Text(f"  allowed: {found['allowed']}", "yellow"))
     lines += _failure_points(found["single points of failure"], found["state"])
-    return Group(*lines)
+    return Group(*lines, *_balancer(found["balancer"]))
 
 
 def topics(partitions: list[Json]) -> list[Json]:

@@ -38,7 +38,7 @@ from quorate_operator.clients.timeouts import fair_timeout
 from quorate_operator.facts import AppliedSettings, DroppedRange, Json, LeaderTerm, Member, View
 from quorate_operator.metrics import BROKER_ANSWERS
 from quorate_operator.model import ADMIN_PORT
-from quorate_operator.model.balancing import FailurePoint
+from quorate_operator.model.balancing import BalancerStatus, FailurePoint
 
 HOLD_MS: Final = 2000
 MAX_HOLD_MS: Final = 60_000
@@ -260,7 +260,7 @@ def parse(body: Any) -> View:
     """Parses a response of `/v1/watch`. Raises ValueError if the response is invalid."""
     try:
         leader, holds = body["leader"], body.get("store_holds_records")
-        points = body.get("single_points_of_failure")
+        points, balancer = body.get("single_points_of_failure"), body.get("balancer")
         return View(
             version=int(body["version"]),
             cluster_id=str(body["cluster_id"] or ""),
@@ -283,6 +283,7 @@ def parse(body: Any) -> View:
             failure_points=None
             if points is None
             else tuple(map(FailurePoint.model_validate, points)),
+            balancer=BalancerStatus.model_validate(balancer) if balancer else None,
             short_internal_topics=tuple(map(str, body.get("short_internal_topics") or ())),
             departed=tuple(int(node_id) for node_id in body.get("departed") or ()),
             topics_version=int(body.get("topics_version") or 0),

@@ -18,6 +18,7 @@ from typing import Final
 
 from quorate_operator.manifests import listeners, object_stores, schema_registry, security
 from quorate_operator.model import ADMIN_PORT, METRICS_PORT, PROXY_PORT, REGISTRY_PORT, RPC_PORT
+from quorate_operator.model.balancing import Balancer
 from quorate_operator.model.cluster import BrokerClusterSpec, Logging
 from quorate_operator.model.security import is_node_setting
 from quorate_operator.names import Names
@@ -95,7 +96,12 @@ def brokers_template(spec: BrokerClusterSpec, names: Names, rpc_ssl_mode: str = 
     """
     storage = spec.storage.model_copy(update={"full_policy": "Refuse"})
     asked = spec.model_copy(
-        update={"config": node_settings(spec), "logging": Logging(), "storage": storage}
+        update={
+            "config": node_settings(spec),
+            "logging": Logging(),
+            "storage": storage,
+            "balancer": Balancer(),
+        }
     )
     mode = security.REQUIRE if rpc_ssl_mode else ""
     return _with_legacy_host(brokers(security.without_dynamic_fields(asked), names, "", 0, mode))

@@ -27,6 +27,7 @@ _NON_POD_FIELDS: Final[dict[str, Any]] = {
     "hibernate": True,
     "update_strategy": True,
     "disruption": True,
+    "balancer": True,
     "backup": True,
     "object_store": {"take_ownership"},
     "metadata_version": True,

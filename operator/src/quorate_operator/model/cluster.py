@@ -25,6 +25,7 @@ from quorate_operator.model.backup_fields import (
     ClusterBootstrap,
     OwnObjectStore,
 )
+from quorate_operator.model.balancing import Balancer
 from quorate_operator.model.base import BY_NAME, Model, Name, Resources, list_map, rule, rules
 from quorate_operator.model.config import Config, declare, has_none
 from quorate_operator.model.declarations import Declaration
@@ -394,6 +395,7 @@ class BrokerClusterSpec(Model):
     metrics: Metrics = Metrics()
     update_strategy: UpdateStrategy = UpdateStrategy()
     scaling: Scaling = Scaling()
+    balancer: Balancer = Balancer()
     disruption: Disruption = Disruption()
     hibernate: bool = Field(
         default=False,
@@ -435,9 +437,12 @@ class BrokerClusterSpec(Model):
     def shared_config(self) -> dict[str, str]:
         """Returns `config`, plus the cluster-wide broker settings that are derived from other
         fields of the spec."""
-        if self.storage.full_policy == "Refuse":
-            return self.config
-        return {**self.config, FULL_POLICY: "drop-oldest"}
+        found = dict(self.config)
+        if self.storage.full_policy != "Refuse":
+            found[FULL_POLICY] = "drop-oldest"
+        if self.balancer.mode:
+            found["balancer.mode"] = self.balancer.mode
+        return found
 
 
 SIZE_RULE: Final = rule(

@@ -16,7 +16,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from quorate_operator.model.backup_fields import BackupSummary, ObjectStoreStatus, RecoveryStatus
-from quorate_operator.model.balancing import MAX_FAILURE_POINTS, FailurePoint
+from quorate_operator.model.balancing import MAX_FAILURE_POINTS, BalancerStatus, FailurePoint
 from quorate_operator.model.base import QUANTITY_PATTERN, Model, list_map
 from quorate_operator.model.processors import MAX_PROCESSORS, ProcessorStatus
 
@@ -416,6 +416,7 @@ class BrokerClusterStatus(Model):
             " The list is empty if there are none, and unset while the answer is not known."
         ),
     )
+    balancer: BalancerStatus | None = None
     rollout: RolloutStatus | None = None
     storage: StorageStatus | None = None
     backup: BackupSummary | None = Field(default=None, exclude=True)  # see `runtime/backups.py`

@@ -1,4 +1,4 @@
-"""Passes over a cluster with labels for every object, or with an existing ServiceAccount."""
+"""Which objects and pods change for labels, an existing ServiceAccount and the balancer's mode."""
 
 from __future__ import annotations
 
@@ -63,5 +63,18 @@ def test_an_existing_service_account_is_used_and_left_unchanged(scene):
             assert not harness.condition("NameTaken")
             assert pod_template(harness)["spec"]["serviceAccountName"] == name
             assert pod_template(harness, "flanking")["spec"]["serviceAccountName"] == "apps"
+
+    asyncio.run(story())
+
+
+def test_the_mode_of_the_balancer_reaches_the_brokers_and_changes_no_pod(scene):
+    async def story():
+        async with running_reconciler(scene) as harness:
+            await harness.converge()
+            harness.says = [scene.view(2, 5, config_version=1)] * 3
+            harness.edit(balancer={"mode": "advise"})
+            await harness.run()
+            assert "configure {'balancer.mode': 'advise'} without []" in harness.admin.asked
+            assert not any("statefulsets" in one for one in harness.fake.writes)
 
     asyncio.run(story())

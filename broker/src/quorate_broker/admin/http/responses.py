@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import Literal, TypedDict
 
+from quorate_broker.admin.brokers.balancer_summary import BalancerSummary
+
 
 class Error(TypedDict):
     """`code` repeats the HTTP status."""
@@ -265,6 +267,7 @@ class ClusterState(TypedDict):
     too_many_replicas: list[TooManyReplicas]
     single_points_of_failure: list[FailurePoint]
     short_internal_topics: list[str]
+    balancer: BalancerSummary | None
     topics_version: int
     users_version: int
     store_holds_records: bool

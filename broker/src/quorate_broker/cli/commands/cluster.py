@@ -7,6 +7,7 @@ from argparse import Namespace
 from collections.abc import Iterator
 
 from quorate_broker.cli import output, shared
+from quorate_broker.cli.commands import balancer
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.text import counted
@@ -17,24 +18,14 @@ NAMED_PARTITIONS = 3
 
 def status(session: Session, chosen: Namespace) -> None:
     health, brokers = _observe(session)
-    findings, warnings = _findings(health, brokers), _warnings(health)
-    result = {
+    result, lines = _diagnose(session, health, brokers)
+    counts = {
         key: health[key]
         for key in ("cluster_id", "is_healthy", "leaderless_count", "under_replicated_count")
     }
-    result["single_points_of_failure"] = health.get("single_points_of_failure")
-    lines = [
-        _headline(health, findings),
-        *_sentences(findings + warnings),
-        *_tolerance(health),
-        "",
-        *_table(brokers),
-    ]
-    output.show(
-        chosen, result | {"findings": findings, "warnings": warnings, "brokers": brokers}, lines
-    )
-    if chosen.check and findings:
-        raise CommandError(f"the cluster has {counted(len(findings), 'problem')}")
+    output.show(chosen, counts | result | {"brokers": brokers}, [*lines, "", *_table(brokers)])
+    if chosen.check and result["findings"]:
+        raise CommandError(f"the cluster has {counted(len(result['findings']), 'problem')}")
 
 
 def list_brokers(session: Session, chosen: Namespace) -> None:
@@ -43,13 +34,32 @@ def list_brokers(session: Session, chosen: Namespace) -> None:
 
 
 def explain(session: Session, chosen: Namespace) -> None:
-    health, brokers = _observe(session)
-    findings, warnings = _findings(health, brokers), _warnings(health)
-    lines = [_headline(health, findings), *_sentences(findings + warnings), *_tolerance(health)]
+    result, lines = _diagnose(session, *_observe(session))
     if name := session.options.cluster:
         lines.append(f"`kubectl quorate explain {name}` shows what the operator is doing.")
-    points = {"single_points_of_failure": health.get("single_points_of_failure")}
-    output.show(chosen, {"findings": findings, "warnings": warnings} | points, lines)
+    output.show(chosen, result, lines)
+
+
+def _diagnose(session: Session, health: Json, brokers: list[Json]) -> tuple[Json, list[str]]:
+    """Return what `status` and `explain` have in common, as a value and as text."""
+    findings, warnings = _findings(health, brokers), _warnings(health)
+    balancing = balancer.read_status(session)
+    lines = [_headline(health, findings), *_sentences(findings + warnings), *_tolerance(health)]
+    return {
+        "findings": findings,
+        "warnings": warnings,
+        "single_points_of_failure": health.get("single_points_of_failure"),
+        "balancer": balancing,
+    }, lines + (_unfinished_work(balancing) if balancing else [])
+
+
+def _unfinished_work(balancing: Json) -> list[str]:
+    moves = [one for one in balancing["moves"] if one["state"] in ("advised", "running")]
+    if not moves and not balancing["problems"]:
+        return []
+    lines = shared.describe_balancer(balancing | {"moves": moves[:NAMED_PARTITIONS]})
+    more = ["  `quorate balancer` lists more moves."] * (len(moves) > NAMED_PARTITIONS)
+    return [line.text for line in lines] + more
 
 
 def explain_group(session: Session, chosen: Namespace) -> None:

@@ -35,6 +35,11 @@ COMMANDS = {
         "billing",
         GROUP,
     ),
+    "balancer": Command(
+        "quorate_broker.cli.commands.balancer:status",
+        "Show the balancer's moves and problems with their reasons, and the load of each broker.",
+        "",
+    ),
     "brokers list": Command(
         "quorate_broker.cli.commands.cluster:list_brokers", "List the brokers.", ""
     ),

@@ -67,6 +67,15 @@ COMMANDS = {
         ),
         NO_WAIT,
     ),
+    "topics traffic": Command(
+        "quorate_broker.cli.commands.balancer:traffic",
+        "List the busiest topics or partitions.",
+        "--by-partition",
+        Option("--by-partition", "", "List partitions instead of topics."),
+        Option(
+            "--limit", "N", "Number of rows (default: 20).", type=values.number(1, 1000), default=20
+        ),
+    ),
     "topics storage": Command(
         "quorate_broker.cli.commands.tiered_storage:show",
         "Show which records are on disk and in the object store.",

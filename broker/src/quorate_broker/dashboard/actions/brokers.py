@@ -99,8 +99,10 @@ async def rebalance(user: User, asked: object) -> Plan:
 
     async def carry_out() -> str:
         await user.view.controller(commands.Rebalance())
+        await user.view.level_leaders()
         audit.log_change(user.client, "started to rebalance the replicas")
-        return "Rebalancing has started." if effects else "The cluster is already balanced."
+        return "Rebalancing has started."
 
     nothing = ["No replica will move, because no broker has fewer replicas than the average."]
-    return Plan(effects or nothing, carry_out)
+    leaders = "Unless the balancer is off, leaders will move away from overloaded brokers."
+    return Plan([*(effects or nothing), leaders], carry_out)

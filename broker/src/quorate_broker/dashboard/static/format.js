@@ -20,6 +20,8 @@ export const bytes = orDash((value) => {
   return `${rounded(value / 1000 ** power)} ${units[power]}`;
 });
 
+export const rate = orDash((value) => `${bytes(value)}/s`);
+
 export const duration = orDash((seconds) => {
   const units = [
     [86_400, "days"],

@@ -6,6 +6,7 @@ import { sentence } from "./format.js";
 import { header, lostBroker, signInForm } from "./frame.js";
 import * as route from "./route.js";
 import { backups } from "./views/backups.js";
+import { balance, traffic } from "./views/balance.js";
 import { cluster } from "./views/cluster.js";
 import { group, groups, readers } from "./views/groups.js";
 import { processors } from "./views/processors.js";
@@ -21,6 +22,8 @@ import { finding } from "./widgets.js";
 // `head` is also called without data. `isLive` and `merge` are optional.
 const VIEWS = {
   cluster,
+  balance,
+  traffic,
   topics,
   deleted,
   topic,

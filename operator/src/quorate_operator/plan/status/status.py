@@ -95,6 +95,7 @@ def build_status(
         updated_replicas=updated,
         updated_text=f"{updated}/{context.spec.replicas}",
         single_points_of_failure=None if points is None else list(points[:MAX_FAILURE_POINTS]),
+        balancer=cluster.view.balancer if cluster.view else None,
         rollout=_rollout(context, cluster, restarts),
         storage=_storage(context),
         object_store=ownership.build_status(context),

@@ -3,11 +3,14 @@
 import { rebalance, setMaintenance, transferLeadership } from "../actions.js";
 import { h } from "../dom.js";
 import { copyButton } from "../export.js";
-import { bytes, milliseconds, number, time } from "../format.js";
-import { badge, button, facts, finding, heading } from "../widgets.js";
+import { bytes, milliseconds, number, rate, time } from "../format.js";
+import { badge, button, facts, finding, heading, tabs } from "../widgets.js";
 import { plot } from "./plot.js";
 
-const rate = (value) => `${bytes(value)}/s`;
+export const clusterHead = (buttons) => [
+  heading("Cluster", buttons),
+  tabs({ cluster: "Overview", balance: "Balance", traffic: "Traffic" }),
+];
 
 export const cluster = {
   section: "Cluster",
@@ -15,8 +18,7 @@ export const cluster = {
     const canLead = (one) => one.is_alive && one.is_voter && !one.in_maintenance;
     const others = data?.brokers.filter((one) => canLead(one) && one.id !== data.leader) ?? [];
     const transfer = () => transferLeadership(others.map((one) => one.id));
-    return heading(
-      "Cluster",
+    return clusterHead(
       session.may_alter && [
         others.length > 0 && button("Transfer leadership", transfer),
         button("Rebalance", rebalance),

@@ -1,0 +1,48 @@
+"""`quorate balancer` and `quorate topics traffic`, which use the Admin API."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from quorate_broker.cli import output, shared
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json
+
+STATUS_PATH = "/v1/cluster/partition_balancer/status"
+
+
+def read_status(session: Session) -> Json | None:
+    """Return the balancer's status, or None if the broker's version has no balancer."""
+    found: Json = session.admin.call("GET", STATUS_PATH)
+    return found if "mode" in found else None
+
+
+def status(session: Session, chosen: Namespace) -> None:
+    found = read_status(session)
+    if found is None:
+        raise CommandError("the brokers' version has no balancer: upgrade the brokers")
+    lines = [line.text for line in shared.describe_balancer(found)]
+    brokers = [one | {"load": _rate(one["load"])} for one in found["brokers"]]
+    output.show(chosen, found, [*lines, "", *output.table(brokers)])
+
+
+def traffic(session: Session, chosen: Namespace) -> None:
+    found = session.admin.call("GET", f"/v1/cluster/traffic?limit={chosen.limit}")
+    for node_id in found["missing_brokers"]:
+        output.note(f"Broker {node_id} did not answer, so its traffic is missing.")
+    busiest = found["partitions" if chosen.by_partition else "topics"]
+    rows = [
+        {
+            **{name: one[name] for name in ("topic", "partition", "leader") if name in one},
+            "produced": _rate(one["bytes_in_per_second"]),
+            "consumed": _rate(one["bytes_out_per_second"]),
+            "batches": f"{one['batches_per_second']:.1f}/s",
+        }
+        for one in busiest
+    ]
+    idle = "No client has written or read records recently."
+    output.show(chosen, busiest, output.table(rows, idle))
+
+
+def _rate(bytes_per_second: int) -> str:
+    return f"{output.size(bytes_per_second)}/s"
