@@ -28,7 +28,7 @@ class Producer(transactional.TransactionalProducer):
 @pytest.mark.parametrize(
     ("version", "limits"),
     [
-        (1, {"messages": 18, "passes": 45, "recalls": 0, "commands": 7.5}),
+        (1, {"messages": 6, "passes": 32, "recalls": 0, "commands": 7.5}),
         (2, {"messages": 2, "passes": 22, "recalls": 0, "commands": 4}),
     ],
 )

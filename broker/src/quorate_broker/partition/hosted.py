@@ -280,6 +280,12 @@ class Host:
         loan = self._partition.state.loan
         return loan.id if loan is not None and self._leads() else None
 
+    @property
+    def is_replicated_natively(self) -> bool:
+        """Whether the native extension sends this log's records to followers."""
+        loan = self._partition.state.loan
+        return loan is not None and bool(loan.links)
+
     def record_append(self, last_index: int) -> None:
         """Makes the following replies wait until the entry at `last_index` is committed."""
         self._appended_index = max(self._appended_index, last_index)

@@ -55,6 +55,9 @@ class VerifyPartitions(TransactionCommand[frozenset[Partition]]):
     transactional_id: str
     producer: ProducerIdAndEpoch
     partitions: frozenset[Partition]
+    may_rewrite: bool = False
+    """Whether the coordinator may write the transaction's record again. The commit of that record
+    confirms the coordinator's leadership, so no round of heartbeats is needed."""
 
 
 @dataclass(frozen=True, slots=True)

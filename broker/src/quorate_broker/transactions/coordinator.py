@@ -28,6 +28,8 @@ from quorate_broker.transactions.transaction_settings import TransactionSettings
 from quorate_broker.wire import batch
 
 _MAX_DELETED_PER_CHECK = 10_000
+_MAX_REWRITTEN = 128
+"""A record with more partitions than this is too large to be repeated for each verification."""
 
 
 @dataclass(slots=True)
@@ -166,8 +168,7 @@ class Coordinator:
                 self._complete(result, command)
                 return None
             case commands.VerifyPartitions():
-                known = self._transactions.get(command.transactional_id)
-                return rules.find_missing(known, command.producer, command.partitions)
+                return self._verify(result, command)
             case commands.DescribeTransaction():
                 found = self._transactions.get(command.transactional_id)
                 if found is None:
@@ -214,6 +215,14 @@ class Coordinator:
             )
         if now is not known:
             self._write(result, now)
+
+    def _verify(self, result: _Result, command: commands.VerifyPartitions) -> object:
+        known = self._transactions.get(command.transactional_id)
+        missing = rules.find_missing(known, command.producer, command.partitions)
+        assert known is not None, "`find_missing` rejects an unknown transactional id"
+        if command.may_rewrite and not missing and len(known.partitions) <= _MAX_REWRITTEN:
+            result.records.append(records.to_record(command.transactional_id, known))
+        return missing
 
     def _end(self, result: _Result, command: commands.EndTransaction) -> object:
         known = self._transactions.get(command.transactional_id)

@@ -12,6 +12,7 @@ transaction. Read next: `transaction_markers`.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import uuid
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, TypeVar
@@ -197,6 +198,8 @@ class TransactionCoordinators:
         if isinstance(command, commands.AddPartitions) and host in self._writers:
             # Without this wait, the producer would get CONCURRENT_TRANSACTIONS, and would poll.
             await self._writers[host].wait_for(command.transactional_id)
+        if isinstance(command, commands.VerifyPartitions) and host.is_replicated_natively:
+            command = dataclasses.replace(command, may_rewrite=True)
         is_commit = isinstance(command, commands.EndTransaction) and command.committed
         while is_commit and self.hold is not None and self.hold.is_intact:
             await self.hold.wait()
