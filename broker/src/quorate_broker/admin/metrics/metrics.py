@@ -356,7 +356,7 @@ def _traffic(counters: Counters) -> Iterator[Metric]:
 
 
 def _data_path(report: DataPathReport) -> Iterator[Metric]:
-    doc = "Number of replicas that the native data path serves"
+    doc = "Number of replicas that the native data path serves, without internal topics"
     yield gauge("quorate_native_lent_logs", doc, report.lent_logs)
     doc = "Number of natively served replicas that use shared heartbeats instead of their own"
     yield gauge("quorate_native_shared_heartbeat_logs", doc, report.shared_heartbeat_logs)

@@ -270,7 +270,9 @@ class DataPath:
         return sum(loan.raft.shares_heartbeats for loan in self._list_loans())
 
     def _list_loans(self) -> list[lending.Loan]:
-        loans = (partition.state.loan for partition in self._partitions.values())
+        """List the loans for the metrics, which cover only the users' topics."""
+        is_internal = self._parts.replica_manager.is_internal
+        loans = (one.state.loan for one in self._partitions.values() if not is_internal(one))
         return [loan for loan in loans if loan is not None]
 
     def refresh(self) -> None:
