@@ -21,7 +21,7 @@ def run(test):
     async def main(cluster):
         await cluster.nodes[1].context.ensure_internal_topic()
         leader = await cluster.leader(placement.TOPIC, (1, 2, 3))
-        await asyncio.sleep(0.1)
+        await asyncio.sleep(0)
         coordinator = cluster.nodes[leader].context
         join = commands.ShareHeartbeat("g", "a", 0, topics=frozenset("t"))
         await coordinator.coordinate("g", join)
