@@ -1,13 +1,17 @@
 """Kafka Streams and Kafka Connect process each record exactly once while brokers are killed.
 
 Both are real, and use transactions as in production. Every broker is killed once while they work.
+Kafka Streams also runs through a rolling restart, with a Spring listener that reads its results.
 """
 
 from __future__ import annotations
 
 import json
 import pathlib
+import re
+import signal
 import subprocess
+import threading
 import urllib.error
 import urllib.request
 from collections import Counter, defaultdict
@@ -20,7 +24,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from quorate_testkit.broker import processes
-from quorate_testkit.broker.kafka import kafka_tools
+from quorate_testkit.broker.kafka import kafka_jars, kafka_tools
 from quorate_testkit.broker.processes import Cluster, eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(900)]
@@ -121,6 +125,81 @@ def test_kafka_streams_counts_each_word_once_while_brokers_are_killed(
             read()
     finally:
         consumer.close()
+    assert counts == {word: list(range(1, count + 1)) for word, count in expected.items()}
+
+
+@contextmanager
+def steady_sentences(cluster: Cluster, words: Counter[str]) -> Iterator[None]:
+    """Writes sentences during the block, and adds the acknowledged words to `words`."""
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True}
+    )
+    has_ended, errors = threading.Event(), []
+
+    def delivered(error: object, message: Any) -> None:
+        errors.append(error)
+        words.update(message.value().decode().split())
+
+    def write() -> None:
+        while not has_ended.wait(0.02):
+            text = sentence(len(errors))
+            producer.produce("sentences", text, key=text, on_delivery=delivered)
+            producer.poll(0)
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        yield
+    finally:
+        has_ended.set()
+        writer.join()
+    assert producer.flush(PATIENCE_S) == 0
+    assert not any(errors)
+
+
+@pytest.mark.full
+def test_kafka_streams_and_a_spring_listener_are_exact_through_a_rolling_restart(
+    three: Cluster, jars: pathlib.Path, tmp_path: pathlib.Path
+) -> None:
+    create(three, sentences=3, counts=3)
+    here = pathlib.Path(__file__).parent
+    streams = kafka_tools.from_source(jars, here / "WordCount.java")
+    streams += [three.bootstrap, str(tmp_path / "state")]
+    spring_jars = kafka_jars.fetch(here / "spring/pom.xml")
+    spring = [*kafka_tools.from_source(spring_jars, here / "spring/Listener.java"), three.bootstrap]
+    expected: Counter[str] = Counter()
+
+    def read() -> list[tuple[str, str]]:
+        text = "".join(log.read_text() for log in sorted(tmp_path.glob("spring-*.log")))
+        return re.findall(r"counted (\w+) (\d+)\n", text)
+
+    def catch_up() -> None:
+        eventually(lambda: len(read()) >= expected.total(), "all counted", PATIENCE_S)
+
+    def go_on() -> None:
+        wanted = len(read()) + 300
+        eventually(lambda: len(read()) >= wanted, "counts go on", PATIENCE_S)
+
+    with running(streams, tmp_path / "streams.log"):
+        with running(spring, tmp_path / "spring-1.log"):
+            with steady_sentences(three, expected):
+                go_on()
+                for node_id in three.brokers:
+                    three.signal(node_id, signal.SIGTERM)
+                    assert three.wait_ended(node_id) == 0
+                    go_on()
+                    three.start(node_id)
+                    three.wait_ready(node_id)
+                    go_on()
+            catch_up()
+        # A new listener repeats or skips records unless the committed offsets are exact, too.
+        with running(spring, tmp_path / "spring-2.log"):
+            with steady_sentences(three, expected):
+                go_on()
+            catch_up()
+    counts = defaultdict(list)
+    for word, count in read():
+        counts[word].append(int(count))
     assert counts == {word: list(range(1, count + 1)) for word, count in expected.items()}
 
 
