@@ -10,7 +10,7 @@ import pytest
 
 from quorate_broker.api import dispatch
 from quorate_broker.api.context import Call
-from quorate_broker.api.share import idle_partitions, sessions, shared_partition
+from quorate_broker.api.share import idle_partitions, pacing, sessions, shared_partition
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.commands import DeleteGroup
 from quorate_broker.groups.share.commands import FetchShareOffsets, MoveShareOffsets
@@ -433,6 +433,36 @@ def test_a_fetch_examines_idle_partitions_only_once_a_second(
             node.clock.now_ms += idle_partitions.EXAMINE_MS
         assert await one.acknowledge(ends=True) == 0
         assert not any(partition in session.idle for partition in idle)
+
+    run(scenario)
+
+
+def test_only_a_member_without_a_backlog_waits_on_a_busy_broker(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def scenario() -> None:
+        node.clock.now_ms += -node.clock.now_ms % 1_000 + 10
+        one, _ = await begin(node, *[b""] * pacing.BUSY_RECORDS)
+        assert await one.acquire()
+        delays_s, sleep = [], asyncio.sleep
+        monkeypatch.setattr(asyncio, "sleep", lambda delay_s: delays_s.append(delay_s) or sleep(0))
+
+        async def delay_s(max_wait_ms: int = 500, **fields: int) -> float:
+            delays_s.clear()
+            node.write(b"0")
+            node.write(b"1")
+            assert await one.acquire(max_wait_ms=max_wait_ms, **fields)
+            return sum(delays_s)
+
+        assert await delay_s() == 0
+        node.clock.now_ms += 1_000
+        assert await delay_s(max_wait_ms=5) == 0.005
+        for limit in {"max_records": 1}, {"max_records": 2}, {"max_bytes": 100}:
+            assert await delay_s(**limit) == 0.03
+            assert await delay_s() == 0
+        assert node.share_sessions.pacing.choose_delay_ms(0, node.clock.now_ms) == 0
+        node.clock.now_ms += 1_000
+        assert await delay_s() == 0
 
     run(scenario)
 

@@ -547,6 +547,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "group.share.max.size": of_consumer_groups("max_size", "5", 5, "share"),
     "group.share.record.lock.duration.ms": looked_up("5000"),
     "group.share.delivery.count.limit": looked_up("3"),
+    "group.share.linger.ms": looked_up("5"),
     "group.share.partition.max.record.locks": looked_up("200"),
     "offsets.retention.minutes": of_groups("offsets_retention_ms", "5", 300_000),
     "transaction.state.log.num.partitions": transactions_topic,

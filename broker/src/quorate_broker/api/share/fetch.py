@@ -4,10 +4,12 @@ Acknowledgements in the request are applied first. The response then waits until
 session has available records: new records, records that another member has released, or records
 whose acquisition lock has expired. As in Kafka, the result of the acknowledgements waits too, which
 saves a request for each delivery. A failed acknowledgement is reported at once. Next:
-`idle_partitions`, `acknowledge`.
+`idle_partitions`, `pacing`, `acknowledge`.
 """
 
 from __future__ import annotations
+
+import asyncio
 
 from quorate_broker.api.context import Call
 from quorate_broker.api.failures import top_level
@@ -106,6 +108,7 @@ class _Fetch:
         wait_ms = min(self._request.max_wait_ms, _MAX_WAIT_MS) if may_wait else 0
         ends_ms = clock.monotonic_ms() + wait_ms
         while not self._session.has_ended:
+            await self._linger(ends_ms)
             now_ms = clock.monotonic_ms()
             self._session.idle.begin_pass(now_ms, is_last=now_ms >= ends_ms)
             found = await self._collect()
@@ -113,6 +116,13 @@ class _Fetch:
                 return found
             await self._session.idle.wait(clock.monotonic_ms(), ends_ms)
         return {}
+
+    async def _linger(self, ends_ms: int) -> None:
+        context, now_ms = self._context, self._context.clock.monotonic_ms()
+        linger_ms = context.settings.group_share_linger_ms if self._session.is_caught_up else 0
+        delay_ms = context.share_sessions.pacing.choose_delay_ms(linger_ms, now_ms)
+        if delay_ms and now_ms < ends_ms:
+            await asyncio.sleep(min(delay_ms, ends_ms - now_ms) / 1000)
 
     async def _collect(self) -> Found:
         request, session = self._request, self._session
@@ -136,13 +146,22 @@ class _Fetch:
                 found[partition] = delivery
                 records -= sum(one.last - one.first + 1 for one in delivery.acquired)
                 room -= sum(map(len, delivery.batches))
-        # Move these partitions to the end, so that the next fetch reads the other partitions first.
-        for partition in found:
-            session.idle.discard(partition)
-            if partition in session.partitions:
+        if found:
+            now_ms = self._context.clock.monotonic_ms()
+            self._context.share_sessions.pacing.count(request.max_records - records, now_ms)
+            self._prepare_next(found, has_room=records > 0 and room > 0)
+        return found
+
+    def _prepare_next(self, found: Found, has_room: bool) -> None:
+        session = self._session
+        session.is_caught_up = has_room
+        for partition, result in found.items():
+            if not (isinstance(result, Delivery) and result.has_all):
+                session.is_caught_up = False
+                session.idle.discard(partition)
+            if partition in session.partitions:  # the next fetch reads the other partitions first
                 del session.partitions[partition]
                 session.partitions[partition] = None
-        return found
 
     async def _acquire(self, partition: Partition, records: int, room: int) -> Delivery | None:
         """Acquire records of one partition. Raises KafkaError, even if the response is full."""

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 
 from quorate_broker.api.share.idle_partitions import IdlePartitions
 from quorate_broker.api.share.idle_partitions import Partition as Partition
+from quorate_broker.api.share.pacing import Pacing
 from quorate_broker.api.share.shared_partition import SharedPartition, SharePartitionKey
 from quorate_broker.errors import ErrorCode, KafkaError
 
@@ -52,6 +53,7 @@ class Session:
         "group_id",
         "has_ended",
         "idle",
+        "is_caught_up",
         "member_id",
         "partitions",
         "used_ms",
@@ -61,6 +63,8 @@ class Session:
         self.connection = connection
         self.has_ended = False
         self.idle = IdlePartitions()
+        self.is_caught_up = False
+        """Whether the last delivery had all available records, and room for more."""
         self.checked: set[Partition] = set()
         """The partitions whose state the broker has checked with the coordinator. This set is
         cleared if the member sends no request for `PAUSE_MS`."""
@@ -78,6 +82,7 @@ class ShareSessions:
     """The share sessions of one broker, and the share-partitions of their groups."""
 
     def __init__(self) -> None:
+        self.pacing = Pacing()
         self._sessions: dict[tuple[str, str], Session] = {}
         self._shared: dict[SharePartitionKey, SharedPartition] = {}
         self._unsaved: dict[SharePartitionKey, int] = {}

@@ -75,6 +75,8 @@ class Delivery:
 
     batches: Sequence[memoryview]
     acquired: Sequence[Acquired]
+    has_all: bool = False
+    """Whether the partition has no other records to deliver."""
 
 
 def rules_of(context: ShareStateContext, group_id: str) -> Rules:
@@ -172,7 +174,7 @@ class SharedPartition:
                 continue  # another request has changed the state while the disk was read
             if not batches:
                 return None
-            delivery = self._deliver(demand, batches, rules)
+            delivery = self._deliver(demand, batches, rules, end)
             if delivery.acquired:
                 view.fetched(sum(map(len, delivery.batches)))
                 return delivery
@@ -197,7 +199,7 @@ class SharedPartition:
         return await reading.read(read_step, first, last, max_bytes)
 
     def _deliver(
-        self, demand: AcquireRequest, batches: Sequence[reading.Batch], rules: Rules
+        self, demand: AcquireRequest, batches: Sequence[reading.Batch], rules: Rules, end: int
     ) -> Delivery:
         """Acquire records for a member, and archive the offsets that cannot be delivered.
 
@@ -222,7 +224,8 @@ class SharedPartition:
         if gone:
             self._deliveries.acknowledge(demand.member, gone, rules, now_ms)
             self._mark_changed()
-        return Delivery(list(sent.values()), kept)
+        following = self._deliveries.next_offset(rules)
+        return Delivery(list(sent.values()), kept, following is not None and following >= end)
 
     async def acknowledge(
         self, view: PartitionView, member: str, given: Sequence[Acknowledgement]
@@ -233,8 +236,10 @@ class SharedPartition:
         rules = self._rules()
         if self._deliveries.expire(rules, now_ms):
             self._mark_changed()
+        before = self._deliveries.next_offset(rules)
         self._deliveries.acknowledge(member, given, rules, now_ms)
-        self._notify()
+        if self._deliveries.next_offset(rules) != before:
+            self._notify()
         try:
             await self.save()
         except asyncio.CancelledError:  # the client has disconnected

@@ -61,3 +61,12 @@ class ShareGroupSettings(ConsumerGroupSettings):
         minimum=100,
         maximum=10_000,
     )
+    group_share_linger_ms: int = shared(
+        "group.share.linger.ms",
+        40,
+        "Maximum time that a busy broker collects new records for a member of a share group that"
+        " has no backlog. Larger deliveries save CPU time. Set 0 for the lowest latency",
+        unit="ms",
+        minimum=0,
+        maximum=500,
+    )

@@ -66,6 +66,7 @@ READ_AT_USE = frozenset(
         "dashboard.records.enable",
         "fetch.max.bytes",
         "group.share.delivery.count.limit",
+        "group.share.linger.ms",
         "group.share.partition.max.record.locks",
         "group.share.record.lock.duration.ms",
         "leader.replication.throttled.rate",
