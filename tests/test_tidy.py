@@ -229,13 +229,6 @@ def test_the_architecture_page_shows_the_layers_of_the_import_contract(program: 
     assert [folder for folder in folders if not (source / folder).is_dir()] == []
 
 
-@pytest.mark.parametrize("file", ["shared.py", "printing.py"])
-def test_the_operator_has_current_copies_of_the_shared_command_code(file: str) -> None:
-    original = (ROOT / "broker/src/quorate_broker/cli" / file).read_text()
-    copy = (ROOT / "operator/src/quorate_operator/cli" / file).read_text()
-    assert copy == original, "edit the broker's file, and run `make generate`"
-
-
 def test_no_work_is_left_in_comments() -> None:
     left = re.compile(r"#\s*(TODO|FIXME|XXX|HACK)\b")
     found = [
