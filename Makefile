@@ -108,8 +108,8 @@ bench: setup ## Compare Quorate with Apache Kafka, in about two hours: make benc
 bench-commits: setup ## Compare two commits: make bench-commits BASE=main~5 [HEAD=main; the default is the working tree]
 	@.venv/bin/python tests/bench/compare.py --base $(BASE) $(HEAD:%=--head %) $(ARGUMENTS)
 
-bench-quick: setup ## Compare a broker's throughput and CPU usage with those of a minimal pass-through server
-	@.venv/bin/python tests/bench/quick.py
+bench-quick: setup ## Measure one broker's throughput and CPU usage, in about a minute
+	@.venv/bin/python tests/bench/compare.py --kind costs --load data-path
 
 sim: setup ## Run the broker simulator: make sim SEEDS=10000 [SEED=first] [LAYER=whole] [JOBS=1] [TWICE=10]
 	@.venv/bin/python -m quorate_testkit.broker.simulate --layer $(LAYER) --seeds $(SEEDS) \

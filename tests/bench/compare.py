@@ -10,7 +10,8 @@
                                       restarts under load, also beside the previous release
     compare.py --kind applications [--system NAME] [--load NAME] [--seconds N]
                                       commits, transactions, racks, share groups and more
-    compare.py --publish FILE         add results of one of these two kinds to the page
+    compare.py --kind costs [--load NAME]    what TLS, partitions, tiered storage and more cost
+    compare.py --publish FILE         add results of one of these three kinds to the page
 
 An interrupted run goes on where it was if it is started again on the same commit. Read next:
 `comparison/cases.py`.
@@ -35,6 +36,7 @@ from comparison import cases, charts, load_programs, page, results, runs, system
 from comparison.applications import bulk, tables
 from comparison.applications import series as applications
 from comparison.cases import Scope
+from comparison.costs import series as costs
 from comparison.everyday import loads
 from comparison.restarts import events, report, series, timeline
 from comparison.results import Header, Results
@@ -69,7 +71,9 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument(
         "--kind", choices=(*cases.FULL.kinds, *page.FILES), help="these figures alone"
     )
-    parser.add_argument("--load", choices=(*loads.LOADS, *bulk.CASES), nargs="+", action="extend")
+    parser.add_argument(
+        "--load", choices=(*loads.LOADS, *bulk.CASES, *costs.CASES), nargs="+", action="extend"
+    )
     parser.add_argument("--seconds", type=int, help="of each round of a load")
     parser.add_argument(
         "--warm-up", type=int, nargs=2, metavar=("FIRST", "OTHER"), help="most seconds for a load"
@@ -83,6 +87,7 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     restarts.add_argument("--publish", metavar="FILE", type=pathlib.Path, nargs="+")
     chosen = parser.parse_args(arguments)
     check_kind(parser, chosen)
+    check_costs(parser, chosen)
     check_versions(parser, chosen)
     return chosen
 
@@ -103,6 +108,15 @@ def check_kind(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> N
         parser.error("--kind restarts cannot be combined with --pure-python, --quick or --load")
     if any(count <= 0 or count % timeline.TOPICS for count in chosen.partitions or ()):
         parser.error(f"--partitions must be a positive multiple of {timeline.TOPICS}")
+
+
+def check_costs(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> None:
+    is_costs = chosen.kind == cases.COSTS
+    if any((name in costs.CASES) != is_costs for name in chosen.load or ()):
+        parser.error(f"--kind costs, and no other kind, has the loads {', '.join(costs.CASES)}")
+    for name in ("pure_python", "base", "system", "client", "brokers", "seconds", "megabytes"):
+        if is_costs and getattr(chosen, name):
+            parser.error(f"--kind costs does not take --{name.replace('_', '-')}")
 
 
 def check_versions(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> None:
@@ -298,6 +312,21 @@ def measure_restarts(chosen: argparse.Namespace, file: pathlib.Path | None) -> R
     return found
 
 
+def measure_costs(chosen: argparse.Namespace, file: pathlib.Path | None) -> Results:
+    if not chosen.quick:
+        use_python_of_image()
+    rounds = chosen.rounds or (1 if chosen.quick else costs.ROUNDS)
+    scope = Scope(rounds, kinds=(cases.COSTS,), are_loads_tiny=chosen.quick)
+    versions = dict.fromkeys(chosen.load or costs.CASES, repository.commit())
+    header = Header(versions, scope, describe_machine())
+    file = file or default_file(header)
+    found = results.open_or_create(file, header)
+    print(f"results: {file}, with {len(found.samples)} measurements so far", flush=True)
+    costs.measure_all(found, file)
+    print(page.costs_section(found))
+    return found
+
+
 def print_tables(made: Sequence[charts.Chart], found: Results) -> None:
     for chart in made:
         print(f"\n{chart.title}\n{page.table(chart, tuple(found.header.versions))}")
@@ -315,6 +344,7 @@ def compare(chosen: argparse.Namespace) -> None:
     if is_whole and not chosen.page and cases.JAVA in found.header.scope.clients:
         page.publish(measure_applications(chosen, applications.SCOPE, None), chosen.docs)
         page.publish(measure_restarts(chosen, None), chosen.docs)
+        page.publish(measure_costs(chosen, None), chosen.docs)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -327,6 +357,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
                 print(f"written: {page.publish(results.load(file), chosen.docs)}")
         elif chosen.kind == cases.APPLICATIONS:
             measure_applications(chosen, scope_of(chosen), chosen.results)
+        elif chosen.kind == cases.COSTS:
+            measure_costs(chosen, chosen.results)
         elif chosen.kind == cases.RESTARTS:
             measure_restarts(chosen, chosen.results)
         else:

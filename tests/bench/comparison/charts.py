@@ -89,11 +89,6 @@ _read_cpu, _read_rate = _select(cases.FETCH, "cpu_s_per_gb"), _select(cases.FETC
 _start, _gap = _select(cases.START, "seconds"), _select(cases.FAILOVER, "seconds")
 
 
-def _native(case: Case) -> Mapping[str, str]:
-    label = ", ".join(_conditions(case))
-    return {f"{label}, {way}": f"native_{way}_percent" for way in ("produced", "fetched")}
-
-
 _everyday = functools.partial(_select, cases.EVERYDAY)
 _EVERYDAY: tuple[tuple[str, str, str, Select], ...] = (
     ("everyday-cpu", "Everyday loads: CPU of all brokers", "cores", _everyday("cores")),
@@ -105,7 +100,6 @@ _EVERYDAY: tuple[tuple[str, str, str, Select], ...] = (
         "records/s",
         _select(cases.HIGHEST_RATE, "records_per_s"),
     ),
-    ("everyday-native", "Everyday loads: share served by the native data path", "%", _native),
     ("everyday-syncs", "Everyday loads: syncs per broker", "per second", _everyday("syncs_per_s")),
     (
         "everyday-disk",

@@ -71,7 +71,7 @@ def fetch(order: dict[str, str]) -> dict[str, Any]:
     """Consumes all records of a topic, with the client's default settings."""
     consumer = confluent_kafka.Consumer(
         {
-            "bootstrap.servers": order["bootstrap"],
+            **_connection(order),
             "group.id": "bench",
             "enable.auto.commit": False,
             "log_level": 0,
@@ -132,8 +132,14 @@ def steady(order: dict[str, str]) -> dict[str, Any]:
     return {"latencies_ms": latencies_ms}
 
 
+def _connection(order: dict[str, str]) -> dict[str, Any]:
+    """The client uses TLS if the order names the file of a CA in `ca`."""
+    tls = {"security.protocol": "SSL", "ssl.ca.location": order["ca"]} if order.get("ca") else {}
+    return {"bootstrap.servers": order["bootstrap"], **tls}
+
+
 def _producer(order: dict[str, str], **settings: Any) -> confluent_kafka.Producer:
-    shared = {"bootstrap.servers": order["bootstrap"], "acks": "all", "log_level": 0}
+    shared = {**_connection(order), "acks": "all", "log_level": 0}
     return confluent_kafka.Producer(shared | {"message.max.bytes": 4 << 20} | settings)
 
 

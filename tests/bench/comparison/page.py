@@ -8,8 +8,9 @@ from collections.abc import Mapping, Sequence
 
 from comparison import charts, results, svg
 from comparison.applications import tables
-from comparison.cases import APPLICATIONS, JAVA, LIBRDKAFKA, PARTITIONS, RESTARTS
+from comparison.cases import APPLICATIONS, COSTS, JAVA, LIBRDKAFKA, PARTITIONS, RESTARTS
 from comparison.charts import Chart
+from comparison.costs import series as costs
 from comparison.everyday import loads
 from comparison.restarts import report
 from comparison.results import Results, Spread
@@ -48,7 +49,6 @@ NOTES = {
     " consumer has read it.",
     "everyday-rate": "The rate comes from a single search that tries each rate for a few seconds,"
     " and is accurate to about 20 %. The CPU usage of the clients also limits the rate.",
-    "everyday-native": "The share is measured in bytes of records.",
     "everyday-syncs": "The figures count the calls of fsync, fdatasync and syncfs on the broker"
     " that makes the most calls. Apache Kafka does not sync records before it acknowledges them.",
     "everyday-disk": "The figures are the bytes that the brokers wrote, in whole pages, divided by"
@@ -62,11 +62,11 @@ NOTES = {
     "failover": "The leader of a partition is killed with SIGKILL while a producer writes at a"
     " steady rate. The brokers and the client (librdkafka) use their default settings.",
 }
-FILES = {APPLICATIONS: tables.FILE, RESTARTS: report.FILE}
+FILES = {APPLICATIONS: tables.FILE, RESTARTS: report.FILE, COSTS: costs.FILE}
 """The results files of the kinds that can be published alone."""
 WIDTH = 120
 END = "<!-- make bench rewrites everything above this line and keeps everything below it. -->"
-"""Separates the generated part of the page from the results of other programs."""
+"""Separates the generated part of the page from the instructions below it."""
 
 
 def page(
@@ -126,6 +126,21 @@ def _restarts(found: Results) -> list[str]:
     return parts
 
 
+def costs_section(found: Results) -> str:
+    def fill(paragraph: str) -> str:
+        return textwrap.fill(" ".join(paragraph.split()), WIDTH, break_on_hyphens=False)
+
+    introduction = costs.INTRODUCTION.format(machine=found.header.machine, folder=FOLDER)
+    parts = ["## What features cost", "", fill(introduction), ""]
+    for name, case in costs.CASES.items():
+        if rows := costs.table(found, name):
+            columns = list(dict.fromkeys(column for row in rows.values() for column in row))
+            chart = Chart(name, case.title, f"`--load {name}`", tuple(rows.items()))
+            parts += [f"### {case.title}", "", fill(case.description), ""]
+            parts += [table(chart, columns, has_ratio=False), ""]
+    return "\n".join(parts)
+
+
 def published(folder: pathlib.Path, kind: str) -> Results | None:
     file = folder / FOLDER / FILES[kind]
     return results.load(file) if file.exists() else None
@@ -133,7 +148,9 @@ def published(folder: pathlib.Path, kind: str) -> Results | None:
 
 def published_page(found: Results, folder: pathlib.Path) -> str:
     """Returns the page of these results, and of the other kinds that `folder` has results of."""
-    return page(found, published(folder, RESTARTS), published(folder, APPLICATIONS))
+    compared = page(found, published(folder, RESTARTS), published(folder, APPLICATIONS))
+    alone = published(folder, COSTS)
+    return f"{compared}\n{costs_section(alone)}" if alone else compared
 
 
 def publish(new: Results, folder: pathlib.Path) -> pathlib.Path:
@@ -141,7 +158,8 @@ def publish(new: Results, folder: pathlib.Path) -> pathlib.Path:
     kinds = {case.kind for case in new.cases()}
     if len(kinds) != 1 or (kind := kinds.pop()) not in FILES:
         raise ValueError(f"--publish takes only results of {' or '.join(FILES)}; use --page")
-    results.save(folder / FOLDER / FILES[kind], report.merge(published(folder, kind), new))
+    merge = costs.merge if kind == COSTS else report.merge
+    results.save(folder / FOLDER / FILES[kind], merge(published(folder, kind), new))
     return _write_text(results.load(folder / FOLDER / "results.json"), folder)
 
 
@@ -160,10 +178,10 @@ def _describe_loads(found: Results) -> list[str]:
     return ["| load | description |", "| --- | --- |", *rows]
 
 
-def table(chart: Chart, systems: Sequence[str]) -> str:
+def table(chart: Chart, systems: Sequence[str], *, has_ratio: bool = True) -> str:
     """Returns a Markdown table. With two systems, the last column has the ratio of their
     medians."""
-    pair = systems if len(systems) == 2 else ()
+    pair = systems if has_ratio and len(systems) == 2 else ()
     ratio = [f"{pair[0]} / {pair[1]}"] if pair else []
     head = [chart.unit, *systems, *ratio]
     lines = [head, ["---"] * len(head)]

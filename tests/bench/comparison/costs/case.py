@@ -1,0 +1,50 @@
+"""The interface of the cases that measure what a feature of Quorate costs.
+
+A case only yields figures. `series` runs the cases and stores their results, and `page` prints one
+table for each case.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import pathlib
+import tempfile
+from collections.abc import Callable, Iterator, Mapping
+
+from quorate_testkit.broker import processes
+
+Rows = Iterator[tuple[str, Mapping[str, float]]]
+"""The label of a row, and its figures by column. A case yields each row once per round."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Run:
+    """The options of the run, and a temporary folder for one case."""
+
+    folder: pathlib.Path
+    rounds: int
+    is_quick: bool
+
+    def size(self, full: int) -> int:
+        """Returns a count or a duration, which `--quick` reduces to a fiftieth."""
+        return max(1, full // 50) if self.is_quick else full
+
+    @contextlib.contextmanager
+    def cluster(
+        self, brokers: int, *settings: str, flanking: int = 0
+    ) -> Iterator[processes.Cluster]:
+        with (
+            tempfile.TemporaryDirectory(dir=self.folder) as folder,
+            processes.cluster(pathlib.Path(folder), brokers, flanking, settings) as cluster,
+        ):
+            yield cluster
+            for node_id in cluster.running:
+                cluster.kill(node_id)  # a clean stop would only take time
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class CostCase:
+    title: str
+    description: str
+    measure: Callable[[Run], Rows]

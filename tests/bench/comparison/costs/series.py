@@ -1,0 +1,79 @@
+"""Lists the cases of `--kind costs`, runs them, and arranges their results as tables.
+
+Each case takes the place of a system in the results file. It therefore has its own version there,
+and can be measured again without the others.
+"""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+import pathlib
+import tempfile
+
+from comparison import results
+from comparison.cases import COSTS, Case
+from comparison.costs import capacity, data_path, http_proxy, operator, recovery, registry, tiering
+from comparison.costs.case import Run
+from comparison.results import Results, Sample, Spread
+
+FILE = "costs.json"
+ROUNDS = 3
+CASES = {
+    "data-path": data_path.CASE,
+    "partitions": capacity.PARTITIONS,
+    "threads": capacity.THREADS,
+    "idle": capacity.IDLE,
+    "startup": recovery.STARTUP,
+    "empty-disk": recovery.EMPTY_DISK,
+    "http-proxy": http_proxy.CASE,
+    "registry": registry.CASE,
+    "tiered-writes": tiering.WRITES,
+    "tiered-reads": tiering.READS,
+    "operator": operator.CASE,
+}
+INTRODUCTION = """`make bench ARGUMENTS="--kind costs"` measures Quorate alone, on one machine
+({machine}) that also runs the clients. Add `--load NAME` to run one case, and use `--publish FILE`
+to put its results on this page. The rounds are short, so compare only figures from the same table.
+The [results file]({folder}/costs.json) contains every measurement."""
+
+
+def measure_all(found: Results, file: pathlib.Path) -> None:
+    """Runs the cases that have no results yet, and saves the file after each case."""
+    scope = found.header.scope
+    for name in found.header.versions:
+        if table(found, name):
+            continue
+        rounds: collections.Counter[str] = collections.Counter()
+        with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
+            run = Run(pathlib.Path(folder), scope.rounds, scope.are_loads_tiny)
+            for label, values in CASES[name].measure(run):
+                rounds[label] += 1
+                found.samples.append(
+                    Sample(rounds[label], name, Case(COSTS, 0, load=label), values)
+                )
+        results.save(file, found)
+
+
+def merge(published: Results | None, new: Results) -> Results:
+    """Replaces the cases that were measured again. Results from another machine are dropped."""
+    if new.header.scope.are_loads_tiny:
+        raise ValueError("results of --quick cannot be published: measure again without it")
+    if published is None or published.header.machine != new.header.machine:
+        return new
+    again = {sample.system: new.header.versions[sample.system] for sample in new.samples}
+    header = dataclasses.replace(new.header, versions={**published.header.versions, **again})
+    return Results(
+        header, [one for one in published.samples if one.system not in again] + new.samples
+    )
+
+
+def table(found: Results, name: str) -> dict[str, dict[str, Spread]]:
+    """Returns the figures of one case, by row and column."""
+    return {
+        one.case.load: {
+            column: results.spread(found.values(name, one.case, column)) for column in one.values
+        }
+        for one in found.samples
+        if one.system == name
+    }
