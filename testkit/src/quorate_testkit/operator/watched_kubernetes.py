@@ -49,7 +49,7 @@ class WatchedKubernetes(FakeKubernetes):
         self.trouble: Callable[[web.Request], web.Response | None] = lambda _: None
         """Returns a response that is sent instead of the API's, or None."""
         self._watchers: set[tuple[str, asyncio.Queue[Json]]] = set()
-        self._pods = 0
+        self._pod_numbers: dict[tuple[str, str], int] = {}
         self.store.watchers.append(self._changed)
 
     @property
@@ -83,7 +83,6 @@ class WatchedKubernetes(FakeKubernetes):
         workload["status"] = {"updateRevision": "r1", "observedGeneration": generation}
         self.store.touched(key)
         for ordinal in range(spec["replicas"] if self._runs_pods else 0):
-            self._pods += 1
             self._make(namespace, f"{name}-{ordinal}", spec)
 
     def _make(self, namespace: str, pod: str, spec: Json) -> None:
@@ -100,8 +99,9 @@ class WatchedKubernetes(FakeKubernetes):
             "labels": {**template["metadata"]["labels"], "controller-revision-hash": "r1"},
             "annotations": dict(template["metadata"].get("annotations", {})),
         }
+        number = self._pod_numbers.setdefault((namespace, pod), len(self._pod_numbers) + 1)
         status: Json = {
-            "podIP": f"127.1.{self._pods >> 8}.{self._pods & 255}",
+            "podIP": f"127.1.{number >> 8}.{number & 255}",
             "conditions": [{"type": "Ready", "status": "True"}],
         }
         self.put("pods", {"metadata": metadata, "spec": template["spec"], "status": status})
