@@ -140,8 +140,10 @@ class Broker:
         )
         self.context = NodeContext(parts, resources.authorizer)
         self.users = Users(self.context, source)
-        self.backups = BackupLoader(resources, parts, self.context.transactions, disk_space)
-        self.schema_topic = SchemaTopic(parts, resources.authorizer)
+        self.backups: BackupLoader = BackupLoader(
+            resources, parts, self.context.transactions, disk_space
+        )
+        self.schema_topic: SchemaTopic = SchemaTopic(parts, resources.authorizer)
         self.registry = Loader(
             lambda: parts.settings, self.schema_topic.make_service, environment.make_schema_engine
         )
@@ -152,7 +154,7 @@ class Broker:
         )
         seed_ids = [seed.node_id for seed in resources.settings.seeds]
         self._peer_addresses = PeerAddresses(peers, seed_ids)
-        self.transfers = Transfers(manager, peers, clock, leaders)
+        self.transfers: Transfers = Transfers(manager, peers, clock, leaders)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
         self.balancer: Balancer = Balancer(parts, disk_space, self._dns, refresh)
         self._gossip = GossipService(
