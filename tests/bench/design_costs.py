@@ -77,7 +77,7 @@ def measure_regex() -> None:
         re2.purge()
         re2.compile(expression.encode(), options).fullmatch(TOPIC.encode())
 
-    engines = {
+    engines: dict[str, Callable[[str], None]] = {
         "Quorate": match_with_quorate,
         "google-re2, UTF-8": functools.partial(match_with_re2, re2.Options.Encoding.UTF8),
         "google-re2, Latin-1": functools.partial(match_with_re2, re2.Options.Encoding.LATIN1),

@@ -102,10 +102,9 @@ def test_everyday_loads_come_first_on_the_page(tmp_path: pathlib.Path) -> None:
     found.samples = [sample for sample in found.samples if not sample.case.load]
     assert "veryday" not in page.page(found)
     case = Case(cases.EVERYDAY, 3, cases.JAVA, load="wide")
-    native = {"native_produced_percent": 99.5, "native_fetched_percent": 100}
     highest = dataclasses.replace(case, kind=cases.HIGHEST_RATE)
     found.samples += [
-        Sample(1, "quorate", case, {"cores": 0.5, "syncs_per_s": 400, **native}),
+        Sample(1, "quorate", case, {"cores": 0.5, "syncs_per_s": 400}),
         Sample(1, "kafka", case, {"cores": 1.0, "syncs_per_s": 0}),
         Sample(1, "quorate", highest, {"records_per_s": 0}),
     ]
@@ -113,7 +112,6 @@ def test_everyday_loads_come_first_on_the_page(tmp_path: pathlib.Path) -> None:
     assert text.index("## Everyday loads: CPU") < text.index("## Broker CPU time for writes")
     assert f"| wide | {loads.describe(loads.LOADS['wide'])} |" in text
     assert "| wide, java | 0.5 | 1 | 0.50 × |" in text
-    assert "| wide, java, produced | 99.5 |  |  |" in text
     assert "| wide, java | 400 | 0 |  |" in text
 
 

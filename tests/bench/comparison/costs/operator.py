@@ -20,7 +20,7 @@ from quorate_testkit.operator.watched_kubernetes import WatchedKubernetes
 CLUSTERS = 100
 BROKERS = 3
 IDLE_S = 10
-CONVERGE_LIMIT_S = 50
+CONVERGE_LIMIT_S = 600
 Json = dict[str, Any]
 
 

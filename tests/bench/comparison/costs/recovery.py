@@ -68,10 +68,8 @@ def time_writes(bootstrap: str, stop: threading.Event) -> list[float]:
 def measure_empty_disk(run: Run) -> Rows:
     def is_in_sync() -> bool:
         states = cluster.get(2, f"/v1/partitions/kafka/{TOPIC}") or ()
-        return (
-            sum(one["status"] == "done" and len(one["in_sync_replicas"]) == 3 for one in states)
-            == 4
-        )
+        done = [one for one in states if one["status"] == "done"]
+        return [len(one["in_sync_replicas"]) for one in done] == [3] * 4
 
     with run.cluster(3) as cluster, concurrent.futures.ThreadPoolExecutor(1) as pool:
         Topics(cluster.bootstrap, 3).create(TOPIC, 4)

@@ -1,0 +1,59 @@
+"""The cases of `make bench` that measure Quorate alone: their tables, and one small run of each."""
+
+import subprocess
+import sys
+
+import pytest
+
+import compare
+from comparison import page, results
+from comparison.cases import COSTS, Case, Scope
+from comparison.costs import series
+from comparison.results import Header, Results, Sample
+
+
+def measured(name, version, *values, machine="a machine", is_quick=False):
+    header = Header({name: version}, Scope(kinds=(COSTS,), are_loads_tiny=is_quick), machine)
+    case = Case(COSTS, 0, load="row")
+    return Results(header, [Sample(1, name, case, {"s": value, "MB": 7}) for value in values])
+
+
+def test_a_case_that_is_measured_again_replaces_only_its_own_table():
+    both = series.merge(measured("idle", "a", 1, 2, 6), measured("threads", "a", 4))
+    merged = series.merge(both, measured("threads", "b", 5))
+    assert merged.header.versions == {"idle": "a", "threads": "b"}
+    rows = [line for line in page.costs_section(merged).splitlines() if line.startswith("| row")]
+    assert rows == ["| row | 5 | 7 |", "| row | 2 (1 to 6) | 7 |"]
+
+
+def test_the_page_mixes_no_machines_and_takes_no_quick_run():
+    other = measured("threads", "a", 4, machine="another machine")
+    assert series.merge(measured("idle", "a", 1), other) == other
+    with pytest.raises(ValueError, match="--quick"):
+        series.merge(None, measured("idle", "a", 1, is_quick=True))
+
+
+def test_the_page_shows_the_published_results_of_every_case():
+    found = page.published(compare.DOCS, COSTS)
+    assert {sample.system for sample in found.samples} == set(series.CASES)
+    assert page.costs_section(found) in (compare.DOCS / page.PAGE).read_text()
+
+
+@pytest.mark.parametrize(
+    "line", ["--load idle", "--kind costs --load wide", "--kind costs --brokers 1"]
+)
+def test_options_of_another_kind_are_refused(line, capsys):
+    with pytest.raises(SystemExit):
+        compare.options(line.split())
+    assert "error: --kind costs" in capsys.readouterr().err
+
+
+@pytest.mark.full
+@pytest.mark.process
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("name", series.CASES)
+def test_the_quick_form_of_a_case_fills_its_table(name, tmp_path):
+    file = tmp_path / "results.json"
+    options = ["--kind", COSTS, "--quick", "--load", name, "--results", file]
+    subprocess.run([sys.executable, compare.__file__, *options], check=True)
+    assert series.table(results.load(file), name)
