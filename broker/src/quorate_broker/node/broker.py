@@ -82,6 +82,8 @@ def _open_remote_reader(resources: BrokerResources) -> RemoteReader | None:
 class Broker:
     """A broker that is a member of a cluster. Create it with `open`."""
 
+    backups: BackupLoader
+
     @classmethod
     async def open(cls, resources: BrokerResources, founders: tuple[Member, ...] | None) -> Broker:
         """Open the metadata group's replica, then build the components that depend on it."""
@@ -140,9 +142,7 @@ class Broker:
         )
         self.context = NodeContext(parts, resources.authorizer)
         self.users = Users(self.context, source)
-        self.backups: BackupLoader = BackupLoader(
-            resources, parts, self.context.transactions, disk_space
-        )
+        self.backups = BackupLoader(resources, parts, self.context.transactions, disk_space)
         self.schema_topic: SchemaTopic = SchemaTopic(parts, resources.authorizer)
         self.registry = Loader(
             lambda: parts.settings, self.schema_topic.make_service, environment.make_schema_engine
