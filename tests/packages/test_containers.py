@@ -61,7 +61,7 @@ def test_one_container_serves_the_host_and_other_containers(shell):
 def test_compose_keeps_the_records_when_the_container_is_replaced(shell):
     shell(f"exec < /dev/null\n{COMPOSE}")
     shell(f"echo kept | {QUORATE} produce orders")
-    compose = "docker compose --file examples/compose.yaml"
+    compose = "docker compose --file examples/compose/compose.yaml"
     shell(f"{compose} down; {compose} up --wait")
     assert "kept" in shell(f"{compose} run --rm client consume orders --until-end < /dev/null")
 

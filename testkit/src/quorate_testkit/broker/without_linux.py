@@ -18,7 +18,7 @@ REMOVED = {
     "os": (
         *("fdatasync", "posix_fallocate", "posix_fadvise", "memfd_create", "MFD_CLOEXEC"),
         *("O_DIRECT", "O_TMPFILE", "O_PATH", "RWF_NOWAIT", "preadv", "pwritev", "pipe2"),
-        *("sched_getaffinity", "eventfd", "pidfd_open", "splice", "copy_file_range"),
+        *("eventfd", "pidfd_open", "splice", "copy_file_range"),
     ),
     "mmap": ("MADV_HUGEPAGE", "MADV_NOHUGEPAGE"),
     "select": ("epoll",),

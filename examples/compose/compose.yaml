@@ -1,9 +1,9 @@
-# One broker for development: docker compose --file examples/compose.yaml up --wait
+# One broker for development: docker compose --file examples/compose/compose.yaml up --wait
 name: quorate
 services:
   quorate:
     image: quorate-broker
-    build: {context: .., dockerfile: broker/Dockerfile}
+    build: {context: ../.., dockerfile: broker/Dockerfile}
     pull_policy: never
     command: [dev, --container, --internal-host=quorate]
     # The broker requires no authentication, so only this machine may connect.
