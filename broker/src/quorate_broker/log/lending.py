@@ -50,3 +50,5 @@ class Cursor(NamedTuple):
     term: int
     end: int | None
     """The number of bytes written to the segment, or None while the extension appends to it."""
+    next_segment_offset: int | None
+    """The base offset of the next segment, or None in the active segment."""

@@ -21,6 +21,7 @@ Where to read next: `view` (reading), `flushing` (creating jobs), `layout` (the 
 from __future__ import annotations
 
 import logging
+from bisect import bisect_right
 from typing import TYPE_CHECKING
 
 from quorate_broker.log import checkpoint as checkpoints
@@ -438,15 +439,21 @@ class Log(LogView):
         )
 
     def find_cursor(self, offset: int) -> Cursor | None:
-        """Returns a cursor at or just before `offset`, if its segment is open and indexed."""
+        """Returns a cursor at or just before `offset`, unless an index would have to be loaded."""
         if not self._layout.segments or self.corrupt is not None:
             return None
         segment = self._layout.segment_of_offset(offset)
-        if segment.handle is None or segment.index is None or not len(segment.index):
+        if segment.sealed and offset == segment.base_offset:
+            self._files.try_open(segment)
+            place = BatchLocation(offset, segment.base_index, 0)
+        elif segment.index is None or not len(segment.index):
             return None
-        try:
-            place = segment.index.last_before(offset + 1).place
-        except DamagedIndexError:  # the next read rebuilds the index
+        else:
+            try:
+                place = segment.index.last_before(offset + 1).place
+            except DamagedIndexError:  # the next read rebuilds the index
+                return None
+        if segment.handle is None:
             return None
         if offset >= self.next_offset:
             place = BatchLocation(self.next_offset, self.last_index, segment.size)
@@ -455,7 +462,10 @@ class Log(LogView):
         is_lent = self.is_lent and segment is self._layout.active
         end = None if is_lent else min(segment.size, segment.written)
         term = self.term_at(place.index) or 0
-        return Cursor(segment.handle, place.position, place.offset, term, end)
+        segments = self._layout.segments
+        number = bisect_right(segments, segment.base_offset, key=lambda it: it.base_offset)
+        next_offset = segments[number].base_offset if number < len(segments) else None
+        return Cursor(segment.handle, place.position, place.offset, term, end, next_offset)
 
     @property
     def allocated_bytes(self) -> int:

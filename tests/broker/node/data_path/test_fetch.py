@@ -342,3 +342,18 @@ def test_one_response_continues_across_a_change_of_the_leader_epoch(tmp_path):
                 assert broker.traffic.native_fetched_bytes == len(records)
 
     asyncio.run(main())
+
+
+def test_python_answers_no_request_at_the_end_of_a_segment(tmp_path):
+    async def test(broker, producer, consumer):
+        partition = broker.partition(producer.topic)
+        for _ in range(7):  # more segments than stay open
+            partition.feed(partition.replica.roll)
+            await producer.produce()
+        await broker.end_idle_loans()
+        for offset in (*range(7), 0):
+            consumer.offset = offset
+            assert batch.parse_header((await consumer.fetch()).records).base_offset == offset
+        assert broker.traffic.native_fetched_bytes == broker.traffic.fetched_bytes
+
+    run(tmp_path, test)

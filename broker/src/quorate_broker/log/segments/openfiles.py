@@ -38,6 +38,13 @@ class OpenFiles:
             self.sealed(segment)
         return index
 
+    def try_open(self, segment: Segment) -> None:
+        """Opens a sealed segment without its index. The next read reports any error. Blocking."""
+        if segment.handle is None and segment.sealed and not segment.moving:
+            with contextlib.suppress(OSError):
+                segment.handle = self._disk.open(f"{self._path}/{segment.name}")
+                self.sealed(segment)
+
     def index(self, segment: Segment) -> SparseIndex:
         """Returns a segment's index for reading. Using the index may raise DamagedIndexError.
         Blocking."""

@@ -20,6 +20,7 @@ keep their order. `connection` handles all errors, limits and deadlines. Next: `
 from __future__ import annotations
 
 import asyncio
+import sys
 import uuid
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NamedTuple, Protocol
@@ -60,6 +61,7 @@ MAX_TOPICS, MAX_PARTITIONS = 1_024, 4_096
 
 Offsets = dict[tuple[uuid.UUID, int], int]
 """The fetch offset in a consumer's last request, by partition."""
+_Ranges = dict[tuple[uuid.UUID, int], range]
 
 
 class ClientLimits(NamedTuple):
@@ -146,6 +148,8 @@ class ConnectionLoan:
         """How long a request had waited in the data path before it was returned unanswered."""
         self._topics: BoundedMap[uuid.UUID, None] = BoundedMap(MAX_TOPICS)
         self._offsets: Offsets = BoundedMap(MAX_PARTITIONS)
+        self._readable: _Ranges = {}
+        """The offsets that the last loan could read from its segment files."""
         self._requests_before_return: int | None = None
         """The number of requests that the data path answered during the last loan, if that loan
         ended with an unhandled request. The next call of `count` resets it to None."""
@@ -191,20 +195,22 @@ class ConnectionLoan:
         """Count a Fetch request, and return whether a new loan could answer it.
 
         If the data path has just returned this request unanswered, a new loan helps only if the
-        request adds a partition or opens a fetch session. If the new loan returns the request too,
-        Python answers it.
+        request adds a partition, reaches another segment, or opens a fetch session. If the new loan
+        returns the request too, Python answers it.
         """
         known = len(self._offsets)
         moved = self._record_offsets(request)
-        adds_partition = len(self._offsets) > known
-        if adds_partition and answered:  # the last loan ended just to add a partition
+        ranges, self._readable = self._readable, {}
+        has_left = any(self._offsets.get(place, -1) not in it for place, it in ranges.items())
+        needs_file = has_left or len(self._offsets) > known
+        if needs_file and answered:  # the last loan ended just to add a file
             self._end_backoff()
         self._add(ApiKey.FETCH, call, 2 * moved)
         if answered is None:
             return True
         request.max_wait_ms = max(0, request.max_wait_ms - self._waited_ms)
         opens_session = request.session_epoch == FIRST_EPOCH and not self._declines_sessions
-        return answered > 0 and (adds_partition or opens_session)
+        return answered > 0 and (needs_file or opens_session)
 
     def _end_backoff(self) -> None:
         self._paused_until_ms, self._needed = NEVER_MS, LEAST_REQUESTS
@@ -280,6 +286,7 @@ class ConnectionLoan:
         elif isinstance(grant, grants.ReadGrant) and type(request) is FetchRequest:
             wanted = lending.subscribe(self, grant, self._offsets, request)
             self._declines_sessions = wanted is not None and wanted.declines_sessions
+            self._readable = {} if wanted is None else _list_readable(wanted)
             self.socket = wanted and lending.sockets.lend(
                 self, transport, unread, lambda it: path.adopt_consumer(it, limits, wanted)
             )
@@ -350,3 +357,14 @@ class ConnectionLoan:
         most = MOST_REQUESTS if len(self._offsets) < MANY_PARTITIONS else 4 * LEAST_REQUESTS
         self._needed = min(2 * self._needed, most) if is_short else LEAST_REQUESTS
         self._paused_until_ms = now_ms + is_short * self._needed * PAUSE_MS_PER_REQUEST
+
+
+def _list_readable(wanted: grants.Subscription) -> _Ranges:
+    topic_ids = [uuid.UUID(bytes=topic.id) for topic in wanted.topics]
+    return {
+        (topic_ids[one.topic], one.partition): range(
+            cursor.offset, cursor.next_segment_offset or sys.maxsize
+        )
+        for one in wanted.sources
+        if (cursor := one.cursor) is not None
+    }
