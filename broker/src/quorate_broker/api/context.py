@@ -113,6 +113,11 @@ class Leadership:
 class PartitionState(Protocol):
     """The offsets and the leadership of a local replica."""
 
+    @property
+    def in_sync(self) -> frozenset[int]:
+        """On the leader, the brokers whose replicas are in sync."""
+        ...
+
     def followers_with(self, offset: int) -> frozenset[int]:
         """On the leader, return the in-sync followers that have all records below `offset`."""
         ...

@@ -43,7 +43,10 @@ def _imitate_macos() -> None:
     real = fcntl.fcntl
 
     def with_full_sync(handle: int, command: int, *rest: Any) -> object:
-        return os.fsync(handle) if command == F_FULLFSYNC else real(handle, command, *rest)
+        if command != F_FULLFSYNC:
+            return real(handle, command, *rest)
+        os.fsync(handle)
+        return 0
 
     vars(fcntl).update(fcntl=with_full_sync, F_FULLFSYNC=F_FULLFSYNC)
     sys.modules["quorate_native"] = None  # type: ignore[assignment]

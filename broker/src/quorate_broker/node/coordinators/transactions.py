@@ -15,7 +15,7 @@ import asyncio
 import dataclasses
 import uuid
 from collections.abc import Callable, Iterable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar, cast
 
 import msgspec
 
@@ -199,7 +199,8 @@ class TransactionCoordinators:
             # Without this wait, the producer would get CONCURRENT_TRANSACTIONS, and would poll.
             await self._writers[host].wait_for(command.transactional_id)
         if isinstance(command, commands.VerifyPartitions) and host.is_replicated_natively:
-            command = dataclasses.replace(command, may_rewrite=True)
+            rewriting = dataclasses.replace(command, may_rewrite=True)
+            command = cast("commands.TransactionCommand[R]", rewriting)
         is_commit = isinstance(command, commands.EndTransaction) and command.committed
         while is_commit and self.hold is not None and self.hold.is_intact:
             await self.hold.wait()

@@ -350,7 +350,8 @@ class LendingProcess(Process):
             return
         if loan.raft.is_leader:
             self._check_commit(end - 1 + self._lent.internals)
-        self._world.checkers.was_read(self._node, offset, end, [*map(memoryview, read.batches)])
+        batches = [memoryview(one) for one in read.batches]
+        self._world.checkers.was_read(self._node, offset, end, batches)
         seen["read natively" if loan.raft.is_leader else "read natively on a follower"] += 1
 
     def _publish(self, effects: Effects) -> None:
