@@ -41,6 +41,9 @@ def lose(world: World, controller: Controller, survivors: list[Host]) -> None:
             host.wipe()
             after[before] = host.peer
             host.start()
+            # With shared heartbeats, only the broken connection shows that the process is new.
+            for survivor in survivors if world.options.lends else ():
+                world.network.reset(survivor.node, host.node)
     controller.lose(after)
     world.seen["majority lost"] += 1
 
