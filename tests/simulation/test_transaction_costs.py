@@ -28,8 +28,8 @@ class Producer(transactional.TransactionalProducer):
 @pytest.mark.parametrize(
     ("version", "limits"),
     [
-        (1, {"messages": 6, "passes": 32, "recalls": 0, "commands": 7.5}),
-        (2, {"messages": 2, "passes": 22, "recalls": 0, "commands": 4}),
+        (1, {"messages": 6, "passes": 14, "recalls": 0, "commands": 7.5}),
+        (2, {"messages": 2, "passes": 8, "recalls": 0, "commands": 4}),
     ],
 )
 def test_commits_and_aborts_with_offsets_end_no_loan_and_need_no_retry(

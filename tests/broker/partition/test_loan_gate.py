@@ -14,7 +14,7 @@ EXEMPT = {
     "it extends the loan": "add_lent_followers",
     "it serves the loan": "apply_report refresh watch_commit record_read take_loan_outputs",
     "it completes disk work on entries before the loan": "job_done read_ahead",
-    "it covers only reported entries": "checkpoint",
+    "it covers only reported entries": "checkpoint drain_routine",
     "it causes only heartbeats": "wake start_read_index contact_changed",
     "it sets a value that no loan uses": "set_limits record_refusal accept_uncommitted",
     "it is called before any loan": "require_store",

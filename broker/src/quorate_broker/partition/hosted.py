@@ -314,7 +314,7 @@ class Host:
         ticket = self._issue_ticket(future)
         if ticket is None:
             return future
-        self._partition.send_appended()  # even the check of the marker may end the loan
+        self._partition.kick_loan()  # even the check of the marker may end the loan
         reply = None
         try:
             is_repeated = self._partition.replica.check_marker(marker, version) is not None
@@ -528,7 +528,7 @@ class Host:
         """Appends a batch and returns the offset of its first record. Raises KafkaError."""
         written = self._partition.replica.propose(memoryview(raw), batches.parse_header(raw))
         self._appended_index = written.last_index
-        self._partition.send_appended()
+        self._partition.kick_loan()
         return written.base_offset
 
     @contextlib.contextmanager

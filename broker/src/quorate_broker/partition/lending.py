@@ -124,8 +124,6 @@ class Loan:
     advice: Advice = field(default_factory=Advice)
     has_input: bool = False
     """Whether Python has called the extension since the last `end_turn`."""
-    is_drained: bool = True
-    """Whether `Replica.drain` has run since the last report."""
     job_deadline_ms: int = FOREVER_MS
     """When a job that waits for the extension's sync ends the loan; see `MAX_JOB_DELAY_MS`."""
 
@@ -233,12 +231,9 @@ class Lender:
         else:
             self.recall()
 
-    def begin_drain(self) -> None:
-        """Removes the followers that Python has to probe again."""
-        if (loan := self.loan) is not None:
-            loan.is_drained = True
-            for peer in loan.raft.list_lost():
-                self.remove_follower(peer)
+    def remove_lost_followers(self) -> None:
+        for peer in () if self.loan is None else self.loan.raft.list_lost():
+            self.remove_follower(peer)
 
     def add_followers(self) -> None:
         """Lets the extension replicate to the followers that have caught up.
@@ -373,7 +368,6 @@ class Lender:
         extension, so that the entries stay in order."""
         loan = self.loan
         assert loan is not None, "a report requires an active loan"
-        loan.is_drained = False
         if self._log.corrupt is None:
             self._append_entries(loan, report)
             if loan.boundaries:

@@ -70,7 +70,7 @@ class Partition:
         self._names = names
         self._ports = ports
         self._loop = asyncio.get_running_loop()
-        self._scheduled = self._is_sending = False
+        self._scheduled = self._loan_scheduled = False
         self._closed = False
         self._reported_failure: Exception | None = None
         self._committed = Waiters()
@@ -146,7 +146,7 @@ class Partition:
             future.set_result(appended)
         else:
             waiters.add(written.last_index, Waiter(future, appended, now_ms + timeout_ms))
-        self.send_appended()
+        self.kick_loan()
         return future
 
     def _choose_waiters(self, acks: int, header: batches.BatchHeader) -> tuple[Waiters, int]:
@@ -212,7 +212,7 @@ class Partition:
         else:
             deadline_ms = self._ports.clock.monotonic_ms() + MARKER_MS
             self._committed.add(index, Waiter(future, result, deadline_ms))
-        self.send_appended()
+        self.kick_loan()
         return future
 
     def record_refusal(self) -> None:
@@ -316,7 +316,7 @@ class Partition:
     def await_commit(self, index: int) -> None:
         """Makes all callbacks of `add_waiter` urgent until `index` is committed."""
         self._awaited_index = index
-        self.send_appended()
+        self.kick_loan()
 
     def remove_waiter(self, callback: Callable[[], None]) -> None:
         self._watchers.pop(callback, None)
@@ -357,7 +357,7 @@ class Partition:
         try:
             if self.replica.refresh():
                 self.collect_loan_outputs()
-                self.kick()
+                self.kick_loan()
         except Exception as error:  # noqa: BLE001 - take only this replica offline
             self.fail(error)
 
@@ -506,21 +506,26 @@ class Partition:
             self._scheduled = True
             self._loop.call_soon(self._drive)
 
-    def send_appended(self) -> None:
-        """Like `kick`, after an append. If the native extension has taken the batch, the replica
-        itself has no work, and only the extension is asked to start its I/O."""
+    def kick_loan(self) -> None:
+        """Like `kick`, after an append or a report, which rarely give a lent leader any work."""
         if self.state.loan is None:
             self.kick()
-        elif not (self._scheduled or self._is_sending):
-            self._is_sending = True
-            self._loop.call_soon(self._send_appended)
+        elif not (self._scheduled or self._loan_scheduled):
+            self._loan_scheduled = True
+            self._loop.call_soon(self._drive_loan)
 
-    def _send_appended(self) -> None:
-        self._is_sending, loan = False, self.state.loan
-        if loan is None or not loan.is_drained or not self._is_commit_awaited:
+    def _drive_loan(self) -> None:
+        self._loan_scheduled = False
+        if self._scheduled or not self.replica.is_routine:
             self.kick()
             return
-        self.replica.watch_commit()
+        try:
+            if self.replica.drain_routine(self._ports.clock.monotonic_ms()):
+                self._committed.reached(self.state.commit_index)
+                self._notify_watchers()
+            self._update_loan()
+        except Exception as error:  # noqa: BLE001 - take only this replica offline
+            self.fail(error)
         if self._has_waiting_appends:
             self._ports.deadline_moved(self)
 
@@ -565,16 +570,13 @@ class Partition:
             # The extension may have synced the batches of these waiters. This check must run after
             # `_fail_waiters`, which removes the waiters of an earlier term.
             self._synced.reached(self.replica.log.synced_index)
-        if self._is_commit_awaited or any(self._watchers.values()):
+        is_awaited = self._awaited_index > self.state.commit_index or self._has_waiting_appends
+        if is_awaited or any(self._watchers.values()):
             self.replica.watch_commit()
 
     @property
     def _has_waiting_appends(self) -> bool:
         return self._committed.waiting or self._synced.waiting or self._received.waiting
-
-    @property
-    def _is_commit_awaited(self) -> bool:
-        return self._awaited_index > self.state.commit_index or self._has_waiting_appends
 
     def _let_followers_read(self) -> None:
         """Lets the state machines read their records before a new log start offset deletes them."""

@@ -30,7 +30,7 @@ from quorate_broker.log.log import Job, Log
 from quorate_broker.log.remote_log import RemoteLog
 from quorate_broker.log.segments.prefetch import Prefetch
 from quorate_broker.partition import log_start
-from quorate_broker.partition.checkpoint_schedule import CheckpointSchedule
+from quorate_broker.partition.checkpoint_schedule import MIN_SHARE_BYTES, CheckpointSchedule
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.effects import Effects, LeaderChange, ProposeResult
 from quorate_broker.partition.first_batches import FirstBatches
@@ -137,6 +137,8 @@ class Replica:
         self.state = ReplicaState(member.me, self._raft, log, self._derived, self._lender)
         self._committed = self._raft.commit_index
         self._received = -1
+        self._drained_bytes = 0
+        """`log.bytes_since_checkpoint` at the last drain. Growth brings a checkpoint forward."""
         self._flush_delay = FlushDelay(settings.inflight_messages)
         self._believed: tuple[int, Peer | None, bool] = (hard_state.term, None, False)
         self._withhold_commit = False
@@ -429,7 +431,8 @@ class Replica:
     @recalls_if(_is_outdated)
     def drain(self, now_ms: int) -> Effects:
         """Returns the effects that have accumulated since the last drain."""
-        self._lender.begin_drain()
+        self._lender.remove_lost_followers()
+        self._drained_bytes = self.log.bytes_since_checkpoint
         try:
             ready = self._raft.ready(now_ms)
         except (OSError, CorruptLogError) as error:  # from a disk read for a lagging follower
@@ -454,6 +457,29 @@ class Replica:
         return Effects(
             ready.messages, ready.hard_state, job, reads, committed, change, began_anew, received
         )
+
+    @property
+    def is_routine(self) -> bool:
+        """Whether appends and reports can have caused no message, job or earlier deadline."""
+        loan, log = self._lender.loan, self.log
+        return (
+            loan is not None
+            and loan.raft.needs_no_messages
+            and self._committed > self.checkpoints.index  # the next checkpoint has its timer
+            and log.bytes_since_checkpoint - self._drained_bytes < MIN_SHARE_BYTES
+            and self.write_caching is None
+            and log.last_change_index < 0
+            and (loan.settings is log.settings or loan.settings == log.settings)
+        )
+
+    @keeps_loan
+    def drain_routine(self, now_ms: int) -> bool:
+        """Replaces `drain` if `is_routine` holds. Returns whether more entries are committed."""
+        self._raft.set_time(now_ms)
+        self._lender.end_turn()
+        before, self._committed = self._committed, self._raft.commit_index
+        self._derived.settle(min(self._committed, self.log.synced_index))
+        return self._committed != before
 
     @keeps_loan
     def take_loan_outputs(self) -> LoanOutputs | None:

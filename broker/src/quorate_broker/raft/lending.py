@@ -88,6 +88,15 @@ class RaftLoan:
             return self._state.shares_heartbeats
         return all(leader.followers[peer].sharing is Sharing.AGREED for peer in self.peers)
 
+    @property
+    def needs_no_messages(self) -> bool:
+        """Whether this member leads, and the extension keeps all followers up to date."""
+        leader = self._state.leading
+        if leader is None or leader.has_lagging_follower:
+            return False
+        followers = leader.followers.values()
+        return len(followers) == len(self.peers) and all(one.is_settled for one in followers)
+
     # -- followers that leave and join
 
     def list_lost(self) -> list[Peer]:

@@ -355,7 +355,7 @@ class DataPath:
                 failures.append((partition, error))
             self._ballast.count_written(partition.replica.log.allocated_bytes - before)
             partition.collect_loan_outputs()
-            partition.kick()
+            partition.kick_loan()
         for partition, failure in failures:
             partition.fail(failure)
 
