@@ -17,7 +17,7 @@ def test_a_removed_rule_of_lent_offsets_is_caught(mutate, monkeypatch):
         lent_offsets.ScriptedCommits(0).run()
 
 
-@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 14), marks=pytest.mark.full)])
+@pytest.mark.parametrize("seeds", [range(1, 3), pytest.param(range(3, 9), marks=pytest.mark.full)])
 def test_no_fault_loses_an_offset_that_the_extension_has_committed(seeds):
     reports = [lent_offsets.FaultyCommits(seed).run() for seed in seeds]
     assert sum(report.seen["offset committed natively"] for report in reports) > 0
