@@ -42,7 +42,7 @@ COUNTED = Counters(
     registry=Statistics(),
     data_path=DataPathReport(1, 1, 1, 1, 1, {("Fetch", "quota"): 1}),
     backup=BackupReport(1, 1),
-    balancer=BalancerCounters([("t", 1, 1)], [Rate("t", 0, 1, 1, 1)], {}, {}),
+    balancer=BalancerCounters([("t", 5, 7)], [Rate("t", 0, 1, 2, 1)], {}, {}),
     tiered_storage=TieredStorageReport(True, {"orders": 1}, 1, 1, 1, 1, 1, 1, 1, {"upload": 1}),
     quotas=QuotaReport(
         {"producer_byte_rate": 2.5}, (UsageReport("producer_byte_rate", "ann", "", 70.0, 20.0),)
@@ -118,6 +118,13 @@ def test_values_are_those_of_the_partition_in_the_labels() -> None:
     labels = 'redpanda_namespace="kafka",redpanda_partition="1",redpanda_topic="topic-1"'
     assert f"redpanda_kafka_max_offset{{{labels}}} 11.0" in text.splitlines()
     assert f"redpanda_kafka_under_replicated_replicas{{{labels}}} 1.0" in text.splitlines()
+
+
+def test_traffic_is_shown_by_topic_and_for_the_busiest_partitions() -> None:
+    lines = metrics.render(picture(1, COUNTED)).splitlines()
+    assert 'quorate_topic_bytes_in_total{topic="t"} 5.0' in lines
+    assert 'quorate_topic_bytes_out_total{topic="t"} 7.0' in lines
+    assert 'quorate_partition_bytes_per_second{partition="0",topic="t"} 3.0' in lines
 
 
 def test_throttled_clients_are_named_as_in_kafkas_exporter() -> None:
