@@ -1,5 +1,6 @@
 """The balancer's decisions, on the real metadata and with invented measurements."""
 
+import dataclasses
 import random
 from collections import Counter
 
@@ -8,9 +9,11 @@ import pytest
 from quorate_broker import config
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.balancing.absences import Absences
+from quorate_broker.cluster.balancing.plan import Plan
 from quorate_broker.cluster.balancing.planner import Planner
 from quorate_broker.cluster.balancing.reports import BrokerReport
 from quorate_broker.cluster.balancing.status import Goal
+from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.replicas import rebalancing
 from quorate_broker.config.definitions import defaults
 from quorate_testkit.broker.harnesses.planner_world import HOUR_MS, MIB, World
@@ -58,6 +61,56 @@ def test_a_replica_that_cannot_be_replaced_stalls_with_the_cause(brokers, row, p
     assert (status.status, problem.topics, problem.partitions) == ("stalled", ("t",), 2)
     assert status.partitions_pending_force_recovery_count == 2 * (cause == "no majority")
     assert not world.moves
+
+
+def cause_of_stall(world):
+    status = world.run(finishes=False)
+    assert status.status == "stalled"
+    (problem,) = status.problems
+    return problem.message
+
+
+def test_a_broker_that_dies_in_maintenance_mode_is_reported():
+    world = World(4, [(1, 2, 3)])
+    world.leader.do(commands.MaintainBroker(3, True))
+    world.absent = {3: HOUR_MS}
+    assert "quorate brokers resume 3" in cause_of_stall(world)
+
+
+def test_a_move_whose_only_source_dies_is_reported():
+    world = World(3, [(1,)])
+    world.size, world.foreign[1] = (lambda index: 20), 65
+    assert world.run(finishes=False).status == "in_progress"
+    world.absent = {1: HOUR_MS}
+    assert "no majority" in cause_of_stall(world)
+    assert len(world.moves) == 1
+
+
+@pytest.mark.parametrize(
+    ("command", "cause"),
+    [
+        (commands.RetireLostDisks((Member(3, "d3"),)), "declared lost"),
+        (commands.DrainBroker(3, True), "add a broker"),
+    ],
+)
+def test_an_absent_broker_that_takes_no_more_replicas_is_still_reported(command, cause):
+    world = World(3, [(1, 2, 3)])
+    world.leader.do(command)
+    world.absent = {3: HOUR_MS}
+    assert cause in cause_of_stall(world)
+
+
+def test_the_outage_of_half_of_the_brokers_is_reported():
+    world = World(10, [(1, 2, 10)])
+    plan = Plan(dataclasses.replace(world.observe(), alive=range(1, 6)))
+    list(world.planner.fill(plan))
+    status = world.planner.describe(plan)
+    assert (status.status, status.moves) == ("stalled", ())
+    assert status.problems[0].brokers == (6, 7, 8, 9, 10)
+
+
+def test_a_broker_without_a_rack_is_reported():
+    assert "Broker 5 has no rack" in cause_of_stall(World(5, [(1, 2, 3)], racks="aabc"))
 
 
 def test_manual_moves_do_not_delay_healing():

@@ -59,6 +59,18 @@ def find_pause(plan: Plan) -> Pause | None:
     return None
 
 
+def _report_maintenance(plan: Plan) -> None:
+    """Maintenance mode does not end by itself, so it is a problem if it delays an urgent move."""
+    brokers = sorted(plan.seen.image.maintenance)
+    for move in plan.moves if brokers else ():
+        if move.goal in (Goal.ABSENT_BROKER, Goal.DISK):
+            message = (
+                f"Replicas have to leave an absent or nearly full broker, but broker {brokers[0]} "
+                f"is in maintenance mode. End it with `quorate brokers resume {brokers[0]}`."
+            )
+            plan.report(move.goal, message, brokers)
+
+
 class Planner:
     """A round calls `fill`, `choose`, `record` and `describe`, in this order."""
 
@@ -77,6 +89,7 @@ class Planner:
         yield from repairs.replicate_internal_topics(plan)
         yield from repairs.spread_over_racks(plan)
         yield from self._relieve_disks(plan)
+        _report_maintenance(plan)
         yield from self._load.update(seen)
         is_resizing = plan.copies and (seen.image.draining or seen.image.filling)
         if is_resizing or find_pause(plan):
@@ -169,7 +182,7 @@ class Planner:
 
     def _summarize(self, plan: Plan) -> Literal["ready", "in_progress", "stalled"]:
         """Uneven load alone never counts as stalled, because it endangers no data."""
-        if self.history.running:
+        if {move.key for move in self.history.running}.difference(plan.without_majority):
             return "in_progress"
         problems = [one for one in plan.problems.values() if not one.goal.is_load]
         needs_moves = any(not move.goal.is_load for move in plan.moves)

@@ -23,15 +23,31 @@ NO_MAJORITY = (
     "The partitions have no majority without it, so their replicas cannot be replaced. Start the "
     "broker again. If its data is lost, recover the partitions."
 )
+TOO_MANY = (
+    "At least half of the brokers are unreachable, so the balancer does not replace their "
+    "replicas. Check the network, and start or decommission those brokers."
+)
 
 
 def replace_absent(plan: Plan) -> Steps:
     """Replace the replicas of brokers that have been absent for longer than the delay."""
-    absent = {i: ms for i, ms in plan.seen.absent_ms.items() if i in plan.members}
+    seen, delay_ms = plan.seen, plan.settings.balancer_broker_absence_ms
+    absent = {i: ms for i, ms in seen.absent_ms.items() if i in plan.members or ms >= delay_ms}
     for one in plan.partitions.values() if absent else ():
-        if gone := [node_id for node_id in one.replicas if node_id in absent]:
+        # A move away from an absent broker cannot finish without a majority of the old replicas.
+        needed = one.info.replicas if one.is_moving and _is_down(one, plan) else one.replicas
+        if gone := [node_id for node_id in needed if node_id in absent]:
             _replace(one, plan, sorted(gone, key=absent.__getitem__, reverse=True))
         yield
+    untimed = [i for i in plan.members if i not in seen.alive and i not in absent]
+    if untimed and 2 * len(seen.alive) <= len(seen.image.members):
+        plan.report(Goal.ABSENT_BROKER, TOO_MANY, untimed)
+
+
+def _is_down(one: Assignment, plan: Plan) -> bool:
+    """Whether at least half of the partition's voters are absent."""
+    voters = one.info.voters
+    return 2 * sum(member.node_id in plan.seen.absent_ms for member in voters) >= len(voters)
 
 
 def _replace(one: Assignment, plan: Plan, gone: list[int]) -> None:
@@ -40,6 +56,7 @@ def _replace(one: Assignment, plan: Plan, gone: list[int]) -> None:
     overdue = [node_id for node_id in gone if absent_ms[node_id] >= delay_ms]
     delay, first = describe_duration(delay_ms), gone[:1]
     reason = f"Broker {gone[0]} has been absent for more than {delay}."
+    draining = plan.seen.image.draining
     if not overdue:
         message = (
             f"Broker {gone[0]} is absent. The balancer waits {delay} for its return "
@@ -47,13 +64,18 @@ def _replace(one: Assignment, plan: Plan, gone: list[int]) -> None:
         )
         plan.report(goal, message, first, one, waiting=True)
     elif not plan.has_majority(one):
-        voters = one.info.voters
-        if 2 * sum(member.node_id in absent_ms for member in voters) >= len(voters):
+        if _is_down(one, plan):
             plan.without_majority.append(one.key)
             plan.report(goal, f"{reason} {NO_MAJORITY}", first, one)
         else:
             plan.report(goal, f"{reason} {NOT_IN_SYNC}", first, one, waiting=True)
-    elif one.is_pinned:
+    elif lost := [i for i in one.replicas if i not in plan.members and i not in draining]:
+        message = (
+            f"The disk of broker {lost[0]} was declared lost. Start that broker with an empty "
+            "disk, or decommission it."
+        )
+        plan.report(goal, message, lost[:1], one)
+    elif one.is_pinned and not draining.issuperset(overdue):
         plan.report(goal, f"{reason} {PINNED}", first, one)
     elif not (takers := plan.find_takers(one, goal)):
         plan.report(goal, f"{reason} {NO_ROOM}", first, one)
@@ -119,7 +141,14 @@ def _follow_scale_down(plan: Plan) -> Steps:
 
 def spread_over_racks(plan: Plan) -> Steps:
     """Move a replica if its rack has at least two more of the partition's replicas than another."""
-    racks = plan.racks
+    racks, brokers = plan.racks, plan.seen.image.brokers.values()
+    if not racks and len({one.rack for one in brokers if one.rack}) > 1:
+        unset = sorted(one.node_id for one in brokers if not one.rack)
+        message = (
+            f"Broker {unset[0]} has no rack, so the cluster ignores all racks when it places "
+            "replicas. Set the rack of every broker."
+        )
+        plan.report(Goal.RACKS, message, unset)
     if len(set(racks.values())) < 2 or not all(node_id in racks for node_id in plan.members):
         return
     for one in plan.partitions.values():
