@@ -100,6 +100,17 @@ def test_an_absent_broker_that_takes_no_more_replicas_is_still_reported(command,
     assert cause in cause_of_stall(world)
 
 
+def test_a_copy_is_reported_for_as_long_as_it_falls_behind():
+    world = World(4, [(1, 2, 3)])
+    world.absent, world.size = {3: HOUR_MS}, lambda index: world.now_ms / HOUR_MS
+    assert world.run(31, finishes=False).status == "in_progress"
+    for _ in range(2):
+        assert "leader.replication.throttled.rate" in cause_of_stall(world)
+    world.size = lambda index: 0.05 - world.now_ms / HOUR_MS / 10
+    for rounds in (1, 40):
+        assert not world.run(rounds, finishes=False).problems
+
+
 def test_the_outage_of_half_of_the_brokers_is_reported():
     world = World(10, [(1, 2, 10)])
     plan = Plan(dataclasses.replace(world.observe(), alive=range(1, 6)))

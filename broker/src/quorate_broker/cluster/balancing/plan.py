@@ -89,6 +89,8 @@ class Plan:
         self.moves: list[BalancerMove] = []
         self.problems: dict[str, BalancerProblem] = {}
         self.without_majority: list[Key] = []
+        self.stalled: list[Key] = []
+        """The partitions whose new replicas do not catch up."""
 
     def survey(self) -> Steps:
         for topic in tuple(self.seen.image.topics.values()):

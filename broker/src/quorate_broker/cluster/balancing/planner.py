@@ -22,6 +22,7 @@ from quorate_broker.cluster.balancing.plan import (
     Steps,
     describe_duration,
 )
+from quorate_broker.cluster.balancing.progress import CopyProgress
 from quorate_broker.cluster.balancing.status import BalancerMove, BalancerStatus, BrokerLoad, Goal
 from quorate_broker.cluster.commands import Reassignment
 
@@ -77,6 +78,7 @@ class Planner:
     def __init__(self, history: History) -> None:
         self.history = history
         self._load = LoadHistory()
+        self._progress = CopyProgress()
         self._deleting_until_ms: dict[int, int] = {}
         """Until when each broker's disk usage may still include a replica that has moved away."""
 
@@ -86,6 +88,7 @@ class Planner:
         self._review_history(plan)
         yield from plan.survey()
         yield from repairs.replace_absent(plan)
+        self._progress.review(plan, self.history.running)
         yield from repairs.replicate_internal_topics(plan)
         yield from repairs.spread_over_racks(plan)
         yield from self._relieve_disks(plan)
@@ -182,7 +185,7 @@ class Planner:
 
     def _summarize(self, plan: Plan) -> Literal["ready", "in_progress", "stalled"]:
         """Uneven load alone never counts as stalled, because it endangers no data."""
-        if {move.key for move in self.history.running}.difference(plan.without_majority):
+        if {move.key for move in self.history.running} - {*plan.without_majority, *plan.stalled}:
             return "in_progress"
         problems = [one for one in plan.problems.values() if not one.goal.is_load]
         needs_moves = any(not move.goal.is_load for move in plan.moves)
