@@ -160,6 +160,7 @@ OWN_NAME = {
     "admin-transactions",
     "await-metadata",
     "backup",
+    "balancer",
     "controller",
     "disk-usage",
     "drop-records",

@@ -121,6 +121,7 @@ OPERATIONS = (
 LOOKS = (
     *(
         "file_identity",
+        "mount_identity",
         "close",
         "drop_pages",
         "exists",
