@@ -255,6 +255,15 @@ def test_offsets_belong_to_the_transaction_of_their_producer(node: Node, version
     assert node.coordinators.bench.state(ID).partitions == {(placement.TOPIC, 0)}
 
 
+def test_a_transaction_can_commit_the_first_offsets_of_a_cluster(node: Node) -> None:
+    producer = node.producer()
+    assert placement.TOPIC not in node.image.topics
+    adding = AddOffsetsToTxnRequest(
+        transactional_id=ID, producer_id=producer.producer_id, producer_epoch=producer.epoch
+    )
+    assert node.call(adding).error_code == 0
+
+
 def test_transactions_are_listed_by_state_producer_and_duration(node: Node) -> None:
     producer = node.producer()
     node.add(producer, 3, 0)

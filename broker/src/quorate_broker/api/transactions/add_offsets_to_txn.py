@@ -7,11 +7,13 @@ transaction version 2 skip this request, because TxnOffsetCommit adds the partit
 
 from __future__ import annotations
 
-from quorate_broker.api.context import Call
+import contextlib
+
+from quorate_broker.api.context import Call, Context
 from quorate_broker.api.failures import top_level
 from quorate_broker.api.groups import coordination as groups
+from quorate_broker.api.groups.context import InternalTopicsContext
 from quorate_broker.api.transactions import coordination
-from quorate_broker.api.transactions.context import TransactionContext
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import placement
 from quorate_broker.raft.state_machine import ProducerIdAndEpoch
@@ -26,7 +28,7 @@ failed = top_level(AddOffsetsToTxnResponse)
 
 
 async def handle(
-    context: TransactionContext, call: Call, request: AddOffsetsToTxnRequest
+    context: InternalTopicsContext, call: Call, request: AddOffsetsToTxnRequest
 ) -> AddOffsetsToTxnResponse:
     transactional_id, group_id = request.transactional_id, request.group_id
     if not coordination.allowed(context, call, Operation.WRITE, transactional_id):
@@ -34,6 +36,9 @@ async def handle(
     if not groups.allowed(context, call, Operation.READ, group_id):
         return _respond(ErrorCode.GROUP_AUTHORIZATION_FAILED)
     producer = ProducerIdAndEpoch(request.producer_id, request.producer_epoch)
+    # The producer looks for the group's coordinator only after this request has succeeded.
+    with contextlib.suppress(KafkaError):  # `partition_of_group` then raises a retriable error
+        await context.ensure_internal_topic()
     try:
         offsets = frozenset({partition_of_group(context, group_id)})
         command = commands.AddPartitions(transactional_id, producer, offsets)
@@ -43,7 +48,7 @@ async def handle(
     return _respond(ErrorCode.NONE)
 
 
-def partition_of_group(context: TransactionContext, group_id: str) -> tuple[str, int]:
+def partition_of_group(context: Context, group_id: str) -> tuple[str, int]:
     """Return the topic and partition that store the group's offsets. Raises KafkaError."""
     topic = context.image.topics.get(placement.TOPIC)
     if topic is None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TypeVar
 
 from quorate_broker.api.context import Call, Context
+from quorate_broker.api.groups.context import InternalTopicsContext
 from quorate_broker.api.transactions.context import TransactionContext
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import Operation, ResourceType
@@ -36,7 +37,9 @@ def allowed(context: Context, call: Call, operation: Operation, transactional_id
 
 
 async def coordinate(
-    context: TransactionContext, transactional_id: str, command: TransactionCommand[R]
+    context: TransactionContext | InternalTopicsContext,
+    transactional_id: str,
+    command: TransactionCommand[R],
 ) -> R:
     """Return the coordinator's reply. Raises KafkaError with a code that producers handle."""
     try:
