@@ -160,7 +160,9 @@ class LocalReplicas:
 
     def leadership_changed(self, partition: Partition) -> None:
         self.disk_space.leadership_changed(partition)
-        self.events.leadership_changed(partition)
+        # A stopping broker disconnects by itself, so it must not report the leaders as lost.
+        if self._resources.settings.node_id not in self.leaders.stopping:
+            self.events.leadership_changed(partition)
         for subscriber in self._subscribers:
             subscriber.leadership_changed(partition)
         self._resources.view.refresh_soon()
