@@ -173,6 +173,29 @@ def test_running_moves_count_against_the_disk_of_their_target():
     assert (world.run(5).status, len(world.moves)) == ("stalled", 2)
 
 
+@pytest.mark.parametrize("percent", [85, 96])
+@pytest.mark.parametrize("goal", [Goal.ABSENT_BROKER, Goal.INTERNAL_TOPIC, Goal.RACKS])
+def test_other_files_on_a_disk_with_ample_space_prevent_no_repair(goal, percent):
+    world = World(4, [(1, 2, 3)], racks="aabc" * (goal is Goal.RACKS))
+    world.unit_bytes, world.size = 5 << 30, lambda index: 0.1
+    world.foreign = Counter(dict.fromkeys(world.ids, percent))
+    world.absent = {3: HOUR_MS} if goal is Goal.ABSENT_BROKER else {}
+    if goal is Goal.INTERNAL_TOPIC:
+        world.leader.do(commands.CreateTopics((commands.NewTopic("_schemas", 1, 1),)))
+    status = world.run(3, finishes=False)
+    assert [(one.goal, one.state) for one in status.moves] == [(goal, "running")]
+    assert not status.problems
+    assert "over_disk_limit_nodes" not in status.violations
+
+
+def test_a_large_disk_that_replicas_fill_is_relieved_but_not_onto_a_full_one():
+    world = World(2, [(1,)] * 19)
+    world.unit_bytes, world.size, world.foreign[2] = 100 << 30, (lambda index: 5), 80
+    assert "lacks the space" in cause_of_stall(world)
+    world.foreign[2] = 0
+    assert (world.run(5).status, len(world.moves)) == ("ready", 5)
+
+
 def test_brokers_on_one_file_system_exchange_nothing():
     world = World(2, [(1,), (2,)] * 5)
     world.size = lambda index: 2

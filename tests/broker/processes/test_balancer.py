@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import shutil
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -100,3 +101,15 @@ def test_busy_leaders_spread_over_the_brokers(tmp_path):
         eventually(is_level, "four busy leaders on each broker", 120)
         moves = eventually(lambda: cluster.get(3, STATUS)["moves"] or None, "the moves")
         assert {(one["goal"], one["bytes"]) for one in moves} == {("leader_load", 0)}
+
+
+def test_the_disk_usage_is_that_of_df(tmp_path):
+    with processes.cluster(tmp_path, 1, settings=SETTINGS) as cluster:
+
+        def agrees():
+            _, used, free = shutil.disk_usage(tmp_path)
+            brokers = (cluster.get(1, STATUS) or {}).get("brokers", ())
+            expected = pytest.approx([100 * used / (used + free)], abs=1)
+            return [one["disk_used_percent"] for one in brokers] == expected
+
+        eventually(agrees, "the disk usage without reserved blocks")

@@ -171,6 +171,10 @@ class Disk(Protocol):
         """The size of the file system of `path`."""
         ...
 
+    def withheld_bytes(self, path: str) -> int:
+        """The space that is neither used nor available, such as the blocks reserved for root."""
+        ...
+
     def lock(self, path: str) -> int | None:
         """Lock a file exclusively, creating it if needed. Returns its handle, or None if the file
         is already locked.
@@ -307,6 +311,10 @@ class OsDisk:
     def total_bytes(self, path: str) -> int:
         facts = os.statvfs(path)
         return facts.f_blocks * facts.f_frsize
+
+    def withheld_bytes(self, path: str) -> int:
+        facts = os.statvfs(path)
+        return max(0, facts.f_bfree - facts.f_bavail) * facts.f_frsize
 
     def lock(self, path: str) -> int | None:
         handle = self.open(path, create=True)

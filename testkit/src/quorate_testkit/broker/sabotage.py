@@ -135,6 +135,7 @@ LOOKS = (
         "size",
         "size_of",
         "total_bytes",
+        "withheld_bytes",
     ),
 )
 """Operations that change nothing and have no crash points."""

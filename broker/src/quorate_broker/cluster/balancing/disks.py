@@ -28,6 +28,7 @@ def find_full(plan: Plan, relieving: Collection[int] = ()) -> list[int]:
         if node_id in plan.members and report.disk_bytes and threshold < 100
         if 100 * report.used_bytes / report.disk_bytes
         > threshold - RELIEF_PERCENT * (node_id in relieving)
+        if not plan.has_ample_space(node_id)
     ]
 
 
@@ -108,7 +109,7 @@ class DiskRelief:
         elif self._pinned_bytes >= least:
             cause = "Only pinned topics could move: reassign them, or set balancer.pinned=false."
             plan.report(Goal.DISK, f"{fault} {cause}", brokers)
-        elif sum(sum(sizes.values()) for sizes in self._report.sizes.values()) < least:
+        elif plan.replica_bytes[self._node_id] < least:
             cause = "Its replicas are small: purge deleted topics, or remove other files."
             plan.report(Goal.DISK, f"{fault} {cause}", brokers)
         elif plan.settings.storage_full_policy != "drop-oldest":  # such disks are meant to fill up

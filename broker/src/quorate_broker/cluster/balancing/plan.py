@@ -24,6 +24,11 @@ from quorate_broker.text import counted
 MAX_NAMED_TOPICS = 10
 HEADROOM_PERCENT = 5
 """How far a move for disk usage or load keeps its target below the disk threshold."""
+AMPLE_BYTES = 5 << 30
+AMPLE_FACTOR = 5
+"""Free space is ample if it is at least `AMPLE_BYTES`, and this many times a broker's replicas."""
+TARGET_MARGIN = 2
+"""A target needs this multiple of ample space, so that a little growth does not undo the move."""
 PINNED = "The topics are pinned: reassign their partitions, or set balancer.pinned=false."
 NO_ROOM = "No other broker can take the replicas: add a broker, or free disk space."
 NOT_IN_SYNC = "The balancer waits until the partitions are in sync and have finished moving."
@@ -82,6 +87,10 @@ class Plan:
         self.held: Counter[int] = Counter()
         self.led: Counter[int] = Counter()
         self.arriving_bytes: Counter[int] = Counter()
+        self.replica_bytes = {
+            node_id: sum(sum(sizes.values()) for sizes in report.sizes.values())
+            for node_id, report in seen.reports.items()
+        }
         self.copies = 0
         """The number of running and planned moves that copy data, and can make progress."""
         self.replacements = 0
@@ -135,6 +144,18 @@ class Plan:
             return 0
         return 100 * (report.used_bytes + self.arriving_bytes[node_id] + size) / report.disk_bytes
 
+    def has_ample_space(self, node_id: int, size: int = 0, margin: int = 1) -> bool:
+        """Whether the disk's percentage does not matter, even after `size` more bytes have arrived.
+        That is the case on a large disk that mostly holds other files, such as a laptop's."""
+        report, added = self.seen.reports[node_id], self.arriving_bytes[node_id] + size
+        needed = max(AMPLE_BYTES, AMPLE_FACTOR * (self.replica_bytes[node_id] + added))
+        return report.disk_bytes - report.used_bytes - added >= margin * needed
+
+    def has_room(self, node_id: int, size: int, ceiling: float, margin: int = 1) -> bool:
+        """Whether `size` bytes keep the disk within `ceiling` percent, or leave ample space."""
+        is_below = self.percent_with(node_id, size) <= ceiling
+        return is_below or self.has_ample_space(node_id, size, margin)
+
     def ceiling(self, goal: Goal) -> float:
         """The disk usage up to which a move may fill its target. A missing replica is worse than a
         disk that is a little too full."""
@@ -147,7 +168,7 @@ class Plan:
         """Return the brokers that have no replica of the partition, and room for one."""
         size, ceiling = self.size(one), self.ceiling(goal)
         free = (node_id for node_id in self.takers if node_id not in one.replicas)
-        return [node_id for node_id in free if self.percent_with(node_id, size) <= ceiling]
+        return [node_id for node_id in free if self.has_room(node_id, size, ceiling, TARGET_MARGIN)]
 
     def find_successors(self, one: Assignment, giver: int, goal: Goal) -> list[int]:
         """Like `find_takers`, without the brokers that would worsen the spread over racks."""

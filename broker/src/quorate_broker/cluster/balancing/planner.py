@@ -149,7 +149,7 @@ class Planner:
             for node_id in () if one is None else one.info.adding:
                 if plan.seen.absent_ms.get(node_id, -1) >= patience_ms:
                     cause = f"broker {node_id} is absent"
-                elif plan.percent_with(node_id, 0) > plan.ceiling(move.goal) + HEADROOM_PERCENT:
+                elif not plan.has_room(node_id, 0, plan.ceiling(move.goal) + HEADROOM_PERCENT):
                     cause = f"the disk of broker {node_id} is filling up"
                 else:
                     continue

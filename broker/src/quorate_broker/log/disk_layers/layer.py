@@ -94,5 +94,8 @@ class DiskLayer:
     def total_bytes(self, path: str) -> int:
         return self.inner.total_bytes(path)
 
+    def withheld_bytes(self, path: str) -> int:
+        return self.inner.withheld_bytes(path)
+
     def lock(self, path: str) -> int | None:
         return self.inner.lock(path)

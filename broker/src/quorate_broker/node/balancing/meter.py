@@ -74,7 +74,7 @@ class Meter:
 
         await run_steps(scan())
         uptime_ms = parts.clock.monotonic_ms() - self._started_ms
-        space = disk.total_bytes, max(0, disk.total_bytes - disk.free_bytes)
+        space = disk.usable_bytes, max(0, disk.usable_bytes - disk.free_bytes)
         return BrokerReport(uptime_ms, *space, sizes, self.rates, leaders, absent_ms)
 
     def list_totals(self) -> Iterator[tuple[str, int, int]]:

@@ -100,6 +100,8 @@ class DiskSpaceMonitor:
         self._report = _Report(clock, dynamic_config.file.data_dir, dynamic_config.file.node_id)
         self._least_bytes = least_bytes
         self.total_bytes = 0
+        self.usable_bytes = 0
+        """The used and the free space together. `df` bases its percentage on this size."""
         self.free_bytes = 0
         self.is_short = False
         self.is_whole = True
@@ -259,6 +261,7 @@ class DiskSpaceMonitor:
         total = self._disk.total_bytes(path)
         self.total_bytes = 0 if total >= UNLIMITED_BYTES else total
         self.free_bytes = self._disk.free_bytes(path)
+        self.usable_bytes = max(0, self.total_bytes - self._disk.withheld_bytes(path))
 
     async def wait_until_scarce(self) -> None:
         """Wait until `is_scarce` is true."""

@@ -326,6 +326,9 @@ class SimDisk:
         self._before("total_bytes", path)
         return UNLIMITED_BYTES if self.capacity == DEFAULT_CAPACITY else self.capacity
 
+    def withheld_bytes(self, path: str) -> int:
+        return 0
+
     def lock(self, path: str) -> int | None:
         path = posixpath.normpath(path)
         if path in self._locks:

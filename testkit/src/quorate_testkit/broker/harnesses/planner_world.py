@@ -21,7 +21,7 @@ MIB, HOUR_MS = 1 << 20, 3_600_000
 
 
 class World:
-    """One topic. Each disk has 100 MiB, so sizes in MiB are also percentages."""
+    """One topic. Each disk has 100 units, so sizes are also percentages."""
 
     def __init__(
         self,
@@ -45,8 +45,9 @@ class World:
         self.moves: list[BalancerMove] = []
         self.absent: dict[int, int] = {}
         self.silent: set[int] = set()
+        self.unit_bytes = MIB
         self.foreign: Counter[int] = Counter()
-        """The MiB of other files on each broker's disk."""
+        """The size of other files on each broker's disk."""
         self.size: Callable[[int], float] = lambda index: 0
         self.load: Callable[[int], float] = lambda index: 0
 
@@ -56,11 +57,11 @@ class World:
 
     def report(self, node_id: int) -> BrokerReport:
         here = [one for one in self.partitions if Member(node_id, f"d{node_id}") in one.voters]
-        sizes = {one.index: int(self.size(one.index) * MIB) for one in here}
+        sizes = {one.index: int(self.size(one.index) * self.unit_bytes) for one in here}
         led = [one.index for one in here if one.replicas[0] == node_id]
         rates = tuple(Rate("t", index, self.load(index) * MIB, 0, 0) for index in led)
-        used = self.foreign[node_id] * MIB + sum(sizes.values())
-        return BrokerReport(self.uptime_ms, 100 * MIB, used, {"t": sizes}, rates)
+        used = self.foreign[node_id] * self.unit_bytes + sum(sizes.values())
+        return BrokerReport(self.uptime_ms, 100 * self.unit_bytes, used, {"t": sizes}, rates)
 
     def observe(self) -> Observation:
         self.now_ms += 10_000
