@@ -327,3 +327,32 @@ def test_a_replaced_broker_can_be_drained_before_it_is_filled_again(state: str) 
     leader.do(commands.DrainBroker(4, True))
     wishes, stuck = reassignment.plan_drain(leader.image, 8, lambda i: i != 4 or state != "down")
     assert (len(wishes), stuck) == (8, [])
+
+
+def all_but_one(node_id: int) -> bool:
+    return node_id != 1
+
+
+@pytest.mark.parametrize("replicas", [(1,), (1, 2)])
+def test_partitions_without_a_majority_move_only_when_it_is_back(replicas) -> None:
+    leader = Leader()
+    topic = NewTopic("a", assignments=dict.fromkeys(range(40), replicas))
+    leader.do(commands.CreateTopics((topic,)))
+    leader.join(4)
+    assert rebalancing.plan_moves(leader.image, 8, all_but_one, all_but_one) == ([], [])
+    assert leader.fill() == 10 * len(replicas)
+    leader.do(commands.DrainBroker(1, True))
+    assert reassignment.plan_drain(leader.image, 8, all_but_one, all_but_one) == ([], [])
+    assert len(reassignment.plan_drain(leader.image, 8, all_but_one)[0]) == 8
+
+
+def test_moves_whose_source_has_died_delay_neither_filling_nor_a_decommission() -> None:
+    leader = Leader()
+    leader.topic("a", 90, 1)
+    leader.join(4)
+    on_first = [one for one in leader.image.topics["a"].partitions if one.replicas == (1,)]
+    stuck = tuple(commands.Reassignment("a", one.index, (4,)) for one in on_first[:8])
+    leader.do(commands.ReassignPartitions(stuck))
+    assert len(rebalancing.plan_moves(leader.image, 8, all_but_one, all_but_one)[0]) == 8
+    leader.do(commands.DrainBroker(2, True))
+    assert len(reassignment.plan_drain(leader.image, 8, all_but_one, all_but_one)[0]) == 8

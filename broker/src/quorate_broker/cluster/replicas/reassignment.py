@@ -23,6 +23,7 @@ from quorate_broker.cluster.topics.topics import (
     always_up,
     count_active_moves,
     eligible_brokers,
+    has_live_majority,
     resolve_brokers,
 )
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -109,7 +110,10 @@ def partitions_to_drain(image: Image) -> Iterator[tuple[Topic, PartitionInfo]]:
 
 
 def plan_drain(
-    image: Image, limit: int, able: Callable[[int], bool] = always_up
+    image: Image,
+    limit: int,
+    able: Callable[[int], bool] = always_up,
+    alive: Callable[[int], bool] = always_up,
 ) -> tuple[list[Reassignment], list[UnmovablePartition]]:
     """Plan the next reassignments that move replicas off draining brokers.
 
@@ -118,9 +122,9 @@ def plan_drain(
     that leads the fewest partitions, because racks may send all moved replicas to one broker.
 
     `able` returns whether a broker can currently take replicas. Brokers that cannot are chosen only
-    if there is no alternative.
+    if there is no alternative. A partition starts to move only if most of its voters are `alive`.
     """
-    room = limit - count_active_moves(image, able)
+    room = limit - count_active_moves(image, able, alive)
     load = rebalancing.compute_load(image)
     planned: list[Reassignment] = []
     stuck: list[UnmovablePartition] = []
@@ -129,7 +133,7 @@ def plan_drain(
         target = _choose_replacement(image, info, load.held, racks, able)
         if target is None:
             stuck.append(UnmovablePartition(topic.name, info.index))
-        elif len(planned) < room:
+        elif len(planned) < room and (info.target is not None or has_live_majority(info, alive)):
             if info.wanted[0].node_id in image.draining:
                 target = placement.with_leader(target, load.leading_fewest(target))
             load.add(topic.name, [one.node_id for one in info.wanted], -1)

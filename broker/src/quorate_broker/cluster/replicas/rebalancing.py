@@ -23,7 +23,13 @@ from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.commands import Reassignment
 from quorate_broker.cluster.image import Image, PartitionInfo, Topic
 from quorate_broker.cluster.replicas import placement
-from quorate_broker.cluster.topics.topics import Decision, count_active_moves, eligible_brokers
+from quorate_broker.cluster.topics.topics import (
+    Decision,
+    always_up,
+    count_active_moves,
+    eligible_brokers,
+    has_live_majority,
+)
 
 
 @dataclass(slots=True)
@@ -97,13 +103,16 @@ def rebalance(image: Image, only: Sequence[int] = ()) -> Decision:
 
 
 def plan_moves(
-    image: Image, limit: int, able: Callable[[int], bool]
+    image: Image, limit: int, able: Callable[[int], bool], alive: Callable[[int], bool] = always_up
 ) -> tuple[list[Reassignment], list[int]]:
     """Returns the next moves, and the brokers that need no more replicas.
 
     At most `limit` partitions move concurrently. `able` returns whether a broker can currently take
     replicas. If no replica can be moved to a broker, the function also reports that broker as
     finished. The function scans all partitions once for each broker that is being filled.
+
+    A partition moves only if most of its voters are `alive`. A broker that needs other partitions
+    for its share is not finished, so a restart of another broker does not end the filling.
     """
     members = [one.node_id for one in eligible_brokers(image)]
     takers = [i for i in sorted(image.filling) if i in members and able(i)]
@@ -111,20 +120,29 @@ def plan_moves(
         return [], []
     load = compute_load(image)
     racks = placement.map_racks(image.brokers.values())
-    moving = count_active_moves(image, able)
+    moving = count_active_moves(image, able, alive)
     planned: dict[tuple[str, int], Reassignment] = {}
     full = []
     for taker in takers:
-        offers = _find_candidates(image, taker, racks)
+        offers = _find_candidates(image, taker, racks, alive)
         while moving + len(planned) < limit and _is_below_average(taker, load, len(members)):
             candidate = _choose_candidate(offers, taker, load, len(members), planned)
             if candidate is None:
                 break
             move = _plan_move(candidate, taker, load, len(members))
             planned[move.topic, move.index] = move
-        if not moving and not planned:
+        if not (moving or planned or _has_moves_left(image, taker, load, racks)):
             full.append(taker)
     return list(planned.values()), full
+
+
+def _has_moves_left(image: Image, taker: int, load: Load, racks: placement.Racks) -> bool:
+    """Whether the broker `taker` would get another replica if all brokers were running."""
+    brokers = len(eligible_brokers(image))
+    if not _is_below_average(taker, load, brokers):
+        return False
+    offers = _find_candidates(image, taker, racks, always_up)
+    return _choose_candidate(offers, taker, load, brokers, ()) is not None
 
 
 def _plan_move(candidate: MoveCandidate, taker: int, load: Load, brokers: int) -> Reassignment:
@@ -148,7 +166,9 @@ def _is_below_average(taker: int, load: Load, brokers: int) -> bool:
     return load.held[taker] < load.held.total() // brokers
 
 
-def _find_candidates(image: Image, taker: int, racks: placement.Racks) -> Offers:
+def _find_candidates(
+    image: Image, taker: int, racks: placement.Racks, alive: Callable[[int], bool]
+) -> Offers:
     """Returns the replicas that could move to the broker `taker`.
 
     Replicas that are pinned, moving, or on a broker that is being filled, are excluded.
@@ -157,7 +177,7 @@ def _find_candidates(image: Image, taker: int, racks: placement.Racks) -> Offers
     for topic in image.topics.values():
         for info in () if topic.is_pinned else topic.partitions:
             ids = [one.node_id for one in info.voters]
-            if info.target is not None or taker in ids:
+            if info.target is not None or taker in ids or not has_live_majority(info, alive):
                 continue
             for at, giver in enumerate(ids):
                 if giver not in image.filling and _keeps_racks(ids, at, taker, racks):

@@ -59,15 +59,23 @@ def moving_partitions(image: Image) -> Iterator[tuple[Topic, PartitionInfo]]:
                 yield topic, info
 
 
-def count_active_moves(image: Image, able: Callable[[int], bool]) -> int:
+def has_live_majority(info: PartitionInfo, alive: Callable[[int], bool]) -> bool:
+    """Whether most of the partition's voters are on running brokers, which every move needs."""
+    return 2 * sum(alive(one.node_id) for one in info.voters) > len(info.voters)
+
+
+def count_active_moves(
+    image: Image, able: Callable[[int], bool], alive: Callable[[int], bool]
+) -> int:
     """Count the reassignments that can make progress.
 
-    A move to a broker that is down or draining is left out. It would otherwise count against the
-    limit on concurrent moves, and delay other moves.
+    A move to a broker that is down or draining is left out, and so is a partition without a
+    majority. They would otherwise count against the limit on concurrent moves, and delay others.
     """
     return sum(
         all(one.node_id not in image.draining and able(one.node_id) for one in info.incoming)
         for _, info in moving_partitions(image)
+        if has_live_majority(info, alive) and not info.has_lost_majority(image.members)
     )
 
 

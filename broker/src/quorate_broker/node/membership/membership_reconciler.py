@@ -189,14 +189,14 @@ class MembershipReconciler:
                 await self._command(commands.RemoveBroker(node_id, member.incarnation))
                 return
         planned, _ = reassignment.plan_drain(
-            image, max_concurrent_moves(image), self._takes_replicas
+            image, max_concurrent_moves(image), self._takes_replicas, self._parts.peers.alive
         )
         if planned:
             await self._command(commands.ReassignPartitions(tuple(planned)))
 
     async def _fill_brokers(self, image: Image) -> None:
         planned, full = rebalancing.plan_moves(
-            image, max_concurrent_moves(image), self._takes_replicas
+            image, max_concurrent_moves(image), self._takes_replicas, self._parts.peers.alive
         )
         if planned:
             await self._command(commands.ReassignPartitions(tuple(planned)))
