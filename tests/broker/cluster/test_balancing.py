@@ -111,6 +111,42 @@ def test_a_copy_is_reported_for_as_long_as_it_falls_behind():
         assert not world.run(rounds, finishes=False).problems
 
 
+def test_a_decommission_that_leaves_too_few_brokers_is_reported():
+    world = World(3, [(1, 2, 3)])
+    world.leader.do(commands.DrainBroker(3, True))
+    assert "more replicas than the 2 brokers that would remain" in cause_of_stall(world)
+    world.leader.do(commands.DrainBroker(3, False))
+    assert world.run().status == "ready"
+
+
+@pytest.mark.parametrize(("row", "cause"), [((2, 3), "most of its"), ((1, 2, 3), "all replicas")])
+def test_a_decommission_that_waits_for_another_broker_is_reported(row, cause):
+    world = World(3, [(1,)])
+    world.leader.do(commands.CreateTopics((commands.NewTopic("_schemas", assignments={0: row}),)))
+    world.leader.do(commands.DrainBroker(3, True))
+    world.absent = {2: 1_000}
+    problem = world.run().problems[-1]
+    assert (problem.goal, problem.brokers) == (Goal.REASSIGNMENT, (3,))
+    assert cause in problem.message
+
+
+@pytest.mark.parametrize(
+    ("absent", "cause"),
+    [(3, "throttled.rate"), (2, "broker 2, which is absent"), (1, "most of its replicas")],
+)
+def test_a_manual_move_without_progress_is_reported(absent, cause):
+    world = World(3, [(1,)])
+    world.leader.do(commands.ReassignPartitions((commands.Reassignment("t", 0, (2,)),)))
+    world.absent, world.size = {absent: 1_000}, lambda index: 1
+    assert all(one.waiting for one in world.run(30, finishes=False).problems)
+    status = world.run(finishes=False)
+    (problem,) = (one for one in status.problems if not one.waiting)
+    assert (status.status, problem.goal, problem.topics) == ("stalled", Goal.REASSIGNMENT, ("t",))
+    assert cause in problem.message
+    world.absent = {}
+    assert world.run(2).status == "ready"
+
+
 def test_the_outage_of_half_of_the_brokers_is_reported():
     world = World(10, [(1, 2, 10)])
     plan = Plan(dataclasses.replace(world.observe(), alive=range(1, 6)))

@@ -22,7 +22,7 @@ from quorate_broker.cluster.balancing.plan import (
     Steps,
     describe_duration,
 )
-from quorate_broker.cluster.balancing.progress import CopyProgress
+from quorate_broker.cluster.balancing.progress import CopyProgress, review_decommissions
 from quorate_broker.cluster.balancing.status import BalancerMove, BalancerStatus, BrokerLoad, Goal
 from quorate_broker.cluster.commands import Reassignment
 
@@ -88,8 +88,9 @@ class Planner:
         self._review_history(plan)
         yield from plan.survey()
         yield from repairs.replace_absent(plan)
-        self._progress.review(plan, self.history.running)
+        yield from self._progress.review(plan, self.history.running)
         yield from repairs.replicate_internal_topics(plan)
+        yield from review_decommissions(plan)
         yield from repairs.spread_over_racks(plan)
         yield from self._relieve_disks(plan)
         _report_maintenance(plan)

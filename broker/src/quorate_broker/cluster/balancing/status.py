@@ -20,6 +20,8 @@ class Goal(enum.StrEnum):
     DISK = "disk"
     LEADER_LOAD = "leader_load"
     REPLICA_LOAD = "replica_load"
+    REASSIGNMENT = "reassignment"
+    """Only for problems: a decommission, or a move that the balancer has not started."""
 
     @property
     def is_load(self) -> bool:
