@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 from quorate_testkit.broker import processes
 from quorate_testkit.broker.processes import eventually
@@ -113,3 +114,42 @@ def test_the_disk_usage_is_that_of_df(tmp_path):
             return [one["disk_used_percent"] for one in brokers] == expected
 
         eventually(agrees, "the disk usage without reserved blocks")
+
+
+@pytest.mark.full
+def test_internal_topics_work_after_shrinking_below_min_insync_replicas(tmp_path):
+    def use(number):
+        """Commit an offset, a transaction and a schema, and check those of the previous call."""
+        servers = {"bootstrap.servers": cluster.bootstrap_of(1)}
+        offsets = [confluent_kafka.TopicPartition("t", index, number) for index in range(2)]
+        with contextlib.closing(confluent_kafka.Consumer(servers | {"group.id": "g"})) as consumer:
+            before = [max(0, one.offset) for one in consumer.committed(offsets, 60)]
+            assert before == [number - 1] * 2
+            consumer.commit(offsets=offsets[:1], asynchronous=False)
+            producer = confluent_kafka.Producer(servers | {"transactional.id": "x"})
+            producer.init_transactions(60)
+            producer.begin_transaction()
+            producer.produce("t", b"value")
+            group = consumer.consumer_group_metadata()
+            producer.send_offsets_to_transaction(offsets[1:], group, 60)
+            producer.commit_transaction(60)
+            assert [one.offset for one in consumer.committed(offsets, 60)] == [number] * 2
+        with SchemaRegistryClient({"url": cluster.registry_url(), "timeout": 60}) as registry:
+            schema = Schema(f'{{"type": "fixed", "name": "f", "size": {number}}}', "AVRO")
+            assert registry.register_schema(f"s{number}", schema) == number
+
+    def decommission(node_id):
+        path = f"/v1/brokers/{node_id}/decommission"
+        eventually(lambda: cluster.post(1, path, "PUT") == 200, "the start of the decommission")
+        eventually(lambda: (cluster.get(1, path) or {}).get("finished", False), "its end", 120)
+        cluster.kill(node_id)
+
+    settings = (*SETTINGS, "registry.enable=true", "min.insync.replicas=3")
+    with processes.cluster(tmp_path, settings=settings) as cluster:
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap_of(1)})
+        admin.create_topics([NewTopic("t", 2, 1)])["t"].result(60)
+        use(1)
+        assert len(admin.list_topics(timeout=60).topics["_schemas"].partitions[0].replicas) == 3
+        for number, node_id in enumerate((3, 2), 2):
+            decommission(node_id)
+            use(number)
