@@ -154,10 +154,17 @@ class Site:
 
     def topic(self, name: str, records: int = 0, partitions: int = 1) -> str:
         """Create a topic with the values 0, 1, 2 and so on."""
+        # librdkafka would keep waiting for a killed controller until it refreshes its metadata.
+        eventually(self._knows_controller, "a running controller")
         self.shop.create({name: partitions})
         self.wait_everywhere(200, f"GET /topics/{name}/partitions")
         self.write(name, [b"%d" % number for number in range(records)], partitions)
         return name
+
+    def _knows_controller(self) -> bool:
+        with contextlib.suppress(confluent_kafka.KafkaException):
+            return self.shop.admin.list_topics(timeout=5).controller_id in self.cluster.running
+        return False
 
     def write(self, topic: str, values: Sequence[bytes], partitions: int = 1) -> None:
         for number, value in enumerate(values):
