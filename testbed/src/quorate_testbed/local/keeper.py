@@ -28,6 +28,7 @@ from quorate_testbed.local import (
     volumes,
 )
 from quorate_testbed.local.api import Api, ApiError, Object
+from quorate_testbed.progress import BedError
 
 POLL_S = 0.4
 
@@ -78,9 +79,17 @@ def bring_up(nodes: list[layout.Node], settings: dict[str, Any]) -> Api:
     dns.publish(api)
     volumes.publish(api)
     dns_process = dns.start()
-    for one, process in kubelets:
+    for number, (one, process) in enumerate(kubelets):
         found = functools.partial(_node, api, one)
-        daemons.await_true(f"{one.name}: registered", found, process)
+        try:
+            daemons.await_true(f"{one.name}: registered", found, process)
+        except BedError:
+            if process.poll() is None:
+                raise
+            # A kubelet can exit at its start, and systemd would restart it on a real node.
+            restarted = node.start_kubelet(one, settings["cgroup"], settings["minor"])
+            kubelets[number] = one, restarted
+            daemons.await_true(f"{one.name}: registered", found, restarted)
         node.start_proxy(
             one, settings["minor"]
         )  # kube-proxy would wait half a minute for an unregistered node
