@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import gc
 import pathlib
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -25,7 +26,11 @@ from quorate_testkit.broker.clients.scenario_clients import Program, ScenarioCli
 from quorate_testkit.broker.kafka import kafka_tools
 from quorate_testkit.broker.processes import eventually
 
-pytestmark = pytest.mark.process
+pytestmark = [
+    pytest.mark.process,
+    # kafka-python can leak the socket of a failed connection to a killed broker.
+    pytest.mark.filterwarnings("ignore:unclosed <socket.socket:ResourceWarning"),
+]
 
 HERE = pathlib.Path(__file__).parent
 REBALANCE_ERRORS = (
@@ -76,6 +81,8 @@ def clients(brokers: processes.Cluster, jars: pathlib.Path) -> Iterator[dict[str
     yield made
     for one in made.values():
         one.close()
+    made.clear()
+    gc.collect()  # a leaked socket would otherwise fail a test of another module
 
 
 @pytest.fixture(params=CLIENTS)
