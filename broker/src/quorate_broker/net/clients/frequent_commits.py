@@ -30,7 +30,7 @@ class FrequentCommits:
         self._last_ms = NEVER_MS
 
     def count(self, request: OffsetCommitRequest, image: Image, now_ms: int) -> bool:
-        """Counts a request, and returns whether the connection should be lent together with it."""
+        """Counts an OffsetCommit request, and returns whether the extension should answer it."""
         is_frequent = now_ms - self._last_ms <= MAX_GAP_MS
         self._commits, self._last_ms = self._commits + 1 if is_frequent else 1, now_ms
         for wanted in request.topics if is_frequent else ():

@@ -120,8 +120,10 @@ class Scheduler:
             self._ordinary.update_all()
 
     def _review_gate(self, now_ms: int) -> None:
-        """Clients that miss a leader repeat their requests at once, and each request names many
-        partitions. Serving them only at intervals leaves the event loop to the elections."""
+        """Opens the election gate, or lets its waiting requests pass once every `MAX_HOLD_MS`.
+
+        Clients that find no leader repeat their requests at once, which would delay the elections.
+        """
         if len(self.elections) < MANY_ELECTIONS:
             self._admitted_ms = now_ms
             self.election_gate.open()

@@ -490,7 +490,7 @@ class LendingProcess(Process):
         return entry
 
     def _record_held(self, message: Message) -> None:
-        """Records that the borrower has the entries of an append in memory."""
+        """Records that the native extension holds the entries of an Append message in memory."""
         if self._world.options.flush_ms >= 0 and isinstance(message, Append):
             index = message.prev_index
             for data in message.entries:
