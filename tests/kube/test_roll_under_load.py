@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from comparison import load_programs, page
+from comparison import cases, load_programs, page
 from comparison.load_programs import LoadProgram
 from comparison.restarts import harness, report, timeline
 from comparison.restarts.timeline import Placement, Progress, Timeline
@@ -123,7 +123,7 @@ def native_shares(brokers: BrokerCluster) -> Iterator[tuple[str, float]]:
 
 
 def published_sigterm_s() -> float:
-    found = page.published_restarts(paths.REPOSITORY / "docs" / "reference")
+    found = page.published(paths.REPOSITORY / "docs" / "reference", cases.RESTARTS)
     assert found is not None, "publish the results of the restart benchmark first"
     return statistics.median(found.values("quorate", report.case(1000, "sigterm"), "longest_s"))
 
@@ -135,7 +135,11 @@ def test_no_send_fails_in_an_upgrade_and_the_next_roll_delays_records_like_one_r
     released.kubectl.cluster.tag_image(reference, f"{reference.rpartition(':')[0]}:next")
     roll(released, clients, repository.RELEASED)  # restarts nothing, and warms up the clients
     figure("upgrade_longest_s", roll(released, clients, "dev")["longest_s"])
-    eventually(lambda: released.settled()["metadataVersion"] == FEATURE_LEVEL, what="new features")
+    eventually(
+        lambda: released.settled().get("metadataVersion") == FEATURE_LEVEL,
+        deadline_s=NORMAL_S,
+        what="the new feature level",
+    )
 
     longest_s = roll(released, clients, "next")["longest_s"]
     figure("second_roll_longest_s", longest_s)
