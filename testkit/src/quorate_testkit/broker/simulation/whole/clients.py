@@ -24,7 +24,7 @@ from quorate_testkit.broker.clients.kafka_client import KafkaClient, fetch_reque
 from quorate_testkit.broker.simulation.clock import EPOCH_MS
 from quorate_testkit.broker.simulation.whole.cluster import Cluster
 from quorate_testkit.broker.simulation.whole.history import History
-from quorate_testkit.broker.simulation.whole.machine import KAFKA_PORT, address_of
+from quorate_testkit.broker.simulation.whole.machine import KAFKA_PORT
 
 TOPIC = "t"
 COMPACTED = "k"
@@ -62,7 +62,9 @@ class Client:
                 async with asyncio.timeout(_TIMEOUT_S):
                     connection = self._connections.get(node_id)
                     if connection is None:
-                        connection = await KafkaClient.connect(KAFKA_PORT, address_of(node_id))
+                        connection = await KafkaClient.connect(
+                            KAFKA_PORT, self.cluster.address_of(node_id)
+                        )
                         self._connections[node_id] = connection
                     return await connection.ask(message, version)
             except BaseException:

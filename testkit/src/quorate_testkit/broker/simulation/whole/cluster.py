@@ -33,3 +33,9 @@ class Cluster:
     settings: tuple[str, ...] = ()
     """Additional settings of all brokers."""
     open_store: OpenStore = open_configured_store
+    subnet: str = "10.0.0"
+    has_threads: bool = False
+    """Whether brokers may use asyncio's own threads, as SCRAM and the Admin API do."""
+
+    def address_of(self, node_id: int) -> str:
+        return f"{self.subnet}.{node_id}"

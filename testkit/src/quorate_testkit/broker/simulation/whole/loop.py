@@ -86,6 +86,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
     ) -> None:
         super().__init__()
         self.address = address
+        self.has_threads = False
         self._fabric = fabric
         self._virtual = fabric.scheduler
         self._host_clock = clock
@@ -170,7 +171,12 @@ class VirtualLoop(asyncio.BaseEventLoop):
     def run_in_executor(  # type: ignore[override]
         self, executor: Any, func: Any, *args: Any
     ) -> Any:
-        raise AssertionError("a node brings its own workers")
+        assert self.has_threads, "a node brings its own workers"
+
+        async def call() -> Any:
+            return func(*args)
+
+        return self.create_task(call())
 
     # ----------------------------------------------------------------------------------- turns
 

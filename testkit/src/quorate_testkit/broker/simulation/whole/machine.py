@@ -53,10 +53,6 @@ _SLOW_SYNC_US = 800_000
 _SURROUNDING_BYTES = 64
 
 
-def address_of(node_id: int) -> str:
-    return f"10.0.0.{node_id}"
-
-
 class SimWorkers:
     """Implements `node.workers.Workers`: each work item is an event of the scheduler."""
 
@@ -117,7 +113,7 @@ class Machine:
     def __init__(self, cluster: Cluster, node_id: int, seeds: int) -> None:
         dice, drift = cluster.dice, cluster.options.drift
         self.node_id = node_id
-        self.address = address_of(node_id)
+        self.address = cluster.address_of(node_id)
         self.clock = HostClock(
             cluster.scheduler,
             dice.randint(0, 1_000_000),
@@ -180,6 +176,7 @@ class Machine:
         loop = self.loop = VirtualLoop(
             cluster.fabric, self.address, self.clock, lambda: self.paused_until_us
         )
+        loop.has_threads = cluster.has_threads
         self.disk.fault = self._fault
         self.disk.misread = self._misread
         source = random.Random(cluster.dice.getrandbits(64))
@@ -230,7 +227,7 @@ class Machine:
             self._cluster.watch.look(self.node_id, self.node.broker.parts.replica_manager)
 
     def _settings(self) -> config.Settings:
-        options = self._cluster.options
+        options, address_of = self._cluster.options, self._cluster.address_of
         seeds = ",".join(f"{i}@{address_of(i)}:{RPC_PORT}" for i in range(1, self._seeds + 1))
         return config.load(
             None,
@@ -272,15 +269,17 @@ class Machine:
             if running.done():
                 return
             self._cluster.trace(f"{self.node_id} serves")
-            listener = node.context.settings.listeners[0]
             assert node.broker is not None
             lending = None if node.broker.data_path is None else node.broker.data_path.clients
-            opened = await server.serve(
-                node.context, listener, ConnectionLimits(close_grace_ms=100), tasks, lending
-            )
+            limits = ConnectionLimits(close_grace_ms=100)
+            servers = [
+                await server.serve(node.context, listener, limits, tasks, lending)
+                for listener in node.context.settings.listeners
+            ]
             assert self._stop is not None
             await self._stop.wait()
-            await opened.close()
+            for opened in servers:
+                await opened.close()
 
     def _ended(self, loop: VirtualLoop, done: asyncio.Task[None]) -> None:
         """Handles the exit of the process, whether it was requested or caused by an error."""

@@ -24,7 +24,7 @@ from quorate_testkit.broker.clients.kafka_client import KafkaClient, produce_req
 from quorate_testkit.broker.simulation.checkers import must
 from quorate_testkit.broker.simulation.clock import EPOCH_MS
 from quorate_testkit.broker.simulation.whole.clients import RECREATED, TROUBLE, Producer, Refused
-from quorate_testkit.broker.simulation.whole.machine import KAFKA_PORT, address_of
+from quorate_testkit.broker.simulation.whole.machine import KAFKA_PORT
 
 _DEPTH = 3
 _TIMEOUT_S = 3.0
@@ -80,7 +80,7 @@ class Pipeline(Producer):
         """Sends the waiting records, and returns the error codes of the responses that arrive."""
         leader = await self.leader(RECREATED, 0)
         self._topic_id = self._find_topic_id(leader)
-        connection = await KafkaClient.connect(KAFKA_PORT, address_of(leader))
+        connection = await KafkaClient.connect(KAFKA_PORT, self.cluster.address_of(leader))
         codes: list[int] = []
         try:
             for number, made_us in self._waiting:

@@ -50,6 +50,8 @@ class Fabric:
         self.blocked: set[tuple[str, str]] = set()
         """The blocked links, as pairs of sender and receiver address."""
         self.unpowered: set[str] = set()
+        self.names: dict[str, str] = {}
+        """Where new connections to a host name or an address really lead."""
         self.scheduler = scheduler
         self.dice = dice
         self.speed = speed
@@ -84,6 +86,7 @@ class Fabric:
 
     def dial(self, loop: VirtualLoop, to: Address, factory: Factory) -> asyncio.Future[Any]:
         future: asyncio.Future[Any] = loop.create_future()
+        to = self.names.get(to[0], to[0]), to[1]
         self.scheduler.after(self.delay_us(), lambda: self._arrive(loop, to, factory, future))
         return future
 

@@ -1,0 +1,44 @@
+"""Two clusters on one simulated network are separate, and can reach each other."""
+
+import pytest
+
+from quorate_broker.client import address, connection
+from quorate_broker.client.network import Dialer
+from quorate_broker.errors import KafkaError
+from quorate_broker.security.sasl import CheckPassword
+from quorate_testkit.broker.harnesses.two_clusters import on_two_clusters
+from quorate_testkit.broker.harnesses.virtual_site import Site
+
+
+@on_two_clusters(3, 1, native=True)
+async def test_each_cluster_keeps_its_own_records(source: Site, target: Site) -> None:
+    await source.create("t")
+    await source.add_partitions("t", 2)
+    await source.write("t", b"trimmed", b"kept")
+    await (await source.begin("x", "t", b"aborted")).end(commit=False)
+    await source.trim("t", 1)
+    await source.commit("g", "t", 2)
+    source.kill(source.leader("t"))
+    await source.start()
+    assert [one.value for one in await source.read("t")] == [b"kept", b"aborted"]
+    assert [one.offset for one in await source.read("t", committed=True)] == [1]
+    assert await source.committed("g", "t") == 2
+    assert source.image.cluster_id != target.image.cluster_id
+    assert "t" not in target.image.topics
+
+
+@on_two_clusters()
+async def test_a_broker_signs_in_at_the_other_cluster(source: Site, target: Site) -> None:
+    user = {"username": "u", "password": "long enough", "algorithm": "SCRAM-SHA-512"}
+    await source.admin("POST", "/v1/security/users", user)
+    (there,) = address.parse_list(source.sasl_bootstrap)
+    dialer = Dialer(
+        bootstrap=[there],
+        connect=lambda to: connection.connect(to, None, "test"),
+        source=target.cluster.dice,
+        credential=lambda: CheckPassword("u", b"long enough"),
+    )
+    assert (await target.call(lambda _: dialer.open(there))).is_open
+    target.cut_off(source)
+    with pytest.raises(KafkaError, match="no connection"):
+        await target.call(lambda _: dialer.open(there))
