@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate_broker.cluster.mirrors import Mirror, TopicMirror
 from quorate_broker.cluster.records import (
     CredentialRecord,
     CredentialSet,
@@ -230,6 +231,7 @@ class NewTopic(msgspec.Struct, frozen=True):
     config: dict[str, str] = {}
     internal: bool = False
     source: TopicSource | None = None
+    mirror: TopicMirror | msgspec.UnsetType = msgspec.UNSET
 
 
 class CreateTopics(msgspec.Struct, Command[TopicResults], frozen=True, tag="create-topics"):
@@ -269,6 +271,20 @@ class ClaimStore(msgspec.Struct, Command[Done], frozen=True, tag="claim-store"):
     """Replace the claim to the object store. Does nothing unless `claim` has the next version."""
 
     claim: StoreClaim
+
+
+class ChangeMirror(msgspec.Struct, Command[Done], frozen=True, tag="change-mirror"):
+    """Change a mirror and its topics, completely or not at all. The command is idempotent.
+
+    Each new state must have the version after the stored one. Otherwise the command is refused
+    with INVALID_UPDATE_VERSION.
+    """
+
+    name: str
+    mirror: Mirror | None = None
+    """The mirror's new state, or None if it stays unchanged."""
+    topics: dict[str, TopicMirror] = {}
+    """The new states of topics, by topic id."""
 
 
 DeletedTopicCommand = RestoreTopic | PurgeTopics
@@ -502,6 +518,7 @@ ClientCommand = (
     | ChangeClientMetrics
     | ChangeSettings
     | UpdateFeatures
+    | ChangeMirror
     | SecurityCommand
 )
 """The commands of admin clients. After the reply, a client expects to see the change on every
@@ -532,5 +549,6 @@ AnyCommand = (
     | SecurityCommand
     | DeletedTopicCommand
     | ClaimStore
+    | ChangeMirror
 )
 """The union of all command types, used to decode another broker's request."""

@@ -13,7 +13,10 @@ import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+import msgspec
+
 from quorate_broker.cluster import records, snapshot
+from quorate_broker.cluster.mirrors import Mirror, State, TopicMirror
 from quorate_broker.cluster.records import Endpoint, Member
 from quorate_broker.cluster.replicas import partition_assignment
 from quorate_broker.cluster.replicas.partition_assignment import PartitionInfo as PartitionInfo
@@ -44,9 +47,15 @@ class Topic:
     source: records.TopicSource | None = None
     restored_ms: int = 0
     """When the topic was restored from a backup, alone or with its cluster. Otherwise 0."""
+    mirror: TopicMirror | None = None
     _resolved: tuple[Settings, TopicConfig] | None = dataclasses.field(
         default=None, init=False, repr=False, compare=False
     )
+
+    @property
+    def is_writable(self) -> bool:
+        """Whether clients may write. A mirrored topic is read-only until it is promoted."""
+        return self.mirror is None or self.mirror.state is State.PROMOTED
 
     @property
     def is_pinned(self) -> bool:
@@ -126,6 +135,7 @@ class Image:
         "knows",
         "maintenance",
         "members",
+        "mirrors",
         "next_producer_id",
         "purged_topics",
         "retired",
@@ -177,6 +187,8 @@ class Image:
         self.purged_topics: tuple[str, ...] = ()
         """The ids of the tiered topics that were purged last. Their objects may be deleted."""
         self.store_claim = records.StoreClaim()
+        self.mirrors: Mapping[str, Mirror] = {}
+        """The mirrors by name. Each change produces a new mapping."""
         self.topics_version = 0
         """A counter of changes to topics, excluding reassignments that keep the replication factor.
         Its value differs between brokers."""
@@ -244,6 +256,7 @@ class Image:
                 | records.GroupConfigChanged()
                 | records.ClientMetricsChanged()
                 | records.FeaturesFinalized()
+                | records.MirrorChanged()
             ):
                 self._apply_settings(record)
             case records.CredentialSet() | records.CredentialDeleted() | records.UserManaged():
@@ -257,6 +270,7 @@ class Image:
                 | records.PartitionsReassigned()
                 | records.PartitionSettled()
                 | records.TopicConfigChanged()
+                | records.TopicMirrorChanged()
             ):
                 self._apply_to_topic(record)
             case records.AclsCreated() | records.AclsDeleted():
@@ -279,7 +293,8 @@ class Image:
         record: records.SettingsChanged
         | records.GroupConfigChanged
         | records.ClientMetricsChanged
-        | records.FeaturesFinalized,
+        | records.FeaturesFinalized
+        | records.MirrorChanged,
     ) -> None:
         match record:
             case records.SettingsChanged():
@@ -296,6 +311,9 @@ class Image:
                 self.client_metrics = left | ({record.name: record.config} if record.config else {})
             case records.FeaturesFinalized():
                 self.features = record.levels
+            case records.MirrorChanged():
+                others = {name: one for name, one in self.mirrors.items() if name != record.name}
+                self.mirrors = others | ({record.name: record.mirror} if record.mirror else {})
 
     def _apply_to_topic(self, record: records.TopicRecord) -> None:
         if not isinstance(record, records.PartitionsReassigned | records.PartitionSettled):
@@ -309,12 +327,7 @@ class Image:
         topic = self.topics_by_id[uuid.UUID(record.topic_id)]
         match record:
             case records.TopicDeleted():
-                del self.topics[topic.name], self.topics_by_id[topic.id]
-                if record.deleted_ms:
-                    kept = DeletedTopic(topic, record.deleted_ms)
-                    self.deleted_topics = {**self.deleted_topics, topic.id: kept}
-                else:
-                    self._note_purged(topic)
+                self._delete_topic(topic, record.deleted_ms)
             case records.PartitionsAdded():
                 added = partition_assignment.new_partitions(
                     record.partitions, len(topic.partitions)
@@ -339,6 +352,15 @@ class Image:
                 )
             case records.TopicConfigChanged():
                 self._store_topic(dataclasses.replace(topic, config=record.config))
+            case records.TopicMirrorChanged():
+                self._store_topic(dataclasses.replace(topic, mirror=record.mirror))
+
+    def _delete_topic(self, topic: Topic, deleted_ms: int) -> None:
+        del self.topics[topic.name], self.topics_by_id[topic.id]
+        if deleted_ms:
+            self.deleted_topics = {**self.deleted_topics, topic.id: DeletedTopic(topic, deleted_ms)}
+        else:
+            self._note_purged(topic)
 
     def _apply_to_deleted(self, record: records.TopicRestored | records.TopicPurged) -> None:
         kept = dict(self.deleted_topics)
@@ -461,6 +483,7 @@ class Image:
                     name: dict(own) for name, own in sorted(self.client_metrics.items())
                 },
                 store_claim=self.store_claim,
+                mirrors=tuple(self.mirrors[name] for name in sorted(self.mirrors)) or msgspec.UNSET,
                 purged_topics=self.purged_topics,
                 deleted_users=dict(self.credentials.deleted),
                 deleted_topics=tuple(
@@ -501,6 +524,7 @@ class Image:
         deleted = [(_from_stored(one.topic), one.deleted_ms) for one in state.deleted_topics]
         self.deleted_topics = {topic.id: DeletedTopic(topic, at) for topic, at in deleted}
         self.store_claim, self.purged_topics = state.store_claim, state.purged_topics
+        self.mirrors = {one.name: one for one in state.mirrors or ()}
         self.next_producer_id = state.next_producer_id
         self.settings = dict(state.settings)
         self.settings_version = state.settings_version
@@ -551,6 +575,7 @@ def _new_topic(record: records.TopicCreated) -> Topic:
         record.request,
         record.source,
         record.source.wall_ms if record.source else 0,
+        record.mirror or None,
     )
 
 
@@ -569,6 +594,7 @@ def _to_stored(topic: Topic) -> snapshot.StoredTopic:
         topic.request,
         topic.source,
         topic.restored_ms,
+        topic.mirror or msgspec.UNSET,
     )
 
 
@@ -586,4 +612,5 @@ def _from_stored(stored: snapshot.StoredTopic) -> Topic:
         stored.request,
         stored.source,
         stored.restored_ms,
+        stored.mirror or None,
     )

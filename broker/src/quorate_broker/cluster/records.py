@@ -20,6 +20,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 8   brokers sync small writes in an append journal, which older versions cannot read
     level 9   tiered storage
     level 10  the object store has an identity and an owner; topics are restored from backups
+    level 11  mirrors; each cluster has its own range of producer ids
 
 Read next: `image`.
 """
@@ -28,10 +29,11 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate_broker.cluster.mirrors import Mirror, TopicMirror
 from quorate_broker.security.acls import Acl
 from quorate_broker.wire import batch
 
-FEATURE_LEVEL = 10
+FEATURE_LEVEL = 11
 OLDEST = 2
 """The lowest supported feature level, at which every new cluster starts."""
 MOVING = 2
@@ -66,6 +68,8 @@ USER_MANAGERS = 10
 """The first level at which the metadata records which tool manages a user."""
 SHARE_BATCHES = 10
 """The first level at which brokers save the share state of several partitions in one request."""
+MIRRORING = 11
+"""The first level at which topics can be mirrored from another cluster."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -82,6 +86,7 @@ FEATURES = {
     "topic_restore": TOPIC_RESTORE,
     "user_managers": USER_MANAGERS,
     "share_batches": SHARE_BATCHES,
+    "mirroring": MIRRORING,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 
@@ -179,6 +184,7 @@ class TopicCreated(msgspec.Struct, frozen=True, tag="topic-created"):
     internal: bool
     request: str = ""
     source: TopicSource | None = None
+    mirror: TopicMirror | msgspec.UnsetType = msgspec.UNSET
 
 
 class PartitionsAdded(msgspec.Struct, frozen=True, tag="partitions-added"):
@@ -414,6 +420,20 @@ class StoreClaim(msgspec.Struct, frozen=True, tag="store-claim"):
     """When an administrator last accepted a store that lacks objects."""
 
 
+class MirrorChanged(msgspec.Struct, frozen=True, tag="mirror-changed"):
+    """The complete new state of a mirror. None removes the mirror."""
+
+    name: str
+    mirror: Mirror | None
+
+
+class TopicMirrorChanged(msgspec.Struct, frozen=True, tag="topic-mirror-changed"):
+    """The complete new mirroring state of a topic."""
+
+    topic_id: str
+    mirror: TopicMirror
+
+
 CredentialRecord = CredentialSet | CredentialDeleted
 SecurityRecord = AclsCreated | AclsDeleted | ClientQuotasChanged | CredentialRecord
 """The records that require feature level 5."""
@@ -442,6 +462,8 @@ MetadataRecord = (
     | GroupConfigChanged
     | ClientMetricsChanged
     | StoreClaim
+    | MirrorChanged
+    | TopicMirrorChanged
     | SecurityRecord
 )
 
@@ -454,6 +476,7 @@ TopicRecord = (
     | PartitionsReassigned
     | PartitionSettled
     | TopicConfigChanged
+    | TopicMirrorChanged
 )
 MemberRecord = (
     BrokerRegistered

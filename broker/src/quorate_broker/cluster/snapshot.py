@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
+from quorate_broker.cluster.mirrors import Mirror, TopicMirror
 from quorate_broker.cluster.records import (
     BrokerRegistered,
     ClientQuotasChanged,
@@ -42,6 +43,7 @@ class StoredTopic(msgspec.Struct, frozen=True):
     request: str = ""
     source: TopicSource | None = None
     restored_ms: int = 0
+    mirror: TopicMirror | msgspec.UnsetType = msgspec.UNSET
 
 
 class StoredDeletedTopic(msgspec.Struct, frozen=True):
@@ -83,6 +85,7 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     deleted_topics: tuple[StoredDeletedTopic, ...] = ()
     store_claim: StoreClaim = StoreClaim()
     purged_topics: tuple[str, ...] = ()
+    mirrors: tuple[Mirror, ...] | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
         return f"State(cluster_id={self.cluster_id!r}, version={self.version})"

@@ -28,7 +28,7 @@ from quorate_broker.cluster.settings import (
     group_configs,
     topic_configs,
 )
-from quorate_broker.cluster.topics import deleted_topics, store_claim
+from quorate_broker.cluster.topics import deleted_topics, mirrored_topics, store_claim
 from quorate_broker.cluster.topics.topics import (
     MAX_PARTITIONS_PER_COMMAND as MAX_PARTITIONS_PER_COMMAND,
 )
@@ -134,6 +134,9 @@ class ClusterStateMachine:
             case commands.ClaimStore():
                 self._require(records.STORE_OWNER)
                 return store_claim.replace_claim(self.image, command)
+            case commands.ChangeMirror():
+                self._require(records.MIRRORING)
+                return mirrored_topics.change(self.image, command)
         assert isinstance(command, _GATED_BY_FEATURE_LEVEL), f"not a metadata command: {command!r}"
         return self._decide_gated(command)
 

@@ -133,6 +133,7 @@ FEATURE_DESCRIPTIONS = {
     "tiered_storage": "Topics can use tiered storage.",
     "user_managers": "Backups record which users the operator manages.",
     "share_batches": "A share group's acknowledgements for several partitions share one write.",
+    "mirroring": "Topics can be mirrored. Each cluster has its own range of producer ids.",
     "store_owner": "Brokers recognize the cluster's object store and its owner.",
     "topic_restore": "A topic can be restored from a backup into a running cluster.",
     "append_journal": "Small writes to different partitions share one disk sync, by using the "

@@ -148,7 +148,14 @@ class Topics:
             rows = self._place_replicas(new.partitions, new.replication_factor, start)
         topic_id = str(self._new_topic_id())
         return records.TopicCreated(
-            topic_id, new.name, rows, dict(new.config), new.internal, request, new.source
+            topic_id,
+            new.name,
+            rows,
+            dict(new.config),
+            new.internal,
+            request,
+            new.source,
+            new.mirror,
         )
 
     def _place_replicas(

@@ -1,0 +1,6 @@
+"""Runs mirrors: partition leaders copy records, and the cluster leader copies everything else.
+
+Read next: `loader`.
+"""
+
+METHOD = "mirror"
