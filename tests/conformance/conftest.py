@@ -46,6 +46,18 @@ def jars() -> pathlib.Path:
 
 
 @pytest.fixture(scope="session")
+def connect_jars() -> pathlib.Path:
+    """The folder of the jars of Kafka Connect and MirrorMaker 2."""
+    return kafka_jars.fetch(kafka_jars.CONNECT_POM)
+
+
+@pytest.fixture(scope="session")
+def kafka_3_jars() -> pathlib.Path:
+    """The folder of the jars from which `ApacheKafka` starts a broker of Kafka 3.9."""
+    return kafka_jars.fetch(kafka_jars.KAFKA_3_POM)
+
+
+@pytest.fixture(scope="session")
 def apache_kafka(
     tmp_path_factory: pytest.TempPathFactory, jars: pathlib.Path
 ) -> Iterator[ApacheKafka]:

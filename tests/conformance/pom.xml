@@ -6,7 +6,7 @@
   <artifactId>conformance</artifactId>
   <version>1</version>
   <properties>
-    <kafka.version>4.3.1</kafka.version>
+    <kafka.version>4.4.0</kafka.version>
   </properties>
   <dependencies>
     <!-- definitions of all requests and responses; record batches; the codecs it needs -->
@@ -53,7 +53,7 @@
         </exclusion>
       </exclusions>
     </dependency>
-    <!-- kafka-configs -->
+    <!-- the broker -->
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka_2.13</artifactId>
@@ -64,13 +64,7 @@
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-storage</artifactId>
       <version>${kafka.version}</version>
-      <classifier>test</classifier>
-    </dependency>
-    <!-- MirrorMaker 2 -->
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>connect-mirror</artifactId>
-      <version>${kafka.version}</version>
+      <classifier>test-fixtures</classifier>
     </dependency>
     <!-- applications that process records exactly once -->
     <dependency>
@@ -83,11 +77,6 @@
           <artifactId>rocksdbjni</artifactId>
         </exclusion>
       </exclusions>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>connect-file</artifactId>
-      <version>${kafka.version}</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>

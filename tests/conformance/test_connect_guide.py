@@ -115,15 +115,15 @@ def acls_of_the_guide() -> list[admin.AclBinding]:
 
 
 def test_connectors_copy_a_file_and_resume_after_a_restart(
-    tmp_path: pathlib.Path, jars: pathlib.Path
+    tmp_path: pathlib.Path, connect_jars: pathlib.Path
 ) -> None:
     with processes.cluster(tmp_path / "cluster") as cluster:
-        reader = Reader(tmp_path, jars, cluster.bootstrap)
+        reader = Reader(tmp_path, connect_jars, cluster.bootstrap)
         assert copy_lines_across_a_restart(reader) == ["first", "second", "third"]
 
 
 def test_the_credentials_and_acls_of_the_guide_are_enough_on_a_secured_cluster(
-    tmp_path: pathlib.Path, jars: pathlib.Path
+    tmp_path: pathlib.Path, connect_jars: pathlib.Path
 ) -> None:
     authority, users = Authority(tmp_path / "ca"), tmp_path / "users"
     users.write_text(f"{USER}:{PASSWORD}\n")
@@ -150,7 +150,7 @@ def test_the_credentials_and_acls_of_the_guide_are_enough_on_a_secured_cluster(
         client = admin.AdminClient({"bootstrap.servers": cluster.bootstrap})
         for created in client.create_acls(acls_of_the_guide()).values():
             created.result(PATIENCE_S)
-        reader = Reader(tmp_path, jars, bootstrap)
+        reader = Reader(tmp_path, connect_jars, bootstrap)
         reader.run("for prefix")
         assert copy_lines_across_a_restart(reader) == ["first", "second", "third"]
     finally:

@@ -256,7 +256,7 @@ class Connect:
 
 @pytest.mark.timeout(900)
 def test_kafka_connect_copies_each_line_once_while_brokers_are_killed(
-    three: Cluster, jars: pathlib.Path, tmp_path: pathlib.Path
+    three: Cluster, connect_jars: pathlib.Path, tmp_path: pathlib.Path
 ) -> None:
     create(three, lines=1)
     source, target = tmp_path / "source.txt", tmp_path / "target.txt"
@@ -273,7 +273,7 @@ def test_kafka_connect_copies_each_line_once_while_brokers_are_killed(
     def copied() -> int:
         return len(target.read_text().splitlines())
 
-    connect = Connect(three, tmp_path, jars)
+    connect = Connect(three, tmp_path, connect_jars)
     package = "org.apache.kafka.connect.file"
     with running(connect.command, tmp_path / "connect.log"):
         connect.run(

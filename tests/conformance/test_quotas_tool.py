@@ -13,7 +13,7 @@ from quorate_testkit.broker.processes import cluster
 
 pytestmark = pytest.mark.process
 
-TOOL = "kafka.admin.ConfigCommand"
+TOOL = "org.apache.kafka.tools.ConfigCommand"
 GUIDE = "kafka-configs.sh --bootstrap-server quickstart-bootstrap:9092 "
 
 

@@ -16,7 +16,7 @@ from quorate_testkit.broker.processes import Cluster, cluster
 pytestmark = pytest.mark.process
 
 TOOLS = "org.apache.kafka.tools."
-CONFIGS = "kafka.admin.ConfigCommand"
+CONFIGS = "org.apache.kafka.tools.ConfigCommand"
 
 Run = Callable[..., tuple[int, str]]
 """(class, arguments...) -> exit status, and what the tool printed."""

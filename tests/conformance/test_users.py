@@ -11,7 +11,7 @@ from quorate_testkit.broker.processes import Cluster
 
 pytestmark = pytest.mark.process
 
-CONFIGS = "kafka.admin.ConfigCommand"
+CONFIGS = "org.apache.kafka.tools.ConfigCommand"
 TOPICS = "org.apache.kafka.tools.TopicCommand"
 LOGIN = "org.apache.kafka.common.security.scram.ScramLoginModule"
 

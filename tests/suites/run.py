@@ -116,7 +116,8 @@ def run_repeatedly(suite: Suite, logs: pathlib.Path, only: Sequence[str]) -> Res
 
 
 def result_file(suite: Suite, system: str) -> pathlib.Path:
-    return sources.folder(f"{suite.name}-{suite.version}-{system}.json")
+    """The name includes Kafka's version, so that the page never shows results of another one."""
+    return sources.folder(f"{suite.name}-{suite.version}-{system}-{kafka_jars.version()}.json")
 
 
 def stored() -> dict[tuple[str, str], Results]:

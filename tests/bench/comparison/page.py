@@ -102,9 +102,17 @@ def page(
     return "\n".join(parts + (_restarts(restarts) if restarts else []))
 
 
+def kafka_version(found: Results) -> str:
+    """Returns a sentence to append to a section's introduction. Sections can be published alone,
+    so each one names the version that it was measured with."""
+    version = found.header.versions.get("kafka")
+    return f" In these measurements, `kafka` is Apache Kafka {version}." if version else ""
+
+
 def _applications(found: Results) -> list[str]:
     header = found.header
     filled = tables.INTRODUCTION.format(machine=header.machine, scope=header.scope, folder=FOLDER)
+    filled += kafka_version(found)
     parts = ["## Applications", "", textwrap.fill(filled, WIDTH), "", *_describe_loads(found), ""]
     for chart in tables.charts(found):
         parts += [f"## {chart.title}", ""]
@@ -118,6 +126,7 @@ def _restarts(found: Results) -> list[str]:
     parts = ["## Restarts", ""]
     for paragraph in report.INTRODUCTION:
         filled = paragraph.format(machine=found.header.machine, folder=FOLDER)
+        filled += kafka_version(found) if paragraph is report.INTRODUCTION[0] else ""
         parts += [textwrap.fill(filled, WIDTH), ""]
     if caveats := report.caveats(found):
         parts += [*(f"- {sentence}" for sentence in caveats), ""]

@@ -98,6 +98,8 @@ NEEDS: dict[str, tuple[Need, ...]] = {
     "packages": (CLIENTS, native.require),
     "conformance": (
         *(functools.partial(debian.install, debian.JAVA), kafka_jars.fetch, golang.compiler),
+        functools.partial(kafka_jars.fetch, kafka_jars.CONNECT_POM),
+        functools.partial(kafka_jars.fetch, kafka_jars.KAFKA_3_POM),
         *(_go("conformance/franz"), _go("conformance/golang"), CLIENTS, ISSUER, native.require),
         functools.partial(nodejs.program, paths.REPOSITORY / "tests/conformance/kafkajs"),
         _go("conformance/registry/franz_sr"),

@@ -14,20 +14,24 @@ import subprocess
 import zlib
 
 POM = pathlib.Path(__file__).parents[5] / "tests" / "conformance" / "pom.xml"
+KAFKA_3_POM = POM.parent / "kafka3" / "pom.xml"
+"""Lists the jars of a Kafka 3.9 broker, without the tools."""
+CONNECT_POM = POM.parent / "connect" / "pom.xml"
+"""Lists the jars of Kafka Connect and MirrorMaker 2."""
 FETCH_S = 300
 
 
-def version() -> str:
-    """Returns the version of Apache Kafka in pom.xml."""
-    found = re.search("<kafka.version>(.*)<", POM.read_text())
-    assert found is not None, f"{POM} names no kafka.version"
+def version(pom: pathlib.Path = POM) -> str:
+    """Returns the version of Apache Kafka in the pom."""
+    found = re.search("<kafka.version>(.*)<", pom.read_text())
+    assert found is not None, f"{pom} names no kafka.version"
     return found[1]
 
 
 def fetch(pom: pathlib.Path = POM) -> pathlib.Path:
     """Returns the folder of the jars that the pom lists. Maven downloads them if missing."""
     digest = zlib.crc32(pom.read_bytes())  # each version of the pom has its own folder
-    name = f"kafka-{version()}-{digest:08x}"
+    name = f"kafka-{version(pom if pom in (KAFKA_3_POM, CONNECT_POM) else POM)}-{digest:08x}"
     return _download(name, "-f", str(pom), "dependency:copy-dependencies")
 
 

@@ -24,7 +24,7 @@ CLASSES = {
     "kafka-broker-api-versions.sh": f"{TOOLS}BrokerApiVersionsCommand",
     "kafka-client-metrics.sh": f"{TOOLS}ClientMetricsCommand",
     "kafka-cluster.sh": f"{TOOLS}ClusterTool",
-    "kafka-configs.sh": "kafka.admin.ConfigCommand",
+    "kafka-configs.sh": f"{TOOLS}ConfigCommand",
     "kafka-console-consumer.sh": f"{TOOLS}consumer.ConsoleConsumer",
     "kafka-console-producer.sh": f"{TOOLS}ConsoleProducer",
     "kafka-console-share-consumer.sh": f"{TOOLS}consumer.ConsoleShareConsumer",
@@ -54,8 +54,13 @@ QUICK = ("-XX:TieredStopAtLevel=1", "-Xshare:auto", "-XX:+UseSerialGC")
 
 
 def command(jars: pathlib.Path, line: str) -> list[str]:
-    """Converts a line such as `kafka-topics.sh --list …` into a `java` command."""
+    """Converts a line such as `kafka-topics.sh --list …` into a `java` command.
+
+    Connect and MirrorMaker run from their own jars.
+    """
     name, *arguments = shlex.split(line)
+    if name.startswith("connect-"):
+        jars = kafka_jars.fetch(kafka_jars.CONNECT_POM)
     return ["java", *QUICK, "-cp", f"{jars}/*", CLASSES[name], *arguments]
 
 
