@@ -7,19 +7,20 @@ import io
 import re
 
 import pytest
-from kio.schema.errors import ErrorCode as TheirErrorCode
 from kio.serial import entity_reader, entity_writer
 
-from quorate_broker.errors import ErrorCode
 from quorate_broker.wire import codec
-from quorate_broker.wire.apis import APIS
+from quorate_broker.wire.apis import APIS, ApiKey
 from quorate_testkit.broker.cases.messages import arbitrary, seeded
 
+NOT_IN_KIO = {(ApiKey.API_VERSIONS, 5), (ApiKey.TXN_OFFSET_COMMIT, 6), (ApiKey.DELETE_GROUPS, 3)}
+"""kio has the messages of Kafka 4.3. `test_error_codes` sends these versions to Kafka itself."""
 VERSIONED = [
     pytest.param(cls, version, id=f"{cls.__name__}-v{version}")
     for api in APIS.values()
     for cls in (api.request, api.response)
     for version in range(api.first_read, api.max_version + 1)
+    if (api.key, version) not in NOT_IN_KIO
 ]
 
 
@@ -40,9 +41,3 @@ def test_kio_reads_what_we_write_and_writes_the_same(cls: type, version: int) ->
         with io.BytesIO() as out:
             entity_writer(theirs)(out, message)
             assert out.getvalue() == data
-
-
-def test_the_error_table_is_the_same() -> None:
-    assert {(code.name, code.value, code.retriable) for code in ErrorCode} == {
-        (code.name.upper(), code.value, code.retriable) for code in TheirErrorCode
-    }

@@ -19,6 +19,7 @@ from quorate_broker.wire import batch
 from quorate_broker.wire.messages import (
     add_offsets_to_txn,
     add_partitions_to_txn,
+    api_versions,
     consumer_group_heartbeat,
     create_partitions,
     create_topics,
@@ -34,6 +35,7 @@ from quorate_broker.wire.messages import (
     join_group,
     leave_group,
     list_offsets,
+    metadata,
     offset_commit,
     offset_fetch,
     sync_group,
@@ -219,7 +221,7 @@ async def ask_as_members(to: Conversation) -> None:
         await to.ask(f"sync {of_who}", sync_group.SyncGroupRequest(**place, **protocol), 5)
         await to.ask(f"heartbeat {of_who}", heartbeat.HeartbeatRequest(**place), 4)
     names = ["classic", "nobody", ""]
-    await to.ask("delete groups", delete_groups.DeleteGroupsRequest(groups_names=names), 2)
+    await to.ask("delete groups", delete_groups.DeleteGroupsRequest(groups_names=names), 3)
     await to.ask("describe groups", describe_groups.DescribeGroupsRequest(groups=names), 6)
     leaving = [leave_group.MemberIdentity(member_id=one) for one in ("stranger", member_id)]
     request = leave_group.LeaveGroupRequest(group_id="classic", members=leaving)
@@ -299,6 +301,23 @@ class Producer:
         )
         await self._to.ask(f"{self._id}: {what}", request, version)
 
+    async def commit_by_id(
+        self, what: str, topic_id: uuid.UUID, version: int, **member: Any
+    ) -> None:
+        places = [
+            txn_offset_commit.TxnOffsetCommitRequestPartition(
+                partition_index=index, committed_metadata=""
+            )
+            for index in (0, 9)
+        ]
+        topic = txn_offset_commit.TxnOffsetCommitRequestTopic(
+            name=TOPIC, topic_id=topic_id, partitions=places
+        )
+        request = txn_offset_commit.TxnOffsetCommitRequest(
+            transactional_id=self._id, topics=[topic], **self._who(0), **member
+        )
+        await self._to.ask(f"{self._id}: {what} in version {version}", request, version)
+
     async def write(self, what: str, version: int, later: int = 0, partition: int = 0) -> None:
         data = batch.build(
             [batch.Record(b"k", b"v")],
@@ -361,6 +380,55 @@ async def transact(to: Conversation) -> None:
     await producer.end("end as the fenced one", 5)
 
 
+async def commit_with_topic_ids(to: Conversation) -> None:
+    """KIP-1319."""
+    topics = (
+        await to.ask(
+            "topics",
+            metadata.MetadataRequest(topics=[metadata.MetadataRequestTopic(name=TOPIC)]),
+            12,
+        )
+    ).topics
+    member = {"group_id": "by ids", "member_id": "N" * 22}
+    join = consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
+        rebalance_timeout_ms=5_000, subscribed_topic_names=[TOPIC], topic_partitions=[], **member
+    )
+    epoch = (await to.ask("join to commit", join, 1)).member_epoch
+    current = member | {"generation_id_or_member_epoch": epoch}
+    producer = Producer(to, "by ids")
+    await producer.start("start")
+    for what, fields in {
+        "commit": current,
+        "commit in another epoch": current | {"generation_id_or_member_epoch": epoch + 5},
+        "commit as a stranger": current | {"member_id": "stranger"},
+        "commit for no group": current | {"group_id": "nobody"},
+    }.items():
+        for version in (5, 6):
+            await producer.commit_by_id(what, topics[0].topic_id, version, **fields)
+    for number in (0, 5):
+        await producer.commit_by_id(f"commit for id {number}", uuid.UUID(int=number), 6, **current)
+    await producer.end("end", 5)
+
+
+async def expect_a_broker(to: Conversation) -> None:
+    """KIP-1242."""
+    found = await to.ask("brokers", metadata.MetadataRequest(topics=[]), 12)
+    for what, cluster_id in (
+        ("this", found.cluster_id),
+        ("another", "other"),
+        ("no", None),
+        ("an empty", ""),
+    ):
+        for node_id in (found.brokers[0].node_id, 7, -1, -2):
+            request = api_versions.ApiVersionsRequest(
+                client_software_name="a",
+                client_software_version="1",
+                cluster_id=cluster_id,
+                node_id=node_id,
+            )
+            await to.ask(f"expect broker {node_id} of {what} cluster", request, 5)
+
+
 PARTS: tuple[Callable[[Conversation], Awaitable[None]], ...] = (
     ask_about_topics,
     change_broker_settings,
@@ -370,6 +438,8 @@ PARTS: tuple[Callable[[Conversation], Awaitable[None]], ...] = (
     ask_as_newer_members,
     transact_as_before,
     transact,
+    commit_with_topic_ids,
+    expect_a_broker,
 )
 
 

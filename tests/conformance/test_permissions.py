@@ -32,7 +32,7 @@ from quorate_broker.wire.messages import (
 )
 from quorate_testkit.broker.cases import api_rights
 from quorate_testkit.broker.cases.api_rights import CLUSTER, GROUP, MISSING, TOPIC, TRANSACTION
-from quorate_testkit.broker.cases.rights import NAME
+from quorate_testkit.broker.cases.rights import NAME, find_topic_id
 from quorate_testkit.broker.clients import sasl_client
 from quorate_testkit.broker.clients.kafka_client import KafkaClient
 from quorate_testkit.broker.kafka.apache_kafka import ApacheKafka
@@ -137,7 +137,7 @@ def with_topic_id(value: Any, topic_id: uuid.UUID) -> Any:
         return type(value)(**{name: with_topic_id(one, topic_id) for name, one in fields.items()})
     if isinstance(value, list | tuple):
         return [with_topic_id(one, topic_id) for one in value]
-    return topic_id if value == api_rights.find_topic_id() else value
+    return topic_id if value == find_topic_id() else value
 
 
 def list_requests(topic_id: uuid.UUID) -> Iterator[tuple[str, object, int]]:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
 
+from quorate_broker.errors import ErrorCode
 from quorate_broker.wire import schema
 from quorate_broker.wire.apis import APIS
 from quorate_broker.wire.messages import (
@@ -166,4 +167,9 @@ def test_the_reference_lists_the_apis_of_kafkas_brokers(definitions: dict[str, D
         released = int(last or first) - bool(definition.get("latestVersionUnstable"))
         name = definition["name"].removesuffix("Request")
         found[definition["apiKey"]] = kafka_apis.KafkaApi(name, int(first), released)
-    assert found == kafka_apis.KAFKA_4_3
+    assert found == kafka_apis.KAFKA_4_4
+
+
+def test_the_error_table_is_kafkas(java: Callable[..., str]) -> None:
+    ours = {f"{code.name} {code.value} {str(code.retriable).lower()}" for code in ErrorCode}
+    assert ours == set(java("ErrorTable.java").splitlines())

@@ -53,13 +53,13 @@ def test_every_value_that_the_operators_chart_accepts_is_listed() -> None:
 
 
 def test_every_api_is_in_the_reference_and_a_missing_one_has_its_reason() -> None:
-    assert APIS.keys() <= kafka_apis.KAFKA_4_3.keys()
-    assert kafka_apis.KAFKA_4_3.keys() - APIS.keys() <= kafka_apis.REMARKS.keys()
+    assert APIS.keys() <= kafka_apis.KAFKA_4_4.keys()
+    assert kafka_apis.KAFKA_4_4.keys() - APIS.keys() <= kafka_apis.REMARKS.keys()
 
 
 def test_an_api_is_served_in_all_versions_of_kafka() -> None:
     served = {key: (api.first_read, api.max_version) for key, api in APIS.items()}
-    assert served == {key: kafka_apis.KAFKA_4_3[key][1:] for key in APIS}
+    assert served == {key: kafka_apis.KAFKA_4_4[key][1:] for key in APIS}
 
 
 def test_headline_figures_are_those_of_the_reference() -> None:

@@ -1,6 +1,6 @@
 """Kafka's error codes, and the exception that carries one.
 
-Names, numbers and `retriable` are those of `org.apache.kafka.common.protocol.Errors` (Kafka 4.3);
+Names, numbers and `retriable` are those of `org.apache.kafka.common.protocol.Errors` (Kafka 4.4);
 clients use them to decide whether to retry. A KafkaError becomes an error response; bugs are raised
 as other exceptions.
 """
@@ -148,6 +148,9 @@ class ErrorCode(IntEnum):
     STREAMS_INVALID_TOPOLOGY_EPOCH = 131
     STREAMS_TOPOLOGY_FENCED = 132
     SHARE_SESSION_LIMIT_REACHED = 133
+    GROUP_DELETION_FAILED = 134
+    STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED = 135
+    CONTROLLER_ID_NOT_REGISTERED = 136
 
     @property
     def retriable(self) -> bool:

@@ -54,6 +54,23 @@ class TestApiVersions:
         assert response.error_code == ErrorCode.INVALID_REQUEST
         assert asyncio.run(ask(StubNode(), request, 2)).error_code == 0
 
+    def test_a_client_that_expects_another_broker_or_cluster_must_bootstrap_again(self) -> None:
+        node = StubNode()
+
+        def check(cluster_id: str | None, node_id: int) -> int:
+            request = api_versions.ApiVersionsRequest(
+                client_software_name="a",
+                client_software_version="1",
+                cluster_id=cluster_id,
+                node_id=node_id,
+            )
+            return asyncio.run(ask(node, request, 5)).error_code
+
+        own = node.image.cluster_id
+        assert check(own, 1) == check(None, -1) == 0
+        assert check(own, 2) == check("other", 1) == ErrorCode.REBOOTSTRAP_REQUIRED
+        assert check(own, -1) == check(None, 1) == ErrorCode.INVALID_REQUEST
+
 
 class TestInitProducerId:
     def test_every_producer_gets_an_id_of_its_own(self) -> None:

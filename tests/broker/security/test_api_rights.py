@@ -89,7 +89,12 @@ LISTS = {ApiKey.LIST_GROUPS, ApiKey.LIST_TRANSACTIONS}
 """These leave out what the client may not see."""
 
 
-TOPIC_IDS_SINCE = {ApiKey.PRODUCE: 13, ApiKey.FETCH: 13, ApiKey.SHARE_FETCH: 0}
+TOPIC_IDS_SINCE = {
+    ApiKey.PRODUCE: 13,
+    ApiKey.FETCH: 13,
+    ApiKey.SHARE_FETCH: 0,
+    ApiKey.TXN_OFFSET_COMMIT: 6,
+}
 """Requests of these versions have ids in place of names."""
 
 

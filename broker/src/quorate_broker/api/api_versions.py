@@ -6,6 +6,10 @@ and lists the supported versions (`net.clients.connection` calls `failed`). The 
 in `wire.apis`, which also explains why the range of Produce begins at version 0. The features are
 in `cluster.settings.features`; clients and tools infer the Kafka version from them. Source: KIP-35,
 KIP-511, KIP-584.
+
+A client that got this broker's address from metadata names the cluster and the broker that it
+expects. If the address now leads elsewhere, the client must start again from its bootstrap servers
+(KIP-1242).
 """
 
 from __future__ import annotations
@@ -35,6 +39,10 @@ def handle(
         and _SOFTWARE.fullmatch(request.client_software_version)
     ):
         return api_versions.ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST)
+    if (request.cluster_id is None) != (request.node_id == -1):
+        return api_versions.ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST)
+    if _is_misrouted(context, request):
+        return api_versions.ApiVersionsResponse(error_code=ErrorCode.REBOOTSTRAP_REQUIRED)
     image = context.image
     levels = {name: features.finalized(image, name) for name in features.FEATURES}
     return api_versions.ApiVersionsResponse(
@@ -56,6 +64,13 @@ def handle(
             if level > 0
         ],
     )
+
+
+def _is_misrouted(context: Context, request: api_versions.ApiVersionsRequest) -> bool:
+    if request.cluster_id is None:
+        return False
+    own = context.image.cluster_id  # empty until the broker has loaded its metadata
+    return request.node_id != context.me or own not in ("", request.cluster_id)
 
 
 def failed(call: Call, request: object, code: ErrorCode) -> api_versions.ApiVersionsResponse:

@@ -155,8 +155,8 @@ class OffsetCommit(GroupCommand[tuple[ErrorCode, ...]]):
     retention_ms: int = -1
     """The retention of these offsets (versions 2 to 4), or -1 for the broker's default."""
     knows_unknown_group: bool = True
-    """Whether the client understands GROUP_ID_NOT_FOUND (from version 9). For an unknown group,
-    older clients get ILLEGAL_GENERATION."""
+    """Whether the client understands GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (OffsetCommit 9,
+    TxnOffsetCommit 6). For an unknown group, older clients get ILLEGAL_GENERATION."""
     producer: ProducerIdAndEpoch | None = None
     """The transactional producer that commits these offsets, or None outside of a transaction."""
 

@@ -317,6 +317,8 @@ class Coordinator:
         elif not command.names_member:  # TxnOffsetCommit has no member id before version 3
             if self._find(result, command.group_id) is None:
                 self.classic.get_or_create(result, command.group_id)
+        elif command.knows_unknown_group:
+            protocol.check_commit(result, command)
         else:
             try:
                 protocol.check_commit(

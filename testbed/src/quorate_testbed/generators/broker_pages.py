@@ -68,7 +68,7 @@ unsafe. The same rules apply to `kafka-configs.sh` and `spec.config`. In the fol
 matches any suffix.
 """
 TOPICS = """
-Quorate recognizes every topic setting of Apache Kafka 4.3 under the same name. Change a setting
+Quorate recognizes every topic setting of Apache Kafka 4.4 under the same name. Change a setting
 with a Kafka admin client, in the `config` field of a [`BrokerTopic`](../guides/topics.md), or with
 `kafka-configs.sh --alter --topic NAME --add-config retention.ms=86400000`. A change takes effect
 without a restart.
@@ -87,9 +87,9 @@ Brokers store and report these settings, so that tools can copy a topic's config
 The settings do not change the behaviour of the topic.
 """
 KAFKA_APIS = """
-This table compares the API versions that brokers serve with those of Apache Kafka 4.3. Clients
+This table compares the API versions that brokers serve with those of Apache Kafka 4.4. Clients
 detect the broker version from these versions and from the
-[Kafka features](feature-levels.md#kafka-features), so they treat a cluster as Kafka 4.3.
+[Kafka features](feature-levels.md#kafka-features), so they treat a cluster as Kafka 4.4.
 [Differences from Apache Kafka](differences-from-kafka.md) describes where the behaviour differs.
 """
 LEVELS = """
@@ -179,16 +179,16 @@ def _ignored(name: str, row: Setting) -> tuple[str, ...]:
 
 
 def apis() -> str:
-    head = ("API key", "API", "versions in Quorate", "versions in Kafka 4.3", "notes")
+    head = ("API key", "API", "versions in Quorate", "versions in Kafka 4.4", "notes")
     return tables.page(
         tables.title("Kafka API", "quorate_broker.wire.apis"),
         KAFKA_APIS,
-        tables.table(head, map(_api, sorted(kafka_apis.KAFKA_4_3))),
+        tables.table(head, map(_api, sorted(kafka_apis.KAFKA_4_4))),
     )
 
 
 def _api(key: int) -> tuple[str, ...]:
-    theirs, ours = kafka_apis.KAFKA_4_3[key], APIS.get(key)
+    theirs, ours = kafka_apis.KAFKA_4_4[key], APIS.get(key)
     served = "none" if ours is None else _versions(ours.first_read, ours.max_version)
     remark = kafka_apis.REMARKS.get(key, "")
     if ours is not None and (level := feature_levels.needed(ours.key)):

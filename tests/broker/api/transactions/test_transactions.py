@@ -219,7 +219,7 @@ def test_brokers_verify_the_partitions_of_many_transactions(node: Node, version:
     assert [one.partition_error_code for one in topic.results_by_partition] == [0, missing]
 
 
-@pytest.mark.parametrize("version", range(6))
+@pytest.mark.parametrize("version", range(7))
 def test_offsets_belong_to_the_transaction_of_their_producer(node: Node, version: int) -> None:
     asyncio.run(node.ensure_internal_topic())
     producer = node.producer()
@@ -229,7 +229,11 @@ def test_offsets_belong_to_the_transaction_of_their_producer(node: Node, version
         group_id="g",
         producer_id=producer.producer_id,
         producer_epoch=producer.epoch,
-        topics=[TxnOffsetCommitRequestTopic(name="t", partitions=[partition])],
+        topics=[
+            TxnOffsetCommitRequestTopic(
+                name="t", topic_id=node.image.topics["t"].id, partitions=[partition]
+            )
+        ],
     )
 
     def commit() -> int:

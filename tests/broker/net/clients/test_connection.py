@@ -327,7 +327,7 @@ class TestFraming:
 
 
 class TestVersions:
-    @pytest.mark.parametrize("version", [5, 99, 32767, -1])
+    @pytest.mark.parametrize("version", [6, 99, 32767, -1])
     def test_an_unknown_version_of_api_versions_is_answered_with_the_range_in_v0(
         self, version: int
     ) -> None:
@@ -344,7 +344,7 @@ class TestVersions:
                 ranges = {
                     one.api_key: (one.min_version, one.max_version) for one in answer.api_keys
                 }
-                assert ranges[ApiKey.API_VERSIONS] == (0, 4)
+                assert ranges[ApiKey.API_VERSIONS] == (0, 5)
                 assert (await client.ask(versions_request(), 3)).error_code == 0
                 await client.close()
 

@@ -8,13 +8,14 @@ every partition. The handler of TxnOffsetCommit also uses this module's `commit`
 from __future__ import annotations
 
 import dataclasses
+import uuid
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Protocol
 
 from quorate_broker.api.context import Call
 from quorate_broker.api.groups import audit_lines, coordination
 from quorate_broker.api.groups.context import CommitContext, GroupContext
-from quorate_broker.api.topics import lookup, topic_names
+from quorate_broker.api.topics import lookup
 from quorate_broker.cluster.image import Topic
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups import commands
@@ -23,6 +24,7 @@ from quorate_broker.wire.messages import offset_commit
 
 _UNKNOWN_GROUP_SINCE_VERSION = 9
 _TOPIC_IDS_SINCE_VERSION = 10
+_TXN_TOPIC_IDS_SINCE_VERSION = 6
 
 Codes = list[list[ErrorCode]]
 """The error code of each partition of each topic, in request order."""
@@ -33,6 +35,8 @@ class CommittedTopic(Protocol):
 
     @property
     def name(self) -> str: ...
+    @property
+    def topic_id(self) -> uuid.UUID: ...
     @property
     def partitions(self) -> Sequence[Any]: ...
 
@@ -94,8 +98,9 @@ async def commit(
     codes: Codes = []
     offsets: list[commands.CommittedOffset] = []
     places = []
+    since = _TOPIC_IDS_SINCE_VERSION if command.producer is None else _TXN_TOPIC_IDS_SINCE_VERSION
     for wanted in topics:
-        topic, refusal = _find_topic(context, call, wanted)
+        topic, refusal = _find_topic(context, call, wanted, by_id=call.version >= since)
         of_topic = []
         for at, partition in enumerate(wanted.partitions):
             index = partition.partition_index
@@ -122,14 +127,13 @@ async def commit(
 
 
 def _find_topic(
-    context: GroupContext, call: Call, wanted: CommittedTopic
+    context: GroupContext, call: Call, wanted: CommittedTopic, by_id: bool
 ) -> tuple[Topic | None, ErrorCode]:
     """Return the topic, or None together with the error code."""
-    topic_id = getattr(wanted, "topic_id", topic_names.NO_ID)
-    topic = lookup.find_topic(context.image, wanted.name, topic_id)
-    if topic is None and not wanted.name and call.version >= _TOPIC_IDS_SINCE_VERSION:
+    topic = lookup.find_topic(context.image, wanted.name, wanted.topic_id)
+    if topic is None and by_id and not wanted.name:
         return None, ErrorCode.UNKNOWN_TOPIC_ID
-    if not lookup.allowed_named(context, call, Operation.READ, wanted.name, topic_id):
+    if not lookup.allowed_named(context, call, Operation.READ, wanted.name, wanted.topic_id):
         return None, ErrorCode.TOPIC_AUTHORIZATION_FAILED
     return topic, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if topic is None else ErrorCode.NONE
 

@@ -31,6 +31,7 @@ from quorate_broker.wire.messages.txn_offset_commit import (
 
 _ABORTABLE_SINCE_VERSION = 4
 _ADDS_SINCE_VERSION = 5
+_UNKNOWN_GROUP_SINCE_VERSION = 6
 
 
 async def handle(
@@ -47,8 +48,8 @@ async def handle(
         offsets=(),
         member_id=request.member_id,
         instance_id=request.group_instance_id,
-        generation=request.generation_id,
-        knows_unknown_group=False,
+        generation=request.generation_id_or_member_epoch,
+        knows_unknown_group=call.version >= _UNKNOWN_GROUP_SINCE_VERSION,
         producer=producer,
     )
 
@@ -128,6 +129,7 @@ def _response(
         topics=[
             TxnOffsetCommitResponseTopic(
                 name=topic.name,
+                topic_id=topic.topic_id,
                 partitions=[
                     TxnOffsetCommitResponsePartition(
                         partition_index=one.partition_index, error_code=code

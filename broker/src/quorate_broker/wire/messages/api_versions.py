@@ -2,7 +2,7 @@
 
 The response header is always version 0, so that a client can read the response even if the broker
 does not support the request's version. Features whose minimum version is 0 may be listed only from
-version 4 on.
+version 4 on. In version 5, the client can name the cluster and the broker that it expects.
 """
 
 from __future__ import annotations
@@ -12,10 +12,12 @@ from collections.abc import Sequence
 from quorate_broker.wire.schema import array, field, message, struct
 
 
-@message(versions=(0, 4), flexible=3)
+@message(versions=(0, 5), flexible=3)
 class ApiVersionsRequest:
     client_software_name: str = field("string", "3+")
     client_software_version: str = field("string", "3+")
+    cluster_id: str | None = field("string", "5+", nullable="5+", default=None)
+    node_id: int = field("int32", "5+", default=-1)
 
 
 @struct
@@ -39,7 +41,7 @@ class FinalizedFeatureKey:
     min_version_level: int = field("int16", "3+")
 
 
-@message(versions=(0, 4), flexible=3)
+@message(versions=(0, 5), flexible=3)
 class ApiVersionsResponse:
     error_code: int = field("int16")
     api_keys: Sequence[ApiVersion] = array(ApiVersion)

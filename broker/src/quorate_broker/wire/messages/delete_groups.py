@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from quorate_broker.wire.schema import array, field, message, struct
 
 
-@message(versions=(0, 2), flexible=2)
+@message(versions=(0, 3), flexible=2)
 class DeleteGroupsRequest:
     groups_names: Sequence[str] = array("string")
 
@@ -16,9 +16,10 @@ class DeleteGroupsRequest:
 class DeletableGroupResult:
     group_id: str = field("string")
     error_code: int = field("int16")
+    error_message: str | None = field("string", "3+", nullable="3+", default=None)
 
 
-@message(versions=(0, 2), flexible=2)
+@message(versions=(0, 3), flexible=2)
 class DeleteGroupsResponse:
     throttle_time_ms: int = field("int32")
     results: Sequence[DeletableGroupResult] = array(DeletableGroupResult)

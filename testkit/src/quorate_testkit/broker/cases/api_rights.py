@@ -6,8 +6,6 @@ the same requests to Apache Kafka.
 
 from __future__ import annotations
 
-import functools
-import uuid
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -60,10 +58,9 @@ from quorate_broker.wire.messages import (
     update_features,
     write_txn_markers,
 )
-from quorate_testkit.broker.cases.rights import NAME, Row
+from quorate_testkit.broker.cases.rights import NAME, Row, named
 from quorate_testkit.broker.cases.share_rights import SHARE_ROWS, fetch_shared
 from quorate_testkit.broker.cases.transaction_rights import TRANSACTION_ROWS
-from quorate_testkit.broker.fakes.stub_node import StubNode
 
 MISSING = "absent"
 """The name of a resource that does not exist. It has the same length as `NAME`, which exists."""
@@ -76,22 +73,6 @@ REFUSED = {
     CLUSTER: ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
     TRANSACTION: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 }
-
-
-@functools.cache
-def find_topic_id() -> uuid.UUID:
-    """The id of `NAME` as the first topic of a `StubNode`."""
-    node = StubNode()
-    node.topic(NAME)
-    return node.image.topics[NAME].id
-
-
-def named(name: str, version: int, ids_since: int) -> dict[str, Any]:
-    """Returns the topic's name, or its id in versions with ids. `MISSING` gets an unused id."""
-    if version < ids_since:
-        return {"name": name, "topic_id": uuid.UUID(int=0)}
-    topic_id = find_topic_id() if name == NAME else uuid.UUID(int=5)
-    return {"name": "", "topic_id": topic_id}
 
 
 def produce_to(name: str, version: int) -> object:

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
+import uuid
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from quorate_broker.errors import ErrorCode
 from quorate_broker.security.acl_index import AclIndex
@@ -17,6 +20,7 @@ from quorate_broker.security.principal import (
     ResourceType,
 )
 from quorate_broker.wire.apis import ApiKey
+from quorate_testkit.broker.fakes.stub_node import StubNode
 
 ALICE = Client(Principal("alice"), "10.0.0.1")
 NAME = "orders"
@@ -60,3 +64,19 @@ def authorizer(*acls: Acl) -> AclAuthorizer:
     """Returns an authorizer with these ACLs, and no super users."""
     index = AclIndex(acls)
     return AclAuthorizer(Policy(), lambda: index, lambda refusal: None)
+
+
+@functools.cache
+def find_topic_id() -> uuid.UUID:
+    """The id of `NAME` as the first topic of a `StubNode`."""
+    node = StubNode()
+    node.topic(NAME)
+    return node.image.topics[NAME].id
+
+
+def named(name: str, version: int, ids_since: int) -> dict[str, Any]:
+    """Returns the topic's name, or its id in versions with ids. Only `NAME` has a known id."""
+    if version < ids_since:
+        return {"name": name, "topic_id": uuid.UUID(int=0)}
+    topic_id = find_topic_id() if name == NAME else uuid.UUID(int=5)
+    return {"name": "", "topic_id": topic_id}

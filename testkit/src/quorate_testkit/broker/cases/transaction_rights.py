@@ -17,7 +17,7 @@ from quorate_broker.wire.messages import (
     init_producer_id,
     txn_offset_commit,
 )
-from quorate_testkit.broker.cases.rights import NAME, Row
+from quorate_testkit.broker.cases.rights import NAME, Row, named
 
 TOPIC, GROUP, CLUSTER = ResourceType.TOPIC, ResourceType.GROUP, ResourceType.CLUSTER
 TRANSACTION = ResourceType.TRANSACTIONAL_ID
@@ -39,9 +39,11 @@ def verify_in_transaction(name: str, version: int) -> object:
     return add_partitions_to_txn.AddPartitionsToTxnRequest(transactions=[one])
 
 
-def commit_in_transaction(transactional_id: str, group_id: str, topic: str) -> object:
+def commit_in_transaction(transactional_id: str, group_id: str, topic: str, version: int) -> object:
     partitions = [txn_offset_commit.TxnOffsetCommitRequestPartition(committed_offset=1)]
-    offsets = txn_offset_commit.TxnOffsetCommitRequestTopic(name=topic, partitions=partitions)
+    offsets = txn_offset_commit.TxnOffsetCommitRequestTopic(
+        **named(topic, version, 6), partitions=partitions
+    )
     return txn_offset_commit.TxnOffsetCommitRequest(
         transactional_id=transactional_id, group_id=group_id, topics=[offsets]
     )
@@ -97,19 +99,19 @@ TRANSACTION_ROWS = (
     ),
     Row(
         ApiKey.TXN_OFFSET_COMMIT,
-        lambda name, _: commit_in_transaction(name, NAME, NAME),
+        lambda name, version: commit_in_transaction(name, NAME, NAME, version),
         (Op.WRITE, TRANSACTION),
         given=[(Op.READ, GROUP), (Op.READ, TOPIC)],
     ),
     Row(
         ApiKey.TXN_OFFSET_COMMIT,
-        lambda name, _: commit_in_transaction(NAME, name, NAME),
+        lambda name, version: commit_in_transaction(NAME, name, NAME, version),
         (Op.READ, GROUP),
         given=[(Op.WRITE, TRANSACTION), (Op.READ, TOPIC)],
     ),
     Row(
         ApiKey.TXN_OFFSET_COMMIT,
-        lambda name, _: commit_in_transaction(NAME, NAME, name),
+        lambda name, version: commit_in_transaction(NAME, NAME, name, version),
         (Op.READ, TOPIC),
         given=[(Op.WRITE, TRANSACTION), (Op.READ, GROUP)],
     ),

@@ -1,4 +1,4 @@
-"""The APIs that brokers of Apache Kafka 4.3 serve, with remarks on Quorate's support for them.
+"""The APIs that brokers of Apache Kafka 4.4 serve, with remarks on Quorate's support for them.
 
 `docs/reference/kafka.md` compares them with `wire.apis`; a conformance test compares this table
 with the definitions in Kafka's own jar.
@@ -17,7 +17,7 @@ class KafkaApi(NamedTuple):
     last: int
 
 
-KAFKA_4_3 = {
+KAFKA_4_4 = {
     0: KafkaApi("Produce", 3, 13),
     1: KafkaApi("Fetch", 4, 18),
     2: KafkaApi("ListOffsets", 1, 11),
@@ -32,7 +32,7 @@ KAFKA_4_3 = {
     15: KafkaApi("DescribeGroups", 0, 6),
     16: KafkaApi("ListGroups", 0, 5),
     17: KafkaApi("SaslHandshake", 0, 1),
-    18: KafkaApi("ApiVersions", 0, 4),
+    18: KafkaApi("ApiVersions", 0, 5),
     19: KafkaApi("CreateTopics", 2, 7),
     20: KafkaApi("DeleteTopics", 1, 6),
     21: KafkaApi("DeleteRecords", 0, 2),
@@ -42,7 +42,7 @@ KAFKA_4_3 = {
     25: KafkaApi("AddOffsetsToTxn", 0, 4),
     26: KafkaApi("EndTxn", 0, 5),
     27: KafkaApi("WriteTxnMarkers", 1, 2),
-    28: KafkaApi("TxnOffsetCommit", 0, 5),
+    28: KafkaApi("TxnOffsetCommit", 0, 6),
     29: KafkaApi("DescribeAcls", 1, 3),
     30: KafkaApi("CreateAcls", 1, 3),
     31: KafkaApi("DeleteAcls", 1, 3),
@@ -56,7 +56,7 @@ KAFKA_4_3 = {
     39: KafkaApi("RenewDelegationToken", 1, 2),
     40: KafkaApi("ExpireDelegationToken", 1, 2),
     41: KafkaApi("DescribeDelegationToken", 1, 3),
-    42: KafkaApi("DeleteGroups", 0, 2),
+    42: KafkaApi("DeleteGroups", 0, 3),
     43: KafkaApi("ElectLeaders", 0, 2),
     44: KafkaApi("IncrementalAlterConfigs", 0, 1),
     45: KafkaApi("AlterPartitionReassignments", 0, 1),
@@ -90,11 +90,13 @@ KAFKA_4_3 = {
     85: KafkaApi("WriteShareGroupState", 0, 1),
     86: KafkaApi("DeleteShareGroupState", 0, 0),
     87: KafkaApi("ReadShareGroupStateSummary", 0, 1),
-    88: KafkaApi("StreamsGroupHeartbeat", 0, 0),
-    89: KafkaApi("StreamsGroupDescribe", 0, 0),
+    88: KafkaApi("StreamsGroupHeartbeat", 0, 1),
+    89: KafkaApi("StreamsGroupDescribe", 0, 1),
     90: KafkaApi("DescribeShareGroupOffsets", 0, 1),
     91: KafkaApi("AlterShareGroupOffsets", 0, 0),
     92: KafkaApi("DeleteShareGroupOffsets", 0, 0),
+    93: KafkaApi("StreamsGroupTopologyDescriptionUpdate", 0, 0),
+    94: KafkaApi("UnregisterController", 0, 0),
 }
 
 _SHARE_STATE = "Clients do not use this API. Kafka uses it only between brokers."
@@ -116,5 +118,7 @@ REMARKS = {
     **dict.fromkeys(range(83, 88), _SHARE_STATE),
     88: _STREAMS_GROUPS,
     89: _STREAMS_GROUPS,
+    93: _STREAMS_GROUPS,
+    94: "A cluster has no separate controllers.",
 }
 """For each API key, how Quorate differs, or what a missing API is for."""
