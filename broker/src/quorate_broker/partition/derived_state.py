@@ -7,9 +7,10 @@ The settled index is the last index that is committed and on disk. `snapshot` re
 of that index. This state is stored in every checkpoint of the log, because retention deletes the
 entries that the state was derived from. The state is also part of the snapshots for followers.
 
-The snapshot has two formats. Format 1 is a list of producers. It is written as long as the
+The snapshot has three formats. Format 1 is a list of producers. It is written as long as the
 partition has no transactions, because broker versions without transaction support can read only
-this format. Format 2 begins with its format number.
+this format. Format 2 begins with its format number. So does format 3, which only mirrored
+partitions have: it holds their last mark (`mirror_mark`) and a snapshot of another format.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from quorate_broker.partition.mirror_mark import NO_MARK, IndexedMark, Marks, Phase
 from quorate_broker.partition.producers import (
     KEPT_PRODUCERS,
     MAX_PRODUCERS,
@@ -32,12 +34,13 @@ from quorate_broker.partition.transaction_table import (
     TransactionalProducer,
     TransactionTable,
 )
-from quorate_broker.wire import transaction_marker
+from quorate_broker.wire import batch, transaction_marker
 from quorate_broker.wire.batch import BatchHeader
 from quorate_broker.wire.schema import Buffer
 
 _WITH_TRANSACTIONS = b"\x02"
 """The first byte of format 2. No msgpack list begins with this byte."""
+_WITH_MARK = b"\x03"
 
 
 class _Contents(msgspec.Struct, frozen=True, array_like=True):
@@ -70,17 +73,22 @@ class DerivedState:
         """Loads the state as of `settled_index`. Raises ValueError for an invalid snapshot."""
         self.sequences = ProducerTable(settled_index)
         self.transactions = TransactionTable()
+        self.marks = Marks()
         self._settled = settled_index
         if snapshot:
             self.begin(settled_index, snapshot)
 
     def begin(self, settled_index: int, snapshot: bytes) -> None:
         """Replace the state with a snapshot. After a ValueError the state is unchanged."""
+        mark = NO_MARK
+        if snapshot.startswith(_WITH_MARK):
+            mark, snapshot = _marked_decoder.decode(memoryview(snapshot)[len(_WITH_MARK) :])
         contents = _Contents(msgspec.Raw(snapshot), [], [])
         if snapshot.startswith(_WITH_TRANSACTIONS):
             contents = _decoder.decode(memoryview(snapshot)[len(_WITH_TRANSACTIONS) :])
         self.sequences.begin(settled_index, bytes(contents.sequences))
         self.transactions.begin(contents.producers, contents.aborted)
+        self.marks = Marks(mark)
         self._settled = settled_index
 
     def check(self, header: BatchHeader) -> Written | None:
@@ -91,9 +99,21 @@ class DerivedState:
         self.transactions.check(header)
         return self.sequences.check(header)
 
+    def check_marker(
+        self, marker: transaction_marker.TransactionMarker, version: int
+    ) -> int | None:
+        """See `TransactionTable.check_marker`. A sealed or copied log has no open transaction of
+        this cluster, so there each marker counts as a duplicate."""
+        if self.marks.last.phase in (Phase.SEALED, Phase.COPYING):
+            return self.marks.index
+        return self.transactions.check_marker(marker, version)
+
     def record(self, header: BatchHeader, data: Buffer, base_offset: int, last_index: int) -> None:
         """Applies an appended entry, on a leader or a follower, without validating it."""
         if header.producer_id < 0:
+            if header.last_offset_delta < 0:
+                entry = batch.parse_internal(data)
+                self.record_internal(entry.kind, entry.content, last_index)
             return
         if header.is_control:
             marker = transaction_marker.parse(data)
@@ -104,6 +124,11 @@ class DerivedState:
             self.sequences.record(header, base_offset, last_index)
         if header.is_transactional:
             self.transactions.record(header, base_offset, last_index)
+
+    def record_internal(self, kind: batch.InternalKind, content: bytes, index: int) -> None:
+        if kind is batch.InternalKind.MIRROR:
+            self.marks.settle(self._settled)
+            self.marks.record(index, content)
 
     def describe_producers(self, offset_of: Callable[[int], int]) -> list[ProducerState]:
         """Describes all producers. `offset_of` converts a log index to an offset."""
@@ -132,6 +157,7 @@ class DerivedState:
         """Undoes the entries after `index`, which were truncated from the log."""
         self.sequences.rollback(index)
         self.transactions.rollback(index)
+        self.marks.rollback(index)
 
     def settle(self, index: int) -> None:
         """Records that no entry up to `index` can be truncated any more."""
@@ -150,6 +176,12 @@ class DerivedState:
 
     def snapshot(self) -> bytes:
         """The state as of the settled index."""
+        self.marks.settle(self._settled)
+        if self.marks.settled is NO_MARK:
+            return self._encode_tables()
+        return _WITH_MARK + _encoder.encode((self.marks.settled, self._encode_tables()))
+
+    def _encode_tables(self) -> bytes:
         sequences = self.sequences.snapshot()
         producers, aborted = self.transactions.snapshot()
         if not producers and not aborted:
@@ -160,3 +192,4 @@ class DerivedState:
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(_Contents)
+_marked_decoder = msgspec.msgpack.Decoder(tuple[IndexedMark, bytes])

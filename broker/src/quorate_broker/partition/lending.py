@@ -200,7 +200,9 @@ class Lender:
         links = {peer: offer.find_link(peer) or 0 for peer in raft.peers}
         limits = loan_spec.make_limits(self._log.settings, settings, offer.block_bytes)
         limits = limits._replace(idle_ms=raft.scale(limits.idle_ms))
-        place = (self._group, offer.topic_id, offer.partition, offer.takes_acks_all)
+        # The extension finds the log of a Produce request by this id, and no topic has the id 0.
+        topic_id = bytes(16) if self._derived.marks.is_fenced else offer.topic_id
+        place = (self._group, topic_id, offer.partition, offer.takes_acks_all)
         known = loan_spec.describe_producers(self._derived, raft.is_leader)
         name = None if offer.journal is None else offer.journal.add_segment(self._log.active_path)
         flush_bytes = loan_spec.choose_flush_bytes(caching)

@@ -42,6 +42,7 @@ from quorate_broker.partition.loan_gate import (
     runs_despite_failed_recall,
 )
 from quorate_broker.partition.loan_spec import Offer
+from quorate_broker.partition.mirrored_log import FENCED, MirroredLog
 from quorate_broker.partition.producers import SequenceGapError, UnknownProducerError, Written
 from quorate_broker.partition.replica_state import ReplicaState
 from quorate_broker.partition.replicated_log import ReplicatedLog, is_of_producer
@@ -208,6 +209,9 @@ class Replica:
         if not raft.may_propose or not raft.serving:
             self._refuse_batch(header)
             self._refuse()
+        if self._derived.marks.is_fenced and not header.is_control:
+            self._refuse_batch(header)
+            raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, FENCED)
         if placed := self._lender.append(buf, header, is_checked=False):
             return _result_of(header, placed.base_offset, placed.last_index)
         if is_of_producer(header):
@@ -222,6 +226,10 @@ class Replica:
         raft.append(buf, header)
         self._lender.record_append()
         return _result_of(header, base_offset, self.log.last_index)
+
+    @property
+    def mirrored(self) -> MirroredLog:
+        return MirroredLog(self._raft, self.log, self._derived, self._lender)
 
     def lend(self, offer: Offer) -> Loan | None:
         """Lends the log to the native extension. Call it if `state.wants_loan` is true."""
@@ -532,7 +540,7 @@ class Replica:
         """On the leader, checks whether a transaction marker has to be appended.
         `TransactionTable.check_marker` describes the result."""
         self._lender.take_back_producer(marker.producer_id)
-        return self._derived.transactions.check_marker(marker, version)
+        return self._derived.check_marker(marker, version)
 
     @property
     def pair(self) -> bytes:

@@ -216,6 +216,11 @@ class ReplicaState:
         return self._raft.paused
 
     @property
+    def is_fenced(self) -> bool:
+        """Whether the log refuses producers because of a mirror; see `mirror_mark`."""
+        return self._derived.marks.is_fenced
+
+    @property
     def leader_id(self) -> int:
         leader = self._raft.leader
         return NO_LEADER if leader is None else leader.node_id

@@ -89,7 +89,9 @@ class ReplicatedLog:
         self._derived.record(header, buf, offset, self._log.last_index)
 
     def append_internal(self, kind: InternalKind, term: int, content: bytes) -> int:
-        return self._log.append_internal(kind, term, content, _NO_TIME)
+        index = self._log.append_internal(kind, term, content, _NO_TIME)
+        self._derived.record_internal(kind, content, index)
+        return index
 
     def truncate_after(self, index: int) -> None:
         self._log.truncate_after(index)

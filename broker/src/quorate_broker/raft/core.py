@@ -180,6 +180,14 @@ class Raft:
         if not state.failed and state.role is not Role.LEADER:
             election.start_pre_vote(state)
 
+    def stand_again(self, above_term: int, now_ms: int) -> None:
+        """On a leader, step down and start an election for a term above `above_term`."""
+        state = self._state
+        self._advance_clock(now_ms)
+        if state.role is Role.LEADER and state.may_campaign:
+            state.follow(max(state.term, above_term), None)
+            election.start_election(state, transfer=True)
+
     def expedite_election(self, now_ms: int) -> None:
         """End the election timeout now, unless this member knows a leader."""
         self._advance_clock(now_ms)

@@ -159,6 +159,7 @@ class InternalKind(IntEnum):
     MEMBERSHIP = 2
     LOG_START = 3
     REMOTE_LOG = 4
+    MIRROR = 5
 
 
 @dataclass(frozen=True, slots=True)
