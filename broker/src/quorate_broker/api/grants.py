@@ -165,6 +165,8 @@ def grant_writes(
         return Grant(call.client_id, [])
     topics = []
     for topic in _list_granted(context, call, Operation.WRITE, wanted):
+        if not topic.is_writable:
+            continue
         rules = context.batch_appender.rules_of(context.settings, topic)
         codec = admission.required_codec(rules)
         topics.append(WritableTopic(topic.name, topic.id.bytes, codec, rules))

@@ -38,6 +38,8 @@ class Dialer:
     credential: Callable[[], sign_in.Credential | None] = lambda: None
     mechanism: str = ""
     """The SASL mechanism. If it is empty, it becomes the first one that the brokers accept."""
+    cluster_id: str = ""
+    """If it is set, brokers of other clusters are refused with INCONSISTENT_CLUSTER_ID."""
     timeout_s: float = 5.0
     signing_in: contextlib.AbstractAsyncContextManager[None] = field(
         default_factory=contextlib.nullcontext
@@ -73,11 +75,19 @@ class Dialer:
                     if credential is not None:
                         nonce = self.source.randbytes(18).hex()
                         await sign_in.sign_in(connection, credential, mechanism, nonce)
+                    if self.cluster_id:
+                        await self._check_cluster(connection, address)
             except TimeoutError:
                 message = f"broker at {address}: no response in {self.timeout_s:g} s"
                 raise KafkaError(ErrorCode.NETWORK_EXCEPTION, message) from None
             on_error.pop_all()
         return connection
+
+    async def _check_cluster(self, connection: KafkaConnection, address: Address) -> None:
+        found = (await connection.ask(metadata.MetadataRequest(topics=[]))).cluster_id
+        if found != self.cluster_id:
+            message = f"the broker at {address} belongs to cluster {found}, not {self.cluster_id}"
+            raise KafkaError(ErrorCode.INCONSISTENT_CLUSTER_ID, message)
 
 
 class _Pool:
@@ -94,7 +104,7 @@ class _Pool:
         for connection in self._open.values():
             if connection.is_usable:
                 return connection
-        reason = None
+        reason = stranger = None
         addresses = dict.fromkeys([*self._dialer.bootstrap, *known])
         # An unresponsive broker can use up the caller's time, so the next call tries it last.
         for address in sorted(addresses, key=lambda one: self._last_attempt.get(one, 0)):
@@ -102,6 +112,10 @@ class _Pool:
                 return await self.to(address)
             except KafkaError as error:
                 reason = reason or error.message
+                if error.code is ErrorCode.INCONSISTENT_CLUSTER_ID:
+                    stranger = error
+        if stranger is not None:
+            raise stranger
         reason = reason or "bootstrap.servers names no broker"
         raise KafkaError(ErrorCode.BROKER_NOT_AVAILABLE, f"no broker is reachable: {reason}")
 

@@ -26,3 +26,5 @@ class Progress(msgspec.Struct, frozen=True):
     """Whether this leader has found that the source's log continues the local log."""
     problem: str = ""
     """The temporary error that holds up the copy, if any."""
+    is_fenced: bool = False
+    """Whether the log itself refuses records, so that no later leader can append any."""

@@ -197,6 +197,9 @@ class NodeContext:
         partition = self.partition(topic_id, index)
         if partition is None or not partition.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        topic = self.image.topics_by_id.get(topic_id)
+        if topic is not None and not topic.is_writable and not partition.state.is_fenced:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)  # the fence will decide
         host = self._coordinators.get((topic_id, index))
         await (host or partition).end_transaction(marker, version)
 

@@ -31,6 +31,8 @@ from quorate_broker.registry.entry import make_worker
 if TYPE_CHECKING:
     from quorate_native import DataPath
 
+    from quorate_broker.client.gateway import Transport
+    from quorate_broker.cluster.mirrors import Source
     from quorate_broker.object_store.store import ObjectStore
     from quorate_broker.schemas.engine import SchemaEngine
 
@@ -38,12 +40,19 @@ MIN_RESERVE_BYTES = 1 << 20
 MAX_JOURNAL_FILE_BYTES = 32 << 20
 Resolves = Callable[[str, int], Awaitable[bool]]
 OpenStore = Callable[[StoreLocation, random.Random], "ObjectStore"]
+OpenSource = Callable[["Source", str, random.Random], "Transport"]
 
 
 def open_configured_store(location: StoreLocation, source: random.Random) -> ObjectStore:
     from quorate_broker.object_store.opening import open_store  # most brokers never need it
 
     return open_store(location, source)
+
+
+def open_mirror_source(source: Source, cluster_id: str, nonces: random.Random) -> Transport:
+    from quorate_broker.mirroring.connecting import open_source  # most brokers never need it
+
+    return open_source(source, cluster_id, nonces)
 
 
 async def _resolves_all(host: str, port: int) -> bool:
@@ -88,6 +97,8 @@ class Environment:
     native: NativeEnvironment | None = None
     """None if the broker runs without the native data path."""
     open_store: OpenStore = open_configured_store
+    open_source: OpenSource = open_mirror_source
+    """Connects to the source cluster of a mirror; see `mirroring.connecting`."""
     make_schema_engine: Callable[[], SchemaEngine] = make_worker
     memory_limit_bytes: int = 0
     """The memory limit of the process, or 0."""

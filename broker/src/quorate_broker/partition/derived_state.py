@@ -102,10 +102,14 @@ class DerivedState:
     def check_marker(
         self, marker: transaction_marker.TransactionMarker, version: int
     ) -> int | None:
-        """See `TransactionTable.check_marker`. A sealed or copied log has no open transaction of
-        this cluster, so there each marker counts as a duplicate."""
-        if self.marks.last.phase in (Phase.SEALED, Phase.COPYING):
-            return self.marks.index
+        """See `TransactionTable.check_marker`. A fenced log treats the marker as a duplicate,
+        unless the log is closed and the marker ends an open transaction."""
+        if self.marks.is_fenced:
+            known = self.transactions.find(marker.producer_id)
+            if known is None or self.marks.last.phase is Phase.COPYING:
+                return self.marks.index
+            if known.first_offset == NONE_OPEN:
+                return known.last_index
         return self.transactions.check_marker(marker, version)
 
     def record(self, header: BatchHeader, data: Buffer, base_offset: int, last_index: int) -> None:

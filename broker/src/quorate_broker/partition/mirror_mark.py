@@ -3,10 +3,6 @@
 A new leader may have older cluster metadata than its predecessor, but it always has the committed
 log. The log therefore decides who may append, and remembers how far the source was checked.
 
-    OPEN ─▶ DRAINING ─▶ SEALED ◀─▶ COPYING
-      ▲                   │
-      └───────────────────┘
-
 Like a membership, a mark takes effect when it is appended. Next: `mirrored_log`.
 """
 
@@ -22,11 +18,9 @@ class Phase(enum.IntEnum):
 
     OPEN = 0
     """Producers and transaction coordinators."""
-    DRAINING = 1
-    """Transaction coordinators, until the open transactions have ended."""
-    SEALED = 2
-    """Nobody."""
-    COPYING = 3
+    CLOSED = 1
+    """Only the markers of open transactions."""
+    COPYING = 2
     """The mirror."""
 
 
@@ -34,10 +28,13 @@ class Mark(msgspec.Struct, frozen=True, array_like=True):
     """The content of a MIRROR entry. Its times are wall-clock times."""
 
     phase: Phase = Phase.OPEN
-    generation: int = -1
+    version: int = -1
     """The version of the topic's mirror state on which the leader acted."""
     source_epoch: int = -1
-    """The leader epoch that the following batches have at the source, or -1."""
+    """The leader epoch that the source's batches have from `epoch_offset` on, or -1."""
+    epoch_offset: int = 0
+    earlier_epoch: int = -1
+    """The epoch of the batch before `epoch_offset`. A crash can make it the last batch again."""
     complete_ms: int = 0
     """The copy has every tombstone that the source had at this time."""
     source_start: int = 0
@@ -57,6 +54,7 @@ class Marks:
 
     def __init__(self, settled: IndexedMark = NO_MARK) -> None:
         self.settled = settled
+        self._unsettled: tuple[IndexedMark, ...]
         self._keep(())
 
     def record(self, index: int, content: bytes) -> None:
@@ -72,7 +70,7 @@ class Marks:
             self.settled, self._unsettled = self._unsettled[0], self._unsettled[1:]
 
     def _keep(self, unsettled: tuple[IndexedMark, ...]) -> None:
-        self._unsettled: tuple[IndexedMark, ...] = unsettled
+        self._unsettled = unsettled
         newest = unsettled[-1] if unsettled else self.settled
         self.index: int = newest[0]
         self.last: Mark = newest[1]

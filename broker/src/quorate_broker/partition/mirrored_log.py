@@ -15,16 +15,12 @@ from quorate_broker.partition import log_start
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.lending import Lender
 from quorate_broker.partition.mirror_mark import Mark, Phase
-from quorate_broker.raft import quorum_recovery
 from quorate_broker.raft.core import Raft
-from quorate_broker.wire import batch, transaction_marker
+from quorate_broker.wire import batch
 from quorate_broker.wire.batch import BatchHeader, InternalKind
+from quorate_broker.wire.transaction_marker import TransactionMarker
 
 FENCED = "the partition is mirrored, and accepts writes only after its promotion"
-TERM_MARGIN = 5 * quorum_recovery.TERMS_PER_RECOVERY
-"""How far a term stays above the source's leader epoch, which keeps rising while it is unreachable.
-Clients ignore a leader whose epoch is lower than one that they have seen."""
-MAX_SOURCE_EPOCH = quorum_recovery.LAST_TERM - 4 * TERM_MARGIN
 
 
 class MirroredLog:
@@ -45,13 +41,12 @@ class MirroredLog:
     def is_mark_committed(self) -> bool:
         return self._derived.marks.index <= self._raft.commit_index
 
-    @property
-    def open_transactions(self) -> int:
-        return len(self._derived.transactions.list_open())
-
-    def put_mark(self, **changes: int) -> None:
+    def change_mark(self, **changes: int) -> None:
         """Appends a mark that differs from the last one in these fields."""
-        if (mark := msgspec.structs.replace(self.mark, **changes)) != self.mark:
+        self.put_mark(msgspec.structs.replace(self.mark, **changes))
+
+    def put_mark(self, mark: Mark) -> None:
+        if mark != self.mark:
             self._lender.recall()
             self._raft.append_internal(InternalKind.MIRROR, msgspec.msgpack.encode(mark))
 
@@ -76,23 +71,12 @@ class MirroredLog:
             for kind, content in entries:
                 self._raft.append_internal(kind, content)
 
-    def abort_transactions(self, wall_ms: int) -> None:
-        """Ends the open transactions, whose coordinators are in the other cluster."""
-        self._lender.recall()
-        for one in sorted(self._derived.transactions.list_open()):
-            marker = transaction_marker.TransactionMarker(
-                one.producer_id, one.epoch, False, one.coordinator_epoch
-            )
-            buf = transaction_marker.build(marker, wall_ms)
-            batch.stamp(buf, self._log.next_offset, self._raft.term)
-            self._raft.append(buf, batch.parse_header(buf))
-
-    def outrank(self, source_epoch: int, now_ms: int) -> bool:
-        """Returns whether the term is far enough above the source's. If not, starts an election."""
-        if self._raft.term > source_epoch + TERM_MARGIN:
-            return True
-        self.stand_again(source_epoch + 2 * TERM_MARGIN, now_ms)
-        return False
+    def list_abort_markers(self) -> list[TransactionMarker]:
+        """Returns a marker for each open transaction."""
+        return [
+            TransactionMarker(one.producer_id, one.epoch, False, one.coordinator_epoch)
+            for one in sorted(self._derived.transactions.list_open())
+        ]
 
     def stand_again(self, above_term: int, now_ms: int) -> None:
         """Steps down, and starts an election for a term above `above_term`."""

@@ -481,6 +481,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "storage.full.policy": full_policy,
     "storage.min.free.bytes": free_bytes,
     "restore.retention.hold.ms": of_retention("0"),
+    "mirror.log.start.delay.ms": looked_up("5"),
     "topic.delete.retention.ms": looked_up("5"),
     "log.scrub.interval.ms": scrub_interval,
     "log.scrub.max.bytes.per.second": looked_up("4096"),

@@ -274,6 +274,8 @@ class _ResponseBuilder:
             # Only the leader knows whether the offset is out of range: the client's position may be
             # ahead of this follower.
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if offset > view.state.next_offset and not topic.is_writable:
+            return (), []  # the consumer comes from the source, and is ahead of the mirror
         if offset > view.state.next_offset and not any(view is each for each in self._confirmed):
             self.beyond.append(view)
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)

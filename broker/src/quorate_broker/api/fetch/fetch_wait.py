@@ -80,6 +80,7 @@ class Wait:
                 if self._missing <= 1 and one.fetch_offset < end_offset(view, is_stable(request)):
                     return True  # one byte is enough, so there is no need to count
                 share = _Share(self, view, one, is_stable(request))
+                share.may_be_ahead = view.is_leader and topic is not None and not topic.is_writable
                 self._shares.append(share)
                 if self._count(share):
                     return True
@@ -135,6 +136,7 @@ class _Share:
         "_offset",
         "_wait",
         "is_full",
+        "may_be_ahead",
         "size",
         "view",
     )
@@ -151,6 +153,8 @@ class _Share:
         self.view = view
         self.size = 0
         self.is_full = False
+        self.may_be_ahead = False
+        """Whether a mirror may still copy the records up to the offset."""
 
     @property
     def is_valid(self) -> bool:
@@ -159,7 +163,8 @@ class _Share:
         is_led = view.state.term == self._epoch and (
             view.is_leader if self._is_leader else view.follows
         )
-        return is_led and view.state.local_start_offset <= self._offset <= view.state.next_offset
+        is_reachable = self._offset <= view.state.next_offset or self.may_be_ahead
+        return is_led and is_reachable and view.state.local_start_offset <= self._offset
 
     def count(self) -> None:
         self.size = min(self._most, self.view.state.committed_bytes(self._offset, self._is_stable))

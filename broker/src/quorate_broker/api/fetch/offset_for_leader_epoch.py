@@ -13,7 +13,7 @@ Source: KIP-320. Next: `context.PartitionView.end_offset_of_epoch`.
 from __future__ import annotations
 
 from quorate_broker.api.context import Call, PartitionContext, PartitionView
-from quorate_broker.api.topics import lookup
+from quorate_broker.api.topics import lookup, mirrored
 from quorate_broker.cluster.image import Topic
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
@@ -69,7 +69,12 @@ async def _answer(
             await view.confirm_leadership()
     except KafkaError as error:
         return _result(one.partition, _UNKNOWN, error.code)
-    return _result(one.partition, _end_of(view, one.leader_epoch), ErrorCode.NONE)
+    assert topic is not None, "a partition of this topic was found"
+    end = _end_of(view, one.leader_epoch)
+    copied_end = mirrored.end_of_source_epoch(topic, one.partition, one.leader_epoch)
+    if copied_end is not None:
+        end = one.leader_epoch, max(copied_end, end[1])
+    return _result(one.partition, end, ErrorCode.NONE)
 
 
 def _end_of(view: PartitionView, epoch: int) -> tuple[int, int]:

@@ -20,7 +20,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Protocol
 
-from quorate_broker.api.topics import lookup
+from quorate_broker.api.topics import lookup, mirrored
 from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.cluster.topics.append_rules import AppendRules, append_rules
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -90,6 +90,9 @@ class ValidatingAppender:
         view = lookup.find_leader(context, topic, index)
         if topic.internal:
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{topic.name} is internal")
+        if not topic.is_writable:
+            view.record_refusal()
+            raise mirrored.refusal(topic, ErrorCode.NOT_ENOUGH_REPLICAS)  # producers retry it
         rules = self.rules_of(context.settings, topic)
         now_ms = context.clock.wall_ms()
         if acks == -1:

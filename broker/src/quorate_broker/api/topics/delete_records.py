@@ -6,7 +6,7 @@ Next: `context.PartitionView.move_start`.
 from __future__ import annotations
 
 from quorate_broker.api.context import Call
-from quorate_broker.api.topics import lookup
+from quorate_broker.api.topics import lookup, mirrored
 from quorate_broker.api.topics.context import PurgeContext
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security import audit
@@ -65,6 +65,8 @@ async def _delete(
     topic = context.image.topics.get(name)
     view = lookup.find_leader(context, topic, asked.partition_index)
     assert topic is not None
+    if not topic.is_writable:
+        raise mirrored.refusal(topic, ErrorCode.POLICY_VIOLATION)
     if not lookup.may_delete(context.settings, topic):
         raise KafkaError(ErrorCode.POLICY_VIOLATION)
     offset = view.state.high_watermark if asked.offset == _HIGH_WATERMARK else asked.offset

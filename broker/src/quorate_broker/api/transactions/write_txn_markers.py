@@ -11,6 +11,7 @@ import asyncio
 
 from quorate_broker.api.context import Call
 from quorate_broker.api.transactions.context import TransactionContext
+from quorate_broker.cluster.mirrors import State
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.wire.messages import write_txn_markers as messages
@@ -90,6 +91,8 @@ async def _end(
     topic = context.image.topics.get(name)
     if topic is None or not 0 <= index < len(topic.partitions):
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    if topic.mirror is not None and topic.mirror.state not in (State.PROMOTED, State.DEMOTING):
+        return ErrorCode.POLICY_VIOLATION
     marker = TransactionMarker(
         wanted.producer_id,
         wanted.producer_epoch,

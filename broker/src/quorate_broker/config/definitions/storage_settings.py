@@ -157,6 +157,18 @@ class StorageSettings(SecuritySettings):
         minimum=0,
         maximum=MAX_INT64,
     )
+    mirror_log_start_delay_ms: int = row(
+        "mirror.log.start.delay.ms",
+        Kind.INTEGER,
+        DAY_MS,
+        "How long a mirrored topic keeps records that the source has deleted. A topic with a short"
+        " or size-based retention shortens this delay, but not below an hour. The delay ends"
+        " when disk space runs low",
+        unit="ms",
+        scope=Scope.CLUSTER,
+        minimum=0,
+        maximum=MAX_INT64,
+    )
 
     # compaction
     log_cleaner_enable: bool = broker(

@@ -75,6 +75,7 @@ READ_AT_USE = frozenset(
         "log.cleaner.io.max.bytes.per.second",
         "log.scrub.max.bytes.per.second",
         "max.incremental.fetch.session.cache.slots",
+        "mirror.log.start.delay.ms",
         "offsets.topic.num.partitions",
         "offsets.topic.replication.factor",
         "proxy.allowed.origins",

@@ -173,6 +173,7 @@ class LogRetention(MaintenanceTask):
         limits, now_ms = topic_retention(config), expiry_clock.now_ms(self._parts)
         if (
             not limits.deletes
+            or partition.state.is_fenced  # a mirror follows the source's log start instead
             or self._waits_for_backup(partition)
             or self._is_held(partition, now_ms)
         ):
