@@ -10,7 +10,7 @@ import dataclasses
 import pytest
 
 from quorate_broker.net.peers.mesh import Mesh
-from quorate_broker.node.replicas import leadership_transfer, scheduler, turns
+from quorate_broker.node.replicas import election_gate, leadership_transfer, scheduler, turns
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.lending import RaftLoan
 from quorate_broker.raft.state import Role
@@ -234,8 +234,28 @@ def test_no_turn_is_wasted_on_a_follower_and_new_leaders_are_lent_at_once(monkey
         assert all(one.state.loan for one in brokers.leaders())
         assert (any(closed), closed[-1]) == (True, False)
 
-    monkeypatch.setattr(scheduler, "MANY_ELECTIONS", 4)
+    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
     Brokers(150, 1, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+@pytest.mark.parametrize("killed", [1, 2])
+def test_the_gate_closes_before_the_first_election_and_opens_even_without_a_majority(
+    killed, monkeypatch
+):
+    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
+
+    def story(brokers):
+        survivor = brokers.machines[-1].parts.replica_manager.scheduler
+        for machine in brokers.machines[:killed]:
+            machine.kill()
+        brokers._pass(2_000)
+        assert survivor.election_gate.is_closed
+        assert len(survivor.elections) < 4
+        brokers._pass(700_000)
+        assert not survivor.election_gate.is_closed
+
+    Brokers(12, 0, story).run()
 
 
 @pytest.mark.usefixtures("counts")

@@ -8,11 +8,12 @@ waiting request on the same connection. A broker has two gates:
 - The *produce gate* holds Produce requests while `storage.full.policy=drop-oldest` deletes records
   more slowly than producers write them (`node.maintenance.disk_space`).
 - The *election gate* holds Fetch and Metadata requests while many partitions wait for an election
-  (`node.replicas.scheduler`).
+  (`node.replicas.election_gate`).
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 
 
@@ -38,3 +39,10 @@ class RequestGate:
     def defer(self, resume: Callable[[], None]) -> None:
         """Call `resume` when the gate opens, or at the next `resume_waiting`."""
         self._waiting.append(resume)
+
+    async def wait(self) -> None:
+        """Hold a background task for as long as a request would wait."""
+        if self.is_closed:
+            resumed = asyncio.Event()
+            self.defer(resumed.set)
+            await resumed.wait()

@@ -379,7 +379,13 @@ class Partition:
         """Handle the deadlines that have passed. It is safe to call this at any time."""
         for waiters in self._all_waiters():
             waiters.expire(now_ms)
-        if self.replica.deadline_ms <= now_ms:
+        if self.replica.deadline_ms > now_ms:
+            return
+        if self.state.role is Role.FOLLOWER and not self.state.awaits_turn:
+            self.feed_quietly(self.replica.tick, now_ms)
+            if not self.state.awaits_turn:  # otherwise its turn will drive the replica
+                self.kick()
+        else:
             self.feed(self.replica.tick, now_ms)
 
     def wake(self) -> None:

@@ -203,7 +203,9 @@ def deadline_ms(state: State, leading: LeaderState) -> int:
         due_ms = min(due_ms, shared_heartbeats.find_heartbeat_ms(state, leading, peer))
         if (lags_ms := follower.caught_up_ms + state.settings.lag_ms + 1) > leading.driven_ms:
             due_ms = min(due_ms, lags_ms)
-    return min(due_ms, _find_step_down_ms(state, leading)) if missing else due_ms
+    if not missing or 2 * missing < min(map(len, state.voter_sets)):
+        return due_ms  # the shared heartbeats of a majority arrive
+    return min(due_ms, _find_step_down_ms(state, leading))
 
 
 def list_catching_up(state: State, leading: LeaderState) -> list[Peer]:

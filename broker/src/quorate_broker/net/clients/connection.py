@@ -333,7 +333,7 @@ class Connection(asyncio.BufferedProtocol):
         may_lend = self._session.is_open and not self._writing_paused
         expires_ms = self._session.expires_ms
         if may_lend and self._loan.lend(self._transport, self._received, expires_ms, request):
-            self._reading_paused = True
+            self._reading_paused, self._has_awaited_elections = True, False
             self.release_buffer()
         return self._is_lent
 

@@ -55,8 +55,8 @@ PAUSE_MS_PER_REQUEST = 5
 """After a short loan, lending pauses unless the client becomes busy. The pause lasts this long for
 each request in the current threshold (see `LEAST_REQUESTS`)."""
 REQUEST_BYTES = 32 << 10
-"""A Produce request counts as one additional request for every `REQUEST_BYTES` of its size. A Fetch
-request whose offsets have advanced also counts as several requests."""
+"""A Produce request counts once for each batch, and once more for every `REQUEST_BYTES` of its
+size. A Fetch request whose offsets have advanced also counts as several requests."""
 MAX_TOPICS, MAX_PARTITIONS = 1_024, 4_096
 
 Offsets = dict[tuple[uuid.UUID, int], int]
@@ -181,7 +181,8 @@ class ConnectionLoan:
             self.has_new_topic = len(self._topics) > known
             if self.has_new_topic:  # the last loan may have ended just to add this topic
                 self._end_backoff()
-            self._add(ApiKey.PRODUCE, call, 1 + size // REQUEST_BYTES)
+            batches = sum(len(data.partition_data) for data in request.topic_data)
+            self._add(ApiKey.PRODUCE, call, batches + size // REQUEST_BYTES)
         elif type(request) is FetchRequest and self._count_fetch(call, request, answered):
             return self._is_due
         elif type(request) is OffsetCommitRequest:

@@ -86,6 +86,7 @@ class MembershipReconciler:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(BUSY_INTERVAL_S if self._busy else None):
                     await self._triggered.wait()
+            await self._parts.replica_manager.scheduler.election_gate.wait()
             self._triggered.clear()
             try:
                 await self._reconcile()

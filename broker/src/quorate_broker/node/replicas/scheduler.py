@@ -10,9 +10,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Set
 
-from quorate_broker.api.request_gate import RequestGate
 from quorate_broker.clock import Clock
 from quorate_broker.node.replicas.deadlines import Deadlines
+from quorate_broker.node.replicas.election_gate import ElectionGate
 from quorate_broker.node.replicas.group_names import METADATA_GROUP
 from quorate_broker.node.replicas.turns import Priority, Start, Turns
 from quorate_broker.partition.partition import Partition
@@ -20,10 +20,8 @@ from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.state import Role
 
-MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 96, 16, 16
+MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 192, 16, 16
 TRANSFER_REST, BALANCING_REST = 0.5, 2
-MANY_ELECTIONS, MAX_HOLD_MS = 48, 1_000
-"""While so many elections run or wait, Fetch and Metadata requests wait for up to this time."""
 ACTIVE_MS = 120_000
 """A partition with an append in this time probably has clients."""
 
@@ -46,8 +44,7 @@ class Scheduler:
         self.catch_ups = Turns(clock, MAX_CATCH_UPS, _is_catching_up)
         self._queues = (self.elections, self.transfers, self.balancing, self.catch_ups)
         self._timeout_factor = 1
-        self.election_gate = RequestGate()
-        self._admitted_ms = clock.monotonic_ms()
+        self.election_gate = ElectionGate(clock.monotonic_ms())
 
     def add(self, partition: Partition, is_internal: bool) -> None:
         self._deadlines[partition] = self._internal if is_internal else self._ordinary
@@ -67,11 +64,12 @@ class Scheduler:
         deadlines.update(partition)
         for turns in self._queues:
             turns.review(partition)
+        if partition in self.election_gate.leaderless and self._has_leader(partition):
+            self.election_gate.leader_found(partition, self._clock.monotonic_ms())
         if partition.state.awaits_turn:
             turns = self.catch_ups if self._is_led(partition) else self.elections
             self.enqueue(turns, partition, self._start_election)
-            if len(self.elections) >= MANY_ELECTIONS:
-                self.election_gate.close()
+            self.election_gate.election_queued(len(self.elections))
         else:
             self.elections.cancel(partition)
 
@@ -84,6 +82,10 @@ class Scheduler:
             return Priority.METADATA if partition.group == METADATA_GROUP else Priority.COORDINATOR
         is_active = self._clock.monotonic_ms() - partition.state.appended_ms < ACTIVE_MS
         return Priority.ACTIVE if is_active else Priority.IDLE
+
+    def _has_leader(self, partition: Partition) -> bool:
+        state = partition.state
+        return state.role is Role.LEADER or state.leader_id in self.contacts.reachable
 
     def _is_led(self, partition: Partition) -> bool:
         """Whether a pre-vote will probably just make another broker's leader resume replication."""
@@ -113,34 +115,26 @@ class Scheduler:
         """Ends overdue turns, and shortens the timers after an overload. Call it regularly."""
         for turns in self._queues:
             turns.expire(now_ms)
-        self._review_gate(now_ms)
+        self.election_gate.review(len(self.elections), self.health.timeout_factor, now_ms)
         before, self._timeout_factor = self._timeout_factor, self.health.timeout_factor
         if self._timeout_factor < before:
             self._internal.update_all()
             self._ordinary.update_all()
-
-    def _review_gate(self, now_ms: int) -> None:
-        """Opens the election gate, or lets its waiting requests pass once every `MAX_HOLD_MS`.
-
-        Clients that find no leader repeat their requests at once, which would delay the elections.
-        """
-        if len(self.elections) < MANY_ELECTIONS:
-            self._admitted_ms = now_ms
-            self.election_gate.open()
-        elif now_ms - self._admitted_ms >= MAX_HOLD_MS:
-            self._admitted_ms = now_ms
-            self.election_gate.resume_waiting()
 
     # -- other brokers
 
     def peer_lost(self, node_id: int) -> None:
         """Handles a broken connection to another broker, which is reported several times."""
         self.contacts.record_disconnect(node_id)
+        leaderless = []
         for partition in self._deadlines:
             if partition.state.relies_on(node_id):
+                if partition.state.leader_id == node_id:
+                    leaderless.append(partition)
                 partition.peer_lost(node_id)
             elif partition.state.awaits_turn:
                 self.update(partition)  # its catch-up may have become an election
+        self.election_gate.leaders_lost(leaderless, self._clock.monotonic_ms())
 
     def contacts_changed(self, node_ids: Set[int]) -> None:
         """Handles brokers that have become reachable or unreachable."""
