@@ -1,10 +1,10 @@
-"""A closed gate holds back its own kinds of requests, and no others."""
+"""Which requests wait at a closed gate or behind a long poll."""
 
 from __future__ import annotations
 
 import asyncio
 
-from quorate_broker.wire.messages import metadata
+from quorate_broker.wire.messages import metadata, offset_for_leader_epoch
 from quorate_testkit.broker.clients.kafka_client import (
     KafkaClient,
     fetch_request,
@@ -74,6 +74,22 @@ def test_many_elections_hold_each_fetch_and_metadata_request_once_and_no_produce
             await until(lambda: len(node.election_gate._waiting) == 1)
             node.election_gate.open()
             assert (await client.receive()).responses
+            await client.close()
+
+    asyncio.run(run())
+
+
+def test_a_consumer_that_has_found_a_new_leader_does_not_wait_for_its_long_poll() -> None:
+    async def run() -> None:
+        node = StubNode()
+        node.topic("t")
+        async with serving(node) as server:
+            client, poll = await KafkaClient.connect(server.port), fetch_request("t")
+            poll.min_bytes, poll.max_wait_ms = 1, 600_000
+            client.send(poll, 11)
+            client.send(offset_for_leader_epoch.OffsetForLeaderEpochRequest(topics=[]), 4)
+            assert (await client.receive()).responses[0].partitions[0].error_code == 0
+            assert not (await client.receive()).topics
             await client.close()
 
     asyncio.run(run())

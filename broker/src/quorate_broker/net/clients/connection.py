@@ -294,6 +294,7 @@ class Connection(asyncio.BufferedProtocol):
                 frame = self._received.peek()
                 self._has_awaited_elections &= frame is not None
                 if frame is None or not self._may_start(self._api_key(frame)):
+                    self._end_long_poll_before(frame)
                     break
                 if not self._may_start_now(self._api_key(frame), begun):
                     break
@@ -358,6 +359,15 @@ class Connection(asyncio.BufferedProtocol):
         if self._session.expects_token:
             return ApiKey.SASL_AUTHENTICATE
         return receive_buffer.api_key(frame)
+
+    def _end_long_poll_before(self, frame: memoryview | None) -> None:
+        """Answer a waiting Fetch request now if an OffsetForLeaderEpoch request follows it. The
+        consumer has then found partitions whose leadership has moved to this broker."""
+        if frame is None or self._api_key(frame) != ApiKey.OFFSET_FOR_LEADER_EPOCH:
+            return
+        for slot in self._slots:
+            if slot.header.api_key == ApiKey.FETCH and slot.stop is not None:
+                slot.stop()
 
     def _may_start(self, api_key: int) -> bool:
         if self._writing_paused or self._server.closing or self._throttle.is_paused:
