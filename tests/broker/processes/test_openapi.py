@@ -64,6 +64,7 @@ def existing_objects(broker: Cluster) -> dict[str, dict[str, object]]:
         "features": {"name": "share_groups"},
         "flanking": {"id": 101},
         "groups": {"group": "billing"},
+        "mirrors": {"name": "old"},
         "partitions": partition,
         "raft": {"group": 0},
         "restore": {"name": "copy"},
@@ -72,7 +73,9 @@ def existing_objects(broker: Cluster) -> dict[str, dict[str, object]]:
     }
 
 
-def exercise(operation: Any, existing: dict[str, dict[str, object]]) -> set[int]:
+def exercise(
+    operation: Any, existing: dict[str, dict[str, object]], source: dict[str, str]
+) -> set[int]:
     """Sends generated requests, validates the responses, and returns their statuses."""
     import schemathesis
 
@@ -99,6 +102,8 @@ def exercise(operation: Any, existing: dict[str, dict[str, object]]) -> set[int]
             case.query = {**case.query, "timeout_ms": 0}
         if operation.label == "PUT /v1/cluster_config":  # a setting could name another host
             case.query = {"dry_run": "true"}
+        if isinstance(case.body, dict) and "source" in case.body:  # so could a mirror
+            case.body = {**case.body, "source": source}
         statuses.add(case.call_and_validate(checks=checks, timeout=60).status_code)
 
     send()
@@ -111,8 +116,17 @@ def test_a_broker_responds_as_its_document_describes(
     import schemathesis  # only this test pays for the import
 
     few = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
-    with cluster(tmp_path, 1, settings=[*few, f"object.store.url={tmp_path}/store"]) as broker:
+    (tmp_path / "source").mkdir()
+    with (
+        cluster(tmp_path, 1, settings=[*few, f"object.store.url={tmp_path}/store"]) as broker,
+        cluster(tmp_path / "source", 1) as other,
+    ):
         fill(broker)
+        other.change(1, "/v1/topics", {"create": [{"name": "mirrored", "partitions": 1}]})
+        source = {"bootstrap_servers": other.bootstrap}
+        httpx.put(
+            f"{broker.url(1)}/v1/mirrors/old", json={"source": source}, timeout=60
+        ).raise_for_status()
         existing = existing_objects(broker)
         schema = schemathesis.openapi.from_url(f"{broker.url(1)}/v1/openapi.json")
         schema.validate()
@@ -123,7 +137,7 @@ def test_a_broker_responds_as_its_document_describes(
         ]
         for operation in sorted(operations, key=lambda one: one.method.upper() != "GET"):
             with subtests.test(operation.label):
-                statuses = exercise(operation, existing)
+                statuses = exercise(operation, existing, source)
                 # The only broker of a cluster cannot be decommissioned.
                 if operation.method.upper() == "GET" and "decommission" not in operation.path:
                     assert 200 in statuses

@@ -36,7 +36,7 @@ from quorate_broker.admin.metrics import metrics
 from quorate_broker.admin.security import security, user_batches, users
 from quorate_broker.admin.settings import cluster_config, log_levels
 from quorate_broker.admin.storage import backups, stored_backups, tiered_storage
-from quorate_broker.admin.topics import deleted_topics, moving, partitions, topics
+from quorate_broker.admin.topics import deleted_topics, mirrors, moving, partitions, topics
 from quorate_broker.api.error_messages import message_of
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import AllowAll, Authorizer
@@ -94,6 +94,7 @@ class AdminView(
     flanking_nodes.View,
     groups.View,
     balancer.View,
+    mirrors.View,
     moving.View,
     partitions.View,
     processors.View,
@@ -129,6 +130,7 @@ def build(
             *log_levels.routes(),
             *maintenance.routes(view),
             *balancer.routes(view),
+            *mirrors.routes(view),
             *moving.routes(view),
             *partitions.routes(view),
             *probes.routes(view),

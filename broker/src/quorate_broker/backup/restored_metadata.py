@@ -13,7 +13,7 @@ import msgspec
 
 from quorate_broker.backup.cut import OFFSETS_TOPIC, SCHEMAS_TOPIC
 from quorate_broker.backup.formats import BackupError, Contents
-from quorate_broker.cluster import records, snapshot
+from quorate_broker.cluster import producer_ids, records, snapshot
 from quorate_broker.cluster.membership.genesis import Genesis, RestorePlan
 from quorate_broker.cluster.replicas import placement
 from quorate_broker.transactions.records import TOPIC as TRANSACTIONS_TOPIC
@@ -23,6 +23,19 @@ SKIPPED_PRODUCER_IDS = 1_000_000_000
 after the backup, and those producers may still be running."""
 _MAX_NAMED = 10
 _HOUR_MS = 3_600_000
+
+
+def without_mirrors(metadata: bytes) -> bytes:
+    """Remove the mirrors, and so their credentials, from the metadata that goes into a backup.
+
+    A restore aborts open transactions, so a restored topic could not continue its copy anyway.
+    """
+    state = snapshot.decode(metadata)
+    topics = tuple(
+        msgspec.structs.replace(one, mirror=one.mirror.detach()) if one.mirror else one
+        for one in state.topics
+    )
+    return snapshot.encode(msgspec.structs.replace(state, topics=topics, mirrors=msgspec.UNSET))
 
 
 def read(contents: Contents, topics: Collection[str], known_level: int) -> snapshot.State:
@@ -76,7 +89,9 @@ def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot
         deleted_topics=(),
         purged_topics=(),
         store_claim=records.StoreClaim(),
-        next_producer_id=old.next_producer_id + SKIPPED_PRODUCER_IDS,
+        next_producer_id=producer_ids.after_restore(
+            old.next_producer_id + SKIPPED_PRODUCER_IDS, genesis.cluster_id
+        ),
         settings={0: settings} if has_settings and settings else {},
         settings_version=int(has_settings),
         # A cluster gets its decoy key with its first user. Clearing the key therefore makes the

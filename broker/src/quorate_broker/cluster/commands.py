@@ -277,7 +277,7 @@ class ChangeMirror(msgspec.Struct, Command[Done], frozen=True, tag="change-mirro
     """Change a mirror and its topics, completely or not at all. The command is idempotent.
 
     Each new state must have the version after the stored one. Otherwise the command is refused
-    with INVALID_UPDATE_VERSION.
+    with INVALID_UPDATE_VERSION. A deleted mirror is removed if it has no read-only topics.
     """
 
     name: str
@@ -303,6 +303,7 @@ class CreatePartitions(msgspec.Struct, Command[TopicResults], frozen=True, tag="
     topics: tuple[MorePartitions, ...]
     validate_only: bool = False
     request: str = ""
+    is_by_mirror: bool = False
 
 
 class Reassignment(msgspec.Struct, frozen=True):
@@ -366,6 +367,7 @@ class ChangeTopicConfigs(
 
     changes: tuple[ConfigChange, ...]
     validate_only: bool = False
+    is_by_mirror: bool = False
 
 
 class ChangeGroupConfigs(

@@ -132,6 +132,7 @@ class Image:
         "features",
         "filling",
         "group_configs",
+        "has_mirrored",
         "knows",
         "maintenance",
         "members",
@@ -189,6 +190,8 @@ class Image:
         self.store_claim = records.StoreClaim()
         self.mirrors: Mapping[str, Mirror] = {}
         """The mirrors by name. Each change produces a new mapping."""
+        self.has_mirrored = False
+        """Whether this image has held a mirrored or promoted topic."""
         self.topics_version = 0
         """A counter of changes to topics, excluding reassignments that keep the replication factor.
         Its value differs between brokers."""
@@ -447,6 +450,7 @@ class Image:
     def _store_topic(self, topic: Topic) -> None:
         self.topics[topic.name] = topic
         self.topics_by_id[topic.id] = topic
+        self.has_mirrored |= topic.mirror is not None
 
     # -- snapshots
 
@@ -525,6 +529,7 @@ class Image:
         self.deleted_topics = {topic.id: DeletedTopic(topic, at) for topic, at in deleted}
         self.store_claim, self.purged_topics = state.store_claim, state.purged_topics
         self.mirrors = {one.name: one for one in state.mirrors or ()}
+        self.has_mirrored = any(topic.mirror for topic in topics)
         self.next_producer_id = state.next_producer_id
         self.settings = dict(state.settings)
         self.settings_version = state.settings_version

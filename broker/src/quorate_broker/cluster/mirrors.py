@@ -18,8 +18,27 @@ import msgspec
 
 from quorate_broker.security.acls import Acl
 
+ROLE_KEY = "quorate.mirror"
+"""DescribeConfigs returns a topic's `Role` under this name, but only if it is the only name."""
+_LOCAL_SETTINGS = (
+    "balancer.",
+    "flush.",
+    "follower.replication.",
+    "leader.replication.",
+    "local.retention.",
+    "min.insync.replicas",
+    "remote.",
+    "unclean.leader.",
+    "write.caching",
+)
 
-class State(enum.StrEnum):
+
+def is_local_setting(name: str) -> bool:
+    """Whether a topic setting depends on the cluster's brokers and storage, and is not copied."""
+    return name.startswith(_LOCAL_SETTINGS)
+
+
+class MirrorState(enum.StrEnum):
     """The state of a mirrored topic. Only a promoted topic accepts writes."""
 
     MIRRORING = "mirroring"
@@ -33,6 +52,10 @@ class State(enum.StrEnum):
     DEMOTING = "demoting"
     """Writes are refused, but open transactions may still end."""
     DEMOTED = "demoted"
+
+
+State = MirrorState
+"""The class has the longer name, because schemas in the OpenAPI document need distinct names."""
 
 
 class Reason(enum.StrEnum):
@@ -106,6 +129,12 @@ class Mirror(msgspec.Struct, frozen=True):
     """A deleted mirror has no credentials, and remains as long as it has read-only topics."""
     copied_acls: tuple[Acl, ...] = ()
     """The ACLs that the mirror has created. It never deletes any others."""
+    shared_acls: tuple[Acl, ...] = ()
+    """The source's ACLs that this cluster had already. If a user deletes one, it stays deleted."""
+    is_quorate: bool = False
+    """Whether the source reports the `Role` of its topics."""
+    promotion: int = 0
+    """The number of the last request that promoted all topics."""
 
 
 class Loss(msgspec.Struct, frozen=True):
@@ -139,11 +168,60 @@ class TopicMirror(msgspec.Struct, frozen=True):
     demoted_ends: tuple[int, ...] = ()
     """For each partition, the offset at which this cluster's own writes ended."""
     is_forced: bool = False
+    source_ends: tuple[int, ...] = ()
+    """The source's last known ends when a promotion was forced, with -1 for an unknown one."""
     allows_writable_source: bool = False
     accepts_loss: bool = False
     """Whether the copy may skip records that the source has deleted before they were copied."""
     gave_up: tuple[Loss, ...] = ()
+    promotion: int = 0
+    """The number of the planned promotion that the topic waits for, or 0."""
+    was_primary: bool = False
+    """Whether the topic was writable in this cluster before it began to follow the source."""
 
     @property
     def is_copying(self) -> bool:
         return self.state in (State.MIRRORING, State.PROMOTING)
+
+    @property
+    def is_copy(self) -> bool:
+        """Whether the topic has only the source's records, so that the copy can continue."""
+        is_stopped = self.state in (State.PAUSED, State.FAILED) and not self.demoted_ends
+        return self.is_copying or is_stopped
+
+    def enter(self, state: State, reason: str = "", message: str = "") -> TopicMirror:
+        return msgspec.structs.replace(self, state=state, reason=str(reason), message=message)
+
+    def follow_again(self) -> TopicMirror:
+        """Return the state in which a demoted topic continues with the source's records."""
+        return TopicMirror(
+            self.name,
+            self.source_topic_id,
+            term_floor=self.term_floor,
+            version=self.version,
+            generation=self.generation,
+            was_primary=True,
+        )
+
+    def detach(self) -> TopicMirror:
+        """Return the state of a restored topic, which is writable and belongs to no mirror."""
+        return TopicMirror(
+            "",
+            "",
+            State.PROMOTED,
+            self.term_floor,
+            version=self.version + 1,
+            copied_ends=self.copied_ends,
+        )
+
+
+class Role(msgspec.Struct, frozen=True):
+    """What a cluster tells another cluster about a topic. An ordinary topic has the defaults."""
+
+    state: State = State.PROMOTED
+    is_copy: bool = False
+    source_cluster_id: str = ""
+    source_topic_id: str = ""
+    generation: int = 0
+    copied_ends: tuple[int, ...] = ()
+    demoted_ends: tuple[int, ...] = ()

@@ -16,7 +16,7 @@ from __future__ import annotations
 import uuid
 from collections.abc import Callable
 
-from quorate_broker.cluster import commands, records
+from quorate_broker.cluster import commands, producer_ids, records
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.membership import members
 from quorate_broker.cluster.replicas import reassignment, rebalancing
@@ -219,7 +219,7 @@ class ClusterStateMachine:
         return [formed], commands.Done()
 
     def _allocate(self) -> Decision:
-        first = self.image.next_producer_id
+        first = producer_ids.next_block(self.image)
         record = records.ProducerIdsAllocated(first + PRODUCER_ID_BLOCK)
         return [record], commands.ProducerIds(first, PRODUCER_ID_BLOCK)
 

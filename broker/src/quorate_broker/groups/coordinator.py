@@ -18,7 +18,7 @@ import uuid
 from collections.abc import Callable
 
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.groups import commands, history, migration, offsets, records
+from quorate_broker.groups import commands, history, migration, mirrored_offsets, offsets, records
 from quorate_broker.groups.classic import manager as classic
 from quorate_broker.groups.classic.group import Group as ClassicGroup
 from quorate_broker.groups.consumer import manager as consumer
@@ -358,6 +358,8 @@ class Coordinator:
             case commands.MoveDeletedOffsets():
                 self._move_deleted_offsets(result)
                 result.answer(ticket, None)
+            case mirrored_offsets.CopyOffsets() | mirrored_offsets.LowerOffsets():
+                result.answer(ticket, self._follow_mirror(result, command))
             case DescribeConsumerGroup():
                 self.consumer.handle(result, ticket, command)
             case (
@@ -371,6 +373,19 @@ class Coordinator:
                 self.share.handle(result, ticket, command)
             case _:
                 result.answer(ticket, self._describe(result, command))
+
+    def _follow_mirror(
+        self,
+        result: OutcomeBuilder,
+        command: mirrored_offsets.CopyOffsets | mirrored_offsets.LowerOffsets,
+    ) -> object:
+        if isinstance(command, mirrored_offsets.LowerOffsets):
+            return self.partition_index, mirrored_offsets.lower(result, command, self.offsets)
+        records.check_length(command.group_id, ErrorCode.INVALID_GROUP_ID)
+        if command.group_id in self.share.groups:
+            return True
+        group = self._find(result, command.group_id)
+        return mirrored_offsets.copy(result, command, group, self.offsets)
 
     def _move_deleted_offsets(self, result: OutcomeBuilder) -> None:
         if not self.offsets_of_deleted.is_settled:

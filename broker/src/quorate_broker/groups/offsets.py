@@ -21,6 +21,8 @@ from quorate_broker.wire.schema import ZERO_UUID
 
 Partition = tuple[str, int]
 """A partition, as (topic name, partition index)."""
+COPIED = -2
+"""The stored leader epoch of an offset that a mirror has copied. Clients see -1 instead."""
 REWRITE_MS = 1_000
 """An unchanged offset is written again after this time, to renew the time of its commit."""
 
@@ -148,8 +150,9 @@ def fetch(
         value = kept.get((topic, partition))
         if value is None:
             return CommittedOffset(topic, partition, -1)
+        epoch = -1 if value.leader_epoch == COPIED else value.leader_epoch
         return CommittedOffset(
-            topic, partition, value.offset, value.leader_epoch, value.metadata, value.topic_id
+            topic, partition, value.offset, epoch, value.metadata, value.topic_id
         )
 
     return tuple(

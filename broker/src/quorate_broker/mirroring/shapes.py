@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Literal, Protocol
 
 import msgspec
 
-from quorate_broker.cluster.mirrors import Loss, State
+from quorate_broker.cluster.mirrors import Loss, MirrorSpec, State
 
 Verb = Literal["pause", "resume", "promote", "reverse"]
 
@@ -65,6 +65,7 @@ class SourceStatus(msgspec.Struct, frozen=True):
     cluster_id: str
     tls: bool
     sasl_mechanism: str
+    is_quorate: bool = False
 
 
 class Selection(msgspec.Struct, frozen=True):
@@ -103,3 +104,13 @@ class MirrorList(msgspec.Struct, frozen=True):
     """All mirrors of the cluster."""
 
     mirrors: tuple[MirrorStatus, ...]
+
+
+class Mirrors(Protocol):
+    """The mirrors of the cluster. The methods raise KafkaError."""
+
+    async def put(self, name: str, spec: MirrorSpec) -> MirrorStatus: ...
+    async def act(self, name: str, verb: Verb, action: Action) -> MirrorStatus: ...
+    async def delete(self, name: str) -> None: ...
+    async def status(self, name: str, partitions: bool = False) -> MirrorStatus: ...
+    async def statuses(self) -> list[MirrorStatus]: ...

@@ -45,6 +45,7 @@ from quorate_broker.node.membership.flanking_nodes import FlankingNodes
 from quorate_broker.node.membership.maintenance_mode import MaintenanceMode
 from quorate_broker.node.membership.membership_reconciler import MembershipReconciler
 from quorate_broker.node.metadata.controller import Controller, MetadataGroup
+from quorate_broker.node.mirroring.loader import MirrorLoader
 from quorate_broker.node.peer_addresses import PeerAddresses
 from quorate_broker.node.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.node.replicas.leadership_transfer import Transfers
@@ -62,6 +63,7 @@ from quorate_broker.raft.messages import Peer
 from quorate_broker.registry.entry import Loader
 
 if TYPE_CHECKING:
+    from quorate_broker.node.mirroring.service import MirrorService
     from quorate_broker.node.tiering.service import TieredStorage
     from quorate_broker.tiering.reading.reader import RemoteReader
 
@@ -98,6 +100,7 @@ class Broker:
         resources.view.attach_balancer(broker.balancer)
         resources.view.attach_dns(broker._dns)
         resources.view.attach_backups(broker.backups.load, broker.backups.last.report)
+        resources.view.attach_mirrors(broker.mirrors)
         if broker.registry.is_enabled:
             resources.view.attach_registry(broker.registry.statistics)
         return broker
@@ -118,7 +121,7 @@ class Broker:
         self._topics: dict[uuid.UUID, tuple[str, int]] = {}
         """The name and partition count of each topic in the metadata that was applied last."""
         self.data_path: DataPath | None = None
-
+        self.mirrors: MirrorLoader = MirrorLoader(self._load_mirrors)
         manager, leaders = replicas.manager, replicas.leaders
         leaders.starting.add(peers.me.node_id)
         self.timeline = replicas.timeline
@@ -172,6 +175,12 @@ class Broker:
             parts, self.context, disk_space, retention, self._deleted_topics.free
         )
         self.tiering = self._load_tiering() if parts.settings.object_store_url else None
+
+    def _load_mirrors(self) -> MirrorService:
+        from quorate_broker.node.mirroring.service import MirrorService
+
+        open_source, disk_space = self._resources.environment.open_source, self.disk_space
+        return MirrorService(self.parts, self.context, open_source, lambda: disk_space.is_scarce)
 
     def _load_tiering(self) -> TieredStorage:
         from quorate_broker.node.tiering.ownership import StoreOwner
@@ -230,6 +239,7 @@ class Broker:
                 "share states": self.context.share_sessions.run(),
                 "log maintenance": self._log_maintenance.run(),
                 "consumer lag": self.context.consumer_lag.run(),
+                "mirrors": self.mirrors.run(),
             }
         )
 
@@ -308,6 +318,7 @@ class Broker:
         self.context.configure_quotas()
         if self.data_path is not None:
             self.data_path.review()
+        self.mirrors.metadata_changed(image)
         self.context.move_deleted_offsets()
         self.replica_reconciler.trigger()
         self._membership_reconciler.trigger()
@@ -328,6 +339,7 @@ class Broker:
         """Continue the previous cluster leader's work, even if the metadata does not change."""
         self._membership_reconciler.trigger()
         self.config_publisher.trigger()
+        self.mirrors.metadata_changed(self.parts.controller.image)
 
     def _unsupported_level_message(self, image: Image) -> str:
         return (
@@ -381,6 +393,7 @@ class Broker:
     def leadership_changed(self, partition: Partition) -> None:
         self._gossip.leadership_changed(partition)
         self._log_maintenance.retention.limit_segment(partition)
+        self.mirrors.leadership_changed(partition)
         if partition.state.leader_id == self._peers.me.node_id:
             self._membership_reconciler.trigger()
 

@@ -18,7 +18,7 @@ from quorate_broker.dashboard import entry as dashboard
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
 from quorate_broker.net.peers.peers import PeerLost
-from quorate_broker.node import backups, disk_usage, schema_registry
+from quorate_broker.node import backups, disk_usage, mirroring, schema_registry
 from quorate_broker.node.balancing import balancer
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.components import BrokerComponents
@@ -149,6 +149,7 @@ HANDLERS: dict[str, Handler] = {
     metadata_propagation.METHOD: _with_parts(
         lambda parts, body: parts.controller.applied_offset.serve(body)
     ),
+    mirroring.METHOD: lambda call: call.broker.mirrors.load().serve(call.body),
     schema_registry.METHOD: lambda call: call.broker.schema_topic.leader.serve(call.body),
     **dict.fromkeys(
         flanking_nodes.METHODS,

@@ -51,6 +51,8 @@ from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.replicas.replication_factor import find_short_internal_topics
 from quorate_broker.cluster.topics import store_claim
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.mirroring.progress import Progress
+from quorate_broker.mirroring.shapes import Mirrors
 from quorate_broker.net.clients.server import Server
 from quorate_broker.node import disk_usage, scan_interval
 from quorate_broker.node.balancing.balancer import Balancer
@@ -68,6 +70,7 @@ from quorate_broker.node.membership import (
     reassignment_progress,
 )
 from quorate_broker.node.membership.flanking_nodes import FlankingNodes
+from quorate_broker.node.mirroring.loader import MirrorLoader
 from quorate_broker.node.replicas import partition_health, quorum_recovery
 from quorate_broker.node.replicas.leadership_transfer import Transfers
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, ReplicaManager, group_name
@@ -118,6 +121,7 @@ class NodeView:
         self._dns: DnsReadiness | None = None
         self._registry: Statistics | None = None
         self._load_backups: Callable[[], Backups] | None = None
+        self._mirrors: MirrorLoader | None = None
         self.report_tiering: Callable[[], TieredStorageReport | None] = lambda: None
 
     def attach(
@@ -146,6 +150,9 @@ class NodeView:
         self, load: Callable[[], Backups], report: Callable[[], BackupReport | None]
     ) -> None:
         self._load_backups, self.report_backup = load, report
+
+    def attach_mirrors(self, mirrors: MirrorLoader) -> None:
+        self._mirrors = mirrors
 
     # -- reading state
 
@@ -314,6 +321,14 @@ class NodeView:
         if self._load_backups is None or not self.serving:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
         return self._load_backups()
+
+    def mirrors(self) -> Mirrors:
+        if self._mirrors is None or not self.serving:
+            raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
+        return self._mirrors.load()
+
+    def mirror_progress(self) -> list[tuple[Topic, int, Progress]]:
+        return self._mirrors.progress() if self._mirrors else []
 
     async def tiered_usage(self, topics: Sequence[str]) -> Usage:
         return await tiered_usage.of_cluster(self._require_parts(), topics)

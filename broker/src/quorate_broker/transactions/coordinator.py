@@ -49,6 +49,7 @@ class Coordinator:
 
     `new_producer_id` raises a retriable KafkaError while no producer id is available.
     `count_timeout` is called for each transaction that is aborted because it took too long.
+    `is_shared_id` returns whether the source of a mirror may have given out the same producer id.
     """
 
     def __init__(
@@ -57,7 +58,9 @@ class Coordinator:
         new_producer_id: rules.NewProducerId,
         wall_ms: Callable[[], int],
         count_timeout: Callable[[], None],
+        is_shared_id: Callable[[int], bool] = lambda _: False,
     ) -> None:
+        self._is_shared_id = is_shared_id
         self._settings = settings
         self._new_producer_id = new_producer_id
         self._wall_ms = wall_ms
@@ -198,6 +201,10 @@ class Coordinator:
             now = rules.initialize(
                 known, timeout_ms, command.current, self._new_producer_id, result.wall_ms
             )
+            is_new_producer = command.current is None and now.state is State.EMPTY
+            if is_new_producer and self._is_shared_id(now.producer.producer_id):
+                new_id = self._new_producer_id()
+                now = rules.create(transactional_id, timeout_ms, new_id, result.wall_ms)
         self._write(result, now)
         if now.state is State.PREPARE_ABORT:
             return KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)

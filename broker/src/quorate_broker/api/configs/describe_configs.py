@@ -5,13 +5,20 @@ The response includes the defaults. Next: `config_entries`, which builds the ent
 
 from __future__ import annotations
 
+import msgspec
+
 from quorate_broker.api.configs import broker_loggers, config_entries
 from quorate_broker.api.configs.context import ConfigContext
 from quorate_broker.api.context import Call
 from quorate_broker.api.topics import lookup, topic_names
+from quorate_broker.cluster.image import Topic
+from quorate_broker.cluster.mirrors import ROLE_KEY
+from quorate_broker.cluster.topics import mirrored_topics
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.wire.messages import describe_configs as messages
+
+MAX_VALUE_LENGTH = 30_000
 
 
 def handle(
@@ -37,7 +44,8 @@ def _result(
     wanted: messages.DescribeConfigsResource,
 ) -> messages.DescribeConfigsResult:
     try:
-        entries = _entries(context, call, wanted)
+        is_role = list(wanted.configuration_keys or ()) == [ROLE_KEY]
+        entries = (_describe_role if is_role else _entries)(context, call, wanted)
     except KafkaError as error:
         return _error(wanted, error)
     keys = frozenset(wanted.configuration_keys or ())  # an empty list or null requests all keys
@@ -71,7 +79,26 @@ def _entries(
             )
 
 
+def _describe_role(
+    context: ConfigContext, call: Call, wanted: messages.DescribeConfigsResource
+) -> list[config_entries.Entry]:
+    """Tell another cluster's mirror about a topic. Other resources have a constant answer, by which
+    the mirror recognizes a Quorate cluster."""
+    is_topic = wanted.resource_type == config_entries.Resource.TOPIC
+    topic = _find_topic(context, call, wanted.resource_name) if is_topic else None
+    text = msgspec.json.encode(mirrored_topics.role_of(context.image, topic)).decode()
+    source, kind = config_entries.Source.DEFAULT, config_entries.Type.STRING
+    # A string of the protocol has a limited length, so a long value takes several entries.
+    pieces = (text[at : at + MAX_VALUE_LENGTH] for at in range(0, len(text), MAX_VALUE_LENGTH))
+    return [config_entries.Entry(ROLE_KEY, one, source, kind, "", True, ()) for one in pieces]
+
+
 def _describe_topic(context: ConfigContext, call: Call, name: str) -> list[config_entries.Entry]:
+    topic = _find_topic(context, call, name)
+    return list(config_entries.list_for_topic(context.dynamic_config, topic.config))
+
+
+def _find_topic(context: ConfigContext, call: Call, name: str) -> Topic:
     if not lookup.allowed(context, call, Operation.DESCRIBE_CONFIGS, name):
         raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     topic = context.image.topics.get(name)
@@ -80,7 +107,7 @@ def _describe_topic(context: ConfigContext, call: Call, name: str) -> list[confi
         if problem is not None:
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    return list(config_entries.list_for_topic(context.dynamic_config, topic.config))
+    return topic
 
 
 def _describe_group(

@@ -40,7 +40,8 @@ async def handle(
         reply = await coordination.coordinate(context, request.group_id, command)
     except KafkaError as error:
         return messages.ConsumerGroupHeartbeatResponse(
-            error_code=error.code, error_message=error.message
+            error_code=coordination.code_for_member(context, error, request.member_epoch),
+            error_message=error.message,
         )
     return _response(reply)
 

@@ -59,3 +59,14 @@ async def coordinate_member(
 ) -> R:
     """Like `coordinate`, for requests of members, which need the Read permission on the group."""
     return await coordinate_allowed(context, call, Operation.READ, group_id, command)
+
+
+def code_for_member(context: GroupContext, error: KafkaError, member_epoch: int) -> ErrorCode:
+    """Make a member that comes from a mirror's source, or from before a restore, join again.
+
+    Kafka answers GROUP_ID_NOT_FOUND if the group is unknown, and clients treat that as fatal.
+    """
+    if error.code is not ErrorCode.GROUP_ID_NOT_FOUND or member_epoch <= 0:
+        return error.code
+    has_moved = any(one.mirror or one.restored_ms for one in context.image.topics.values())
+    return ErrorCode.UNKNOWN_MEMBER_ID if has_moved else error.code

@@ -120,7 +120,7 @@ async def commit(
             await prepare()
         replied = await coordination.coordinate(context, command.group_id, command)
     except KafkaError as error:
-        replied = (error.code,) * len(offsets)
+        replied = (coordination.code_for_member(context, error, command.generation),) * len(offsets)
     for (topic_at, at), code in zip(places, replied, strict=True):
         codes[topic_at][at] = code
     return codes

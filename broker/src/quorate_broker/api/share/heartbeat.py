@@ -39,7 +39,8 @@ async def handle(
         reply = await coordination.coordinate(context, request.group_id, command)
     except KafkaError as error:
         return messages.ShareGroupHeartbeatResponse(
-            error_code=error.code, error_message=error.message
+            error_code=coordination.code_for_member(context, error, request.member_epoch),
+            error_message=error.message,
         )
     assignment = None
     if reply.assigned is not None:

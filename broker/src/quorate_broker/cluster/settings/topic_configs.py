@@ -11,7 +11,7 @@ from quorate_broker.cluster import commands, records
 from quorate_broker.cluster.commands import ConfigChange, TopicResult
 from quorate_broker.cluster.image import Image, Topic
 from quorate_broker.cluster.settings import list_configs
-from quorate_broker.cluster.topics import tiered_topics
+from quorate_broker.cluster.topics import mirrored_topics, tiered_topics
 from quorate_broker.cluster.topics.topics import Decision
 from quorate_broker.config import Settings, topic_settings
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -25,6 +25,7 @@ def configure(image: Image, command: commands.ChangeTopicConfigs, settings: Sett
         try:
             topic = _find_topic(image, change.name)
             own = _resolve_config(image, topic, change)
+            mirrored_topics.check_settings(topic, command.is_by_mirror, own)
             tiered_topics.check(image, settings, topic.config, own, topic.internal)
         except KafkaError as error:
             results.append(TopicResult(change.name, error.code, error.message))

@@ -47,6 +47,9 @@ def restore(image: Image, command: commands.RestoreTopic) -> Decision:
     _check_replicas(image, found.topic)
     name = _choose_name(image, command.name, found.topic.name)
     written: list[records.MetadataRecord] = [records.TopicRestored(str(topic_id), name)]
+    state = found.topic.mirror
+    if state and (name != found.topic.name or state.name not in image.mirrors):
+        written.append(records.TopicMirrorChanged(str(topic_id), state.detach()))
     moves = tuple(_replace_missing_brokers(image, found.topic))
     if moves:
         written.append(records.PartitionsReassigned(str(topic_id), moves))

@@ -8,10 +8,12 @@ Read next: `mirroring.transitions`.
 from __future__ import annotations
 
 import uuid
+from collections.abc import Iterator, Mapping
 
 from quorate_broker.cluster import commands, records
-from quorate_broker.cluster.image import Image
-from quorate_broker.cluster.mirrors import Mirror, TopicMirror
+from quorate_broker.cluster.image import Image, Topic
+from quorate_broker.cluster.mirrors import Mirror, Role, TopicMirror, is_local_setting
+from quorate_broker.cluster.security import acls
 from quorate_broker.errors import ErrorCode, KafkaError
 
 
@@ -20,13 +22,36 @@ def change(
 ) -> tuple[list[records.MetadataRecord], commands.Reply]:
     """Raises KafkaError if the mirror or one of the topics has changed in the meantime."""
     written: list[records.MetadataRecord] = []
-    if command.mirror and _is_news(image.mirrors.get(command.name), command.mirror):
+    old = image.mirrors.get(command.name)
+    if command.mirror and _is_news(old, command.mirror):
         written.append(records.MirrorChanged(command.name, command.mirror))
+        written += _change_acls(image, old, command.mirror) if old else ()
     for topic_id, state in command.topics.items():
         topic = image.topics_by_id.get(uuid.UUID(topic_id))
         if topic is not None and _is_news(topic.mirror, state):
             written.append(records.TopicMirrorChanged(topic_id, state))
+    mirror = command.mirror or old
+    if mirror and mirror.is_deleted and not _has_read_only_topics(image, mirror.name):
+        written.append(records.MirrorChanged(mirror.name, None))
     return written, commands.Done()
+
+
+def _has_read_only_topics(image: Image, name: str) -> bool:
+    return any(
+        t.mirror and t.mirror.name == name for t in image.topics.values() if not t.is_writable
+    )
+
+
+def _change_acls(image: Image, old: Mirror, new: Mirror) -> Iterator[records.MetadataRecord]:
+    """Create and delete the copied ACLs, except those of users that another tool manages."""
+    managed = {f"User:{user}" for user in image.user_managers}
+    managed.update(new.spec.exclude_principals)
+    before, after = (
+        {a for a in one.copied_acls if a.principal not in managed} for one in (old, new)
+    )
+    if gone := tuple(one for one in sorted(before - after) if one in image.acls):
+        yield records.AclsDeleted(gone)
+    yield from acls.create(image.acls, commands.CreateAcls(tuple(sorted(after - before))))[0]
 
 
 def _is_news(old: Mirror | TopicMirror | None, new: Mirror | TopicMirror) -> bool:
@@ -36,3 +61,40 @@ def _is_news(old: Mirror | TopicMirror | None, new: Mirror | TopicMirror) -> boo
         message = f"mirror {new.name} was changed by another request; try again"
         raise KafkaError(ErrorCode.INVALID_UPDATE_VERSION, message)
     return True
+
+
+def check_exists(image: Image, name: str) -> None:
+    if name not in image.mirrors or image.mirrors[name].is_deleted:
+        raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"Mirror '{name}' was deleted.")
+
+
+def check_owner(topic: Topic, is_by_mirror: bool, subject: str) -> None:
+    """Raise KafkaError unless a user changes a writable topic, or a mirror a read-only one."""
+    if is_by_mirror and topic.is_writable:
+        raise KafkaError(ErrorCode.POLICY_VIOLATION, f"Topic '{topic.name}' has been promoted.")
+    if not is_by_mirror and not topic.is_writable:
+        raise KafkaError(
+            ErrorCode.POLICY_VIOLATION,
+            f"Topic '{topic.name}' is mirrored: change its {subject} at the source, or promote it.",
+        )
+
+
+def check_settings(topic: Topic, is_by_mirror: bool, config: Mapping[str, str]) -> None:
+    for name, _ in sorted(config.items() ^ topic.config.items()):
+        if not is_local_setting(name):
+            check_owner(topic, is_by_mirror, name)
+
+
+def role_of(image: Image, topic: Topic | None) -> Role:
+    if topic is None or (state := topic.mirror) is None:
+        return Role()
+    mirror = image.mirrors.get(state.name)
+    return Role(
+        state.state,
+        state.is_copy,
+        mirror.source_cluster_id if mirror else "",
+        state.source_topic_id,
+        state.generation,
+        state.copied_ends,
+        state.demoted_ends,
+    )

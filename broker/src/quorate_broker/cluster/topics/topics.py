@@ -15,7 +15,7 @@ from quorate_broker.cluster.commands import NewTopic, TopicResult
 from quorate_broker.cluster.image import Image, PartitionInfo, Topic
 from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.replicas import placement
-from quorate_broker.cluster.topics import tiered_topics
+from quorate_broker.cluster.topics import mirrored_topics, tiered_topics
 from quorate_broker.cluster.topics.topic_names import Collisions
 from quorate_broker.config import Settings
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -141,6 +141,8 @@ class Topics:
     ) -> records.TopicCreated:
         if new.name in self._image.topics or new.name in names:
             raise KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{new.name}' already exists.")
+        if new.mirror:
+            mirrored_topics.check_exists(self._image, new.mirror.name)
         tiered_topics.check(self._image, self.defaults.settings, {}, new.config, new.internal)
         if new.assignments is not None:
             rows = self._resolve_assignment(new)
@@ -246,6 +248,8 @@ class Topics:
                 if topic is not None and _is_repeated(command, topic):
                     results.append(TopicResult(more.name))
                     continue
+                if topic is not None:
+                    mirrored_topics.check_owner(topic, command.is_by_mirror, "partitions")
                 record = self._build_partitions(more, command.request, start)
                 _check_total(start + len(record.partitions) - self._partition_count())
             except KafkaError as error:

@@ -19,7 +19,7 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from quorate_broker.api.error_messages import message_of
-from quorate_broker.backup import cut, extents
+from quorate_broker.backup import cut, extents, restored_metadata
 from quorate_broker.backup.cut import Mark, PartitionId
 from quorate_broker.backup.formats import BackupError, Contents, Extent, PartitionContents
 from quorate_broker.errors import KafkaError
@@ -129,7 +129,7 @@ class Attempt:
         except KafkaError as error:
             raise BackupError(message_of(error)) from error
         cut.check_partitions(self._subjects, controller.image)
-        return controller.image.encode()
+        return restored_metadata.without_mirrors(controller.image.encode())
 
     # -- uploads
 

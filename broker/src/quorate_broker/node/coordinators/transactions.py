@@ -23,6 +23,7 @@ from quorate_broker.admin.view import TransactionReport
 from quorate_broker.api.context import Transactions
 from quorate_broker.api.transactions.context import TransactionContext
 from quorate_broker.cluster import commands as cluster_commands
+from quorate_broker.cluster import producer_ids
 from quorate_broker.cluster.image import Topic
 from quorate_broker.cluster.records import KAFKA_API
 from quorate_broker.cluster.state_machine import require
@@ -112,9 +113,16 @@ class TransactionCoordinators:
             self._started.put_nowait(_Started(key, partition.state.term))
             settings = transactions(self._parts.settings)
             wall_ms = self._parts.clock.wall_ms
-            return Coordinator(settings, self._take_producer_id, wall_ms, self._count_timeout)
+            return Coordinator(
+                settings, self._take_producer_id, wall_ms, self._count_timeout, self._is_shared_id
+            )
 
         return make
+
+    def _is_shared_id(self, producer_id: int) -> bool:
+        return (
+            producer_id < producer_ids.FIRST_DISTANT and self._parts.controller.image.has_mirrored
+        )
 
     def _count_timeout(self) -> None:
         self._timed_out += 1

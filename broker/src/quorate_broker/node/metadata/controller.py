@@ -23,7 +23,7 @@ import msgspec
 
 from quorate_broker import config
 from quorate_broker.clock import Clock, new_uuid
-from quorate_broker.cluster import commands, records
+from quorate_broker.cluster import commands, producer_ids, records
 from quorate_broker.cluster.image import Image
 from quorate_broker.cluster.membership import members
 from quorate_broker.cluster.membership.genesis import Genesis
@@ -302,7 +302,7 @@ class Controller:
         """Return the next producer id from this broker's block of ids. The cluster leader
         allocates a new block if needed."""
         async with self._producer_lock:
-            if not self._producer_ids:
+            if not self._producer_ids or self._producer_ids[0] < producer_ids.lowest(self.image):
                 reply = await self.command(commands.AllocateProducerIds(), peers)
                 self._producer_ids = range(reply.first, reply.first + reply.count)
             first, self._producer_ids = self._producer_ids[0], self._producer_ids[1:]

@@ -49,9 +49,12 @@ class AppliedOffset:
 
     async def serve(self, body: bytes) -> bytes:
         """Respond to the leader once the offset is applied, or after the timeout."""
-        wanted = msgspec.msgpack.decode(body, type=int)
+        await self.reach(msgspec.msgpack.decode(body, type=int))
+        return b""
+
+    async def reach(self, wanted: int) -> None:
+        """Wait until the records before an offset are applied, but at most for `TIMEOUT_MS`."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(TIMEOUT_MS / 1000):
                 while self.next_offset < wanted:
                     await self._advanced.wait()
-        return b""

@@ -224,9 +224,16 @@ class ReplicaReconciler:
     def _abort_interrupted_transactions(self) -> None:
         for key, end_offset in tuple(self._restored.items()):
             partition = self._parts.replica_manager.get(*key)
-            if partition is not None and key[0] not in self._parts.controller.image.topics_by_id:
+            topic = self._parts.controller.image.topics_by_id.get(key[0])
+            if partition is not None and topic is None:
                 continue
-            if partition is None or interrupted_transactions.abort(partition, end_offset):
+            # The markers for the transactions in a copy come from its source.
+            is_copy = topic and topic.mirror and topic.mirror.is_copy
+            if (
+                partition is None
+                or is_copy
+                or interrupted_transactions.abort(partition, end_offset)
+            ):
                 del self._restored[key]
             else:
                 self._again = True

@@ -101,7 +101,7 @@ class LogClient:
         if len(topic.partitions) != 1:
             count = len(topic.partitions)
             raise _unusable(f"it has {count} partitions; create it again with one partition")
-        if topic is self._compacted:
+        if topic is self._compacted or not topic.is_writable:
             return topic
         if topic.effective_config(self._parts.settings).cleanup_policy == "compact":
             self._compacted = topic

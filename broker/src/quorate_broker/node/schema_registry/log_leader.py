@@ -98,6 +98,9 @@ class LogLeader:
 
     async def _append(self, request: Append) -> bool:
         topic_id, partition = self._find_partition()
+        if not self._parts.controller.image.topics[SCHEMAS_TOPIC].is_writable:
+            message = "it is mirrored, so change schemas at the source, or promote the topic"
+            raise KafkaError(ErrorCode.POLICY_VIOLATION, message)
         offset, term = request.position.offset, partition.state.term
         header = batch.parse_header(request.batch)
         if request.position == _position_at(topic_id, partition, partition.state.next_offset):
