@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import logging
 
-from quorate_broker.backup import restored_metadata
+from quorate_broker.backup import reading
 from quorate_broker.cluster.image import Image
+from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.harnesses.mirror_link import Link
-from quorate_testkit.broker.harnesses.two_clusters import on_two_clusters
+from quorate_testkit.broker.harnesses.two_clusters import World, on_two_clusters
 from quorate_testkit.broker.harnesses.virtual_site import Site, advance, until
 
 
@@ -27,7 +28,7 @@ async def assert_stopped(link: Link, state: str, reason: str) -> None:
     assert [one.value for one in await link.target.read("t")] == [b"a", b"b"]
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_a_deleted_topic_stops_and_continues_once_it_is_restored(source: Site, target: Site):
     link = await mirror(source, target)
     topic_id = source.image.topics["t"].id
@@ -38,7 +39,7 @@ async def test_a_deleted_topic_stops_and_continues_once_it_is_restored(source: S
     await link.catch_up("t")
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_nothing_of_a_recreated_topic_is_copied(source: Site, target: Site):
     link = await mirror(source, target)
     await source.delete("t")
@@ -52,7 +53,7 @@ async def test_nothing_of_a_recreated_topic_is_copied(source: Site, target: Site
     assert (len(topic.partitions), topic.config, await target.committed("g", "t")) == (1, {}, None)
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_an_address_that_leads_to_another_cluster_stops_the_copy(source: Site, target: Site):
     names = target.cluster.fabric.names
     names["moved"] = source.machines[0].address
@@ -69,7 +70,7 @@ async def test_an_address_that_leads_to_another_cluster_stops_the_copy(source: S
     await link.reach("t", "mirroring")
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_a_deleted_mirror_neither_promotes_nor_deletes(source: Site, target: Site):
     link = await mirror(source, target)
     await link.act("promote")
@@ -80,12 +81,12 @@ async def test_a_deleted_mirror_neither_promotes_nor_deletes(source: Site, targe
     await link.catch_up("t")
     assert (await link.topic("t"))["state"] == "mirroring"
     await target.admin("DELETE", link.path)
-    await link.act("promote", force=True)
-    await until(lambda: not target.image.mirrors)
+    await link.promote("t", force=True)
+    await until(lambda: not target.image.mirrors, within_s=70)
     await target.write("t", b"d")
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_mirrors_in_both_directions_copy_nothing_back(source: Site, target: Site):
     link = await mirror(source, target)
     back = await Link(target, source).create()
@@ -95,7 +96,7 @@ async def test_mirrors_in_both_directions_copy_nothing_back(source: Site, target
     assert "t" not in source.image.topics
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_a_late_writer_is_reported_with_its_offset(source: Site, target: Site):
     link = await mirror(source, target)
     await link.promote("t", allow_writable_source=True)
@@ -104,7 +105,7 @@ async def test_a_late_writer_is_reported_with_its_offset(source: Site, target: S
     assert "from offset 2 on" in (await link.topic("t"))["message"]
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_an_existing_topic_is_adopted_only_if_it_is_empty(source: Site, target: Site):
     for name in ("t", "empty"):
         await source.create(name)
@@ -122,7 +123,7 @@ async def test_an_existing_topic_is_adopted_only_if_it_is_empty(source: Site, ta
     assert await target.write_once("t", b"still ours") == 1
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_a_copy_that_was_deleted_here_continues_with_its_transaction(
     source: Site, target: Site
 ):
@@ -140,7 +141,7 @@ async def test_a_copy_that_was_deleted_here_continues_with_its_transaction(
     await link.catch_up("t")
 
 
-@on_two_clusters(source=1, target=1)
+@on_two_clusters()
 async def test_an_expired_password_stops_the_copy_and_is_never_shown(
     source: Site, target: Site, caplog
 ):
@@ -159,10 +160,59 @@ async def test_an_expired_password_stops_the_copy_and_is_never_shown(
     assert wrong.status_code == 400
     status = await target.admin("PATCH", link.path, {"source": renewed})
     await link.catch_up("t")
-    backup = restored_metadata.without_mirrors(target.image.encode())
-    assert Image.decode(backup).topics["t"].is_writable
     assert Image.decode(target.image.encode()).mirrors == target.image.mirrors
     assert "set the spec of mirror" in caplog.text
-    assert "s3cret" not in f"{status} {wrong.text} {caplog.text} {backup} {target.image.mirrors}"
+    assert "s3cret" not in f"{status} {wrong.text} {caplog.text} {target.image.mirrors}"
     await target.admin("DELETE", link.path)
     assert b"s3cret" not in target.image.encode()
+
+
+def test_a_mirror_cannot_be_pointed_at_a_third_cluster() -> None:
+    world = World()
+    source, target, third = (world.add_site(name, 1) for name in ("source", "target", "third"))
+
+    async def story() -> None:
+        link = await mirror(source, target)
+        await target.admin("DELETE", link.path)
+        body = {"source": {"bootstrap_servers": third.bootstrap}}
+        refusal = await target.request("PUT", link.path, body)
+        assert (refusal.status_code, third.image.cluster_id in refusal.text) == (400, True)
+
+    world.run(story)
+
+
+@on_two_clusters()
+async def test_a_source_that_has_lost_records_stops_the_copy(source: Site, target: Site):
+    await source.create("t")
+    await source.write("t", b"a")
+    source.kill()
+    older = source.machines[0].disk.copy()
+    await source.start()
+    await source.write("t", b"b")
+    link = await Link(source, target).create()
+    await link.catch_up("t")
+    source.kill()
+    source.machines[0].take_disk(older)
+    await source.start()
+    await source.write("t", b"x", b"y")
+    await assert_stopped(link, "failed", "source-truncated")
+
+
+def test_a_backup_has_the_mirrored_topic_but_no_credential() -> None:
+    world = World()
+    source = world.add_site("source", 1)
+    target = world.add_site("target", 1, ["object.store.url=/in-memory"])
+    store = MemoryStore(target.gateway.clock.wall_ms)
+    target.cluster.open_store = lambda *_: store
+
+    async def story() -> None:
+        user = {"username": "copier", "password": "first-s3cret"}
+        await source.admin("POST", "/v1/security/users", user)
+        await mirror(source, target, source={"bootstrap_servers": source.sasl_bootstrap, **user})
+        await target.admin("PUT", "/v1/backups/nightly")
+        manifest = await until(lambda: reading.read_manifest(store, "nightly"))
+        metadata = (await reading.read_contents(store, manifest)).metadata
+        assert b"s3cret" not in metadata
+        assert Image.decode(metadata).topics["t"].is_writable
+
+    world.run(story)

@@ -382,9 +382,9 @@ class Coordinator:
         if isinstance(command, mirrored_offsets.LowerOffsets):
             return self.partition_index, mirrored_offsets.lower(result, command, self.offsets)
         records.check_length(command.group_id, ErrorCode.INVALID_GROUP_ID)
-        if command.group_id in self.share.groups:
-            return True
         group = self._find(result, command.group_id)
+        if group is not None and command.is_share_group != (command.group_id in self.share.groups):
+            return True
         return mirrored_offsets.copy(result, command, group, self.offsets)
 
     def _move_deleted_offsets(self, result: OutcomeBuilder) -> None:

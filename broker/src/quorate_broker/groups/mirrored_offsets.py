@@ -19,6 +19,7 @@ from quorate_broker.groups.offsets import COPIED, Offsets
 from quorate_broker.groups.outcome_builder import OutcomeBuilder
 from quorate_broker.groups.protocol import Group
 from quorate_broker.groups.records import OffsetKey, OffsetValue
+from quorate_broker.groups.share.group import group_record
 
 RENEW_MS = 3_600_000
 """An unchanged offset is written again after this time, so that it does not expire."""
@@ -41,6 +42,7 @@ class CopyOffsets(GroupCommand[bool]):
 
     group_id: str
     offsets: tuple[tuple[CommittedOffset, Rule], ...]
+    is_share_group: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,20 +63,24 @@ def copy(result: OutcomeBuilder, command: CopyOffsets, group: Group | None, kept
         before = kept.of(command.group_id).get((wanted.topic, wanted.partition))
         if before is not None and before.topic_id.int not in (0, wanted.topic_id.int):
             before = None
+        # A share state holds a version, which must change with the start offset.
+        metadata = f"{wanted.offset} " if command.is_share_group else wanted.metadata
         is_read_here = subscribed is None or wanted.topic in subscribed
         if not _replaces(before, wanted.offset, rule, is_read_here):
             is_behind |= rule is Rule.FOLLOW and (before is None or before.offset < wanted.offset)
         elif (
             before is None
-            or (before.offset, before.metadata) != (wanted.offset, wanted.metadata)
+            or (before.offset, before.metadata) != (wanted.offset, metadata)
             or before.leader_epoch != COPIED
             or result.wall_ms - before.commit_wall_ms >= RENEW_MS
         ):
             key = OffsetKey(command.group_id, wanted.topic, wanted.partition)
             value = OffsetValue(
-                wanted.offset, COPIED, wanted.metadata, result.wall_ms, topic_id=wanted.topic_id
+                wanted.offset, COPIED, metadata, result.wall_ms, topic_id=wanted.topic_id
             )
             result.records.append(records.offset_record(key, value))
+    if command.is_share_group and group is None and result.records:
+        result.records.insert(0, group_record(command.group_id, 1))
     return is_behind
 
 

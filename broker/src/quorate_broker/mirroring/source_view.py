@@ -25,6 +25,7 @@ from quorate_broker.wire.messages import (
     list_offsets,
     metadata,
     offset_fetch,
+    share_group_offsets,
 )
 
 NAMES_PER_REQUEST = 100
@@ -210,7 +211,6 @@ async def read_groups(
             listed = await gateway.ask(node_id, list_groups.ListGroupsRequest())
             check(listed.error_code, "the list of groups")
             groups = [one for one in listed.groups if selects(one.group_id)]
-            found.share_groups += [one.group_id for one in groups if one.protocol_type == "share"]
             for some in _split([one.group_id for one in groups if one.protocol_type != "share"]):
                 asked = [
                     offset_fetch.OffsetFetchRequestGroup(group_id=g, topics=None) for g in some
@@ -218,6 +218,11 @@ async def read_groups(
                 request = offset_fetch.OffsetFetchRequest(groups=asked, require_stable=bool(stable))
                 for group in (await gateway.ask(node_id, request, _SEVERAL_GROUPS_VERSION)).groups:
                     _add_group(found, group, stable)
+            for some in _split([one.group_id for one in groups if one.protocol_type == "share"]):
+                shared = [share_group_offsets.DescribedGroup(group_id=g, topics=None) for g in some]
+                describe = share_group_offsets.DescribeShareGroupOffsetsRequest(groups=shared)
+                for group in (await gateway.ask(node_id, describe)).groups:
+                    _add_share_group(found, group, stable)
         except KafkaError as error:
             found.problems.append(f"the groups on broker {node_id} cannot be read: {error.message}")
 
@@ -234,9 +239,28 @@ def _add_group(
         for name, one in offsets
         if not one.error_code and one.committed_offset >= 0
     )
+    codes = [one.error_code for name, one in offsets if name in stable]
+    _note_errors(found, group.group_id, [group.error_code, *codes])
+
+
+def _add_share_group(
+    found: SourceGroups, group: share_group_offsets.GroupOffsets, stable: Collection[str]
+) -> None:
+    starts = [(topic.topic_name, one) for topic in group.topics for one in topic.partitions]
+    found.share_groups.append(group.group_id)
+    found.offsets.setdefault(group.group_id, []).extend(
+        GroupOffset(name, one.partition_index, one.start_offset, "")
+        for name, one in starts
+        if not one.error_code and one.start_offset >= 0
+    )
+    codes = [one.error_code for name, one in starts if name in stable]
+    _note_errors(found, group.group_id, [group.error_code, *codes])
+
+
+def _note_errors(found: SourceGroups, group_id: str, codes: Iterable[int]) -> None:
     try:
-        for code in (group.error_code, *(one.error_code for n, one in offsets if n in stable)):
-            check(code, f"the offsets of group {group.group_id!r}")
+        for code in codes:
+            check(code, f"the offsets of group {group_id!r}")
     except KafkaError as error:
         found.problems.append(error.message or "")
 

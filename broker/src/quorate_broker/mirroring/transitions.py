@@ -105,7 +105,9 @@ def _review_demoted(topic: Topic, state: TopicMirror, source: SourceTopic) -> To
                 f"ends at offset {own} here. {COPY_AGAIN}, after saving the records that you need"
             )
             return state.enter(State.FAILED, Reason.DIVERGED, message)
-    return _track(replace(state.follow_again(), source_topic_id=source.id, generation=0), source)
+    was_primary = bool(state.source_topic_id) or is_copied_from(source, topic)
+    following = replace(state.follow_again(), source_topic_id=source.id, was_primary=was_primary)
+    return _track(replace(following, generation=0), source)
 
 
 def _find_shared_ends(

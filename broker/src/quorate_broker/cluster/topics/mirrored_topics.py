@@ -68,21 +68,32 @@ def check_exists(image: Image, name: str) -> None:
         raise KafkaError(ErrorCode.RESOURCE_NOT_FOUND, f"Mirror '{name}' was deleted.")
 
 
-def check_owner(topic: Topic, is_by_mirror: bool, subject: str) -> None:
-    """Raise KafkaError unless a user changes a writable topic, or a mirror a read-only one."""
-    if is_by_mirror and topic.is_writable:
-        raise KafkaError(ErrorCode.POLICY_VIOLATION, f"Topic '{topic.name}' has been promoted.")
-    if not is_by_mirror and not topic.is_writable:
-        raise KafkaError(
-            ErrorCode.POLICY_VIOLATION,
-            f"Topic '{topic.name}' is mirrored: change its {subject} at the source, or promote it.",
-        )
+def check_growth(topic: Topic, is_by_mirror: bool) -> None:
+    """Raise KafkaError unless the sender may add partitions to the topic."""
+    if is_by_mirror:
+        _require_copying(topic)
+    elif not topic.is_writable:
+        message = f"Topic '{topic.name}' is mirrored: add partitions at the source, or promote it."
+        raise KafkaError(ErrorCode.POLICY_VIOLATION, message)
 
 
 def check_settings(topic: Topic, is_by_mirror: bool, config: Mapping[str, str]) -> None:
-    for name, _ in sorted(config.items() ^ topic.config.items()):
-        if not is_local_setting(name):
-            check_owner(topic, is_by_mirror, name)
+    """Raise KafkaError if the mirror would undo the change.
+
+    A stopped copy accepts changes, so that a user can correct a retention before a promotion.
+    """
+    if is_by_mirror:
+        _require_copying(topic)
+    elif topic.mirror and topic.mirror.is_copying:
+        for name, _ in sorted(config.items() ^ topic.config.items()):
+            if not is_local_setting(name):
+                message = f"Topic '{topic.name}' is mirrored: change {name} at the source."
+                raise KafkaError(ErrorCode.POLICY_VIOLATION, message)
+
+
+def _require_copying(topic: Topic) -> None:
+    if not (topic.mirror and topic.mirror.is_copying):
+        raise KafkaError(ErrorCode.POLICY_VIOLATION, f"Topic '{topic.name}' is no longer copied.")
 
 
 def role_of(image: Image, topic: Topic | None) -> Role:

@@ -249,7 +249,7 @@ class Topics:
                     results.append(TopicResult(more.name))
                     continue
                 if topic is not None:
-                    mirrored_topics.check_owner(topic, command.is_by_mirror, "partitions")
+                    mirrored_topics.check_growth(topic, command.is_by_mirror)
                 record = self._build_partitions(more, command.request, start)
                 _check_total(start + len(record.partitions) - self._partition_count())
             except KafkaError as error:

@@ -127,7 +127,8 @@ def _fetch(offsets: Offsets, command: FetchShareOffsets) -> tuple[CommittedOffse
         if value is None:
             found.append(CommittedOffset(topic, partition, -1))
         else:
-            place = (value.offset, value.leader_epoch, _state(value).deliveries, value.topic_id)
+            epoch = max(0, value.leader_epoch)  # a mirror marks its offsets with a negative one
+            place = (value.offset, epoch, _state(value).deliveries, value.topic_id)
             found.append(CommittedOffset(topic, partition, *place))
     return tuple(found)
 
@@ -149,5 +150,5 @@ def administer(
         version = result.wall_ms if before is None else _state(before).version + 1
         leader_epoch = 0 if before is None or before.topic_id != topic_id else before.leader_epoch
         key = OffsetKey(command.group_id, topic, partition)
-        _put(result, key, topic_id, leader_epoch, ShareState(start, "", version))
+        _put(result, key, topic_id, max(0, leader_epoch), ShareState(start, "", version))
     return ()

@@ -75,20 +75,25 @@ class MirrorController:
             except Exception:  # an unexpected answer of the source must not stop this broker
                 log.exception("Mirror %s failed, and tries again", link.name)
                 await asyncio.sleep(SETTINGS_ROUND_S)
-            is_recent = link.local.parts.clock.monotonic_ms() - self._changed_ms < HURRY_MS
             if not urgent:
                 await asyncio.sleep(pause_s)
-            elif is_recent and link.topics(*urgent):
+            elif self._has_just_changed and link.topics(*urgent):
                 await asyncio.sleep(short_pause_s)
             else:
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(pause_s):
                         await changed.wait()
 
+    @property
+    def _has_just_changed(self) -> bool:
+        return self.link.local.parts.clock.monotonic_ms() - self._changed_ms < HURRY_MS
+
     async def _seal(self) -> None:
         link = self.link
         await sealer.advance(link)
-        if link.mirror.is_deleted and all(one.is_writable for one in link.topics()):
+        # A deleted mirror outlasts its last promotion for a while, so that a user sees the result.
+        is_needed = any(self._has_just_changed or not one.is_writable for one in link.topics())
+        if link.mirror.is_deleted and not is_needed:
             await link.local.command(commands.ChangeMirror(link.name))
 
     async def _follow(self) -> None:

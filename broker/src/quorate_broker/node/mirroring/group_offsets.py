@@ -50,15 +50,12 @@ class GroupCopier:
             return [], []
         selects, before = functools.partial(selection.selects_group, spec), link.view
         found = await source_view.read_groups(link.source, before.brokers, selects, stable)
-        notes = [f"the offsets of share group {one!r} are not copied" for one in found.share_groups]
         if not (found.offsets or stable):
-            return found.problems, notes
+            return found.problems, []
         # Offsets are read by topic name, and the name may belong to another topic by now.
         after = await link.read_topics()
-        is_settled = before.coordinators == after.coordinators and set(after.coordinators) <= set(
-            before.brokers
-        )
-        if stable and not is_settled:
+        has_asked_all = set(after.coordinators) <= set(before.brokers)
+        if stable and not (has_asked_all and before.coordinators == after.coordinators):
             found.problems.append("the source is electing a group coordinator")
         same = counterparts(after, topics)
         ids = {one.name: one.id for one in topics if one.name in same}
@@ -67,13 +64,13 @@ class GroupCopier:
             for group_id, offsets in found.offsets.items()
             if (commits := [(ids[one.topic], *one[1:]) for one in offsets if one.topic in ids])
         }
-        behind = await _send(link.local, groups, found.problems) if groups else []
-        notes += [f"group {one!r} is in use here, so its offsets are not copied" for one in behind]
+        behind = await _send(link.local, groups, found) if groups else []
+        notes = [f"group {one!r} is in use here, so its offsets are not copied" for one in behind]
         return found.problems, notes
 
 
 async def _send(
-    local: LocalCluster, groups: dict[str, list[Commit]], problems: list[str]
+    local: LocalCluster, groups: dict[str, list[Commit]], found: source_view.SourceGroups
 ) -> list[str]:
     await local.context.ensure_internal_topic()
     if (topic := local.image.topics.get(OFFSETS_TOPIC)) is None:
@@ -85,11 +82,11 @@ async def _send(
         led.setdefault(leader.leader_id, {})[group_id] = commits
 
     async def send(node_id: int) -> list[str]:
-        request = messages.StoreOffsets(led[node_id], local.image.version)
+        request = messages.StoreOffsets(led[node_id], found.share_groups, local.image.version)
         try:
             return await local.ask(node_id, request, list[str])
         except KafkaError as error:
-            problems.append(f"some group offsets cannot be stored: {explain(error)}")
+            found.problems.append(f"some group offsets cannot be stored: {explain(error)}")
             return []
 
     return [one for behind in await asyncio.gather(*map(send, led)) for one in behind]
@@ -128,7 +125,9 @@ async def store_here(context: NodeContext, request: messages.StoreOffsets) -> li
         if (host := context.find_group_host(group_id)) is None:
             raise KafkaError(ErrorCode.NOT_COORDINATOR)
         offsets = tuple(_add_rules(context.image, request.groups[group_id]))
-        return await host.submit(mirrored_offsets.CopyOffsets(group_id, offsets))
+        return await host.submit(
+            mirrored_offsets.CopyOffsets(group_id, offsets, group_id in request.share_groups)
+        )
 
     behind = await asyncio.gather(*map(store, request.groups))
     return [one for one, is_behind in zip(request.groups, behind, strict=True) if is_behind]
@@ -140,10 +139,8 @@ def _add_rules(image: Image, commits: Iterable[Commit]) -> Iterator[tuple[Commit
         topic = image.topics_by_id.get(topic_id)
         if topic is None or topic.mirror is None or not 0 <= index < len(topic.partitions):
             continue
-        state, commit = (
-            topic.mirror,
-            CommittedOffset(topic.name, index, offset, -1, metadata, topic_id),
-        )
+        state = topic.mirror
+        commit = CommittedOffset(topic.name, index, offset, -1, metadata, topic_id)
         if state.is_copying:
             yield commit, Rule.OVERTAKE if state.was_primary else Rule.FOLLOW
         elif state.state is State.PROMOTED and index < len(state.copied_ends):

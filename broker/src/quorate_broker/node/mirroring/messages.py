@@ -41,6 +41,7 @@ class StoreOffsets(msgspec.Struct, frozen=True, tag="store-mirrored-offsets"):
 
     groups: dict[str, list[tuple[uuid.UUID, int, int, str]]]
     """The topic id, partition, offset and metadata of each commit."""
+    share_groups: list[str]
     metadata_version: int
 
 

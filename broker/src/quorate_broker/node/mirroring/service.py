@@ -44,6 +44,19 @@ _RETRIED = (
 _REQUESTS: msgspec.msgpack.Decoder[messages.Request] = msgspec.msgpack.Decoder(messages.Request)
 
 
+class _Unusable:
+    """The transport for a source whose settings this broker rejects, such as an invalid key."""
+
+    def __init__(self, reason: str) -> None:
+        self._reason = reason
+
+    async def ask(self, node_id: int, request: object, version: int | None, wait_ms: int) -> None:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, self._reason)
+
+    def close(self) -> None:
+        """There is no connection to close."""
+
+
 class MirrorService:
     """Implements `mirroring.shapes.Mirrors`. The asynchronous methods raise KafkaError."""
 
@@ -112,7 +125,11 @@ class MirrorService:
         raise KafkaError(ErrorCode.NOT_CONTROLLER, "the cluster leader has changed")
 
     def _connect(self, source: Source, cluster_id: str) -> Gateway:
-        return Gateway(self._open_source(source, cluster_id, self._parts.random), self._parts.clock)
+        try:
+            transport = self._open_source(source, cluster_id, self._parts.random)
+        except ValueError as error:
+            transport = _Unusable(str(error))
+        return Gateway(transport, self._parts.clock)
 
     async def _stop_topic(self, topic: Topic, reason: Reason, message: str) -> None:
         state = state_of(topic)

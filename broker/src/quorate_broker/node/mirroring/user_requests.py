@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from quorate_broker.client.gateway import Gateway
+from quorate_broker.cluster import commands
 from quorate_broker.cluster.mirrors import Mirror, Source
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.mirroring import actions, selection, source_view, status, transitions
@@ -57,6 +58,8 @@ class UserRequests:
         if mirror := self.local.image.mirrors.get(name):
             changes = actions.for_each(self.local.topics_of(name), actions.after_deletion)
             await self.local.store(name, changes, actions.delete(mirror))
+            if mirror.is_deleted:
+                await self.local.command(commands.ChangeMirror(name))
 
     async def _put(self, request: messages.Put) -> None:
         name, spec, image = request.name, request.spec, self.local.image
@@ -87,9 +90,9 @@ class UserRequests:
                 cluster_id, is_quorate = await source_view.identify(gateway)
         except AuthenticationFailed as error:
             raise refuse(f"the source refuses the credentials: {error}") from None
-        except ValueError as error:
-            raise refuse(str(error)) from None
         except KafkaError as error:
+            if error.code in (ErrorCode.INVALID_CONFIG, ErrorCode.UNSUPPORTED_VERSION):
+                raise refuse(explain(error)) from None
             message = f"the source {source.bootstrap_servers} cannot be read: {explain(error)}"
             raise KafkaError(ErrorCode.NETWORK_EXCEPTION, message) from None
         if not cluster_id:
