@@ -29,6 +29,8 @@ SESSION_SHARE = 0.8
 CONNECT_SECONDS = 5.0
 MAX_RESPONSE_BYTES = 128 * 1024 * 1024
 """The maximum size of a response. By default, brokers accept no batch that is this large."""
+_LARGE_BYTES = 256 * 1024
+"""A response of this size takes over the receive buffer instead of being copied."""
 _SIZE = struct.Struct(">I")
 
 
@@ -135,13 +137,17 @@ class KafkaConnection(asyncio.Protocol):
             end = _SIZE.size + size
             if len(self._received) < end:
                 return
-            frame = bytes(memoryview(self._received)[_SIZE.size : end])
-            del self._received[:end]
+            if end >= _LARGE_BYTES:
+                frame = memoryview(self._received).toreadonly()[_SIZE.size : end]
+                self._received = self._received[end:]
+            else:
+                frame = memoryview(bytes(memoryview(self._received)[_SIZE.size : end]))
+                del self._received[:end]
             self._take(self._sent.popleft(), frame)
 
-    def _take(self, sent: _Sent, frame: bytes) -> None:
+    def _take(self, sent: _Sent, frame: memoryview) -> None:
         try:
-            number, message = frames.decode_response(sent.api_key, sent.version, memoryview(frame))
+            number, message = frames.decode_response(sent.api_key, sent.version, frame)
         except frames.WireError as error:
             number, message = -1, error
         if number != sent.correlation_id:

@@ -26,7 +26,7 @@ PARTITION_BYTES = 2 << 20
 MAX_WAIT_MS = 500
 TRANSFER_MS = 25_000
 """The additional time that a large response may take on a slow network."""
-LINGER_S = 0.02
+LINGER_S = 0.04
 """The pause after a response that left nothing to fetch. It lets partitions share their syncs."""
 BLOCKED_S = 0.1
 REPLICATION_S = 1.0
