@@ -8,7 +8,12 @@ from quorate_broker.client import fetches
 from quorate_broker.client.fetch_session import FetchSession
 from quorate_broker.client.gateway import Partition
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.mirroring.copying import fetcher
+from quorate_broker.mirroring.copying.target import Target
+from quorate_broker.node import peer_requests
 from quorate_broker.partition.mirror_mark import Phase
+from quorate_broker.raft import following
+from quorate_broker.wire import batch
 from quorate_broker.wire.messages import offset_for_leader_epoch as epochs
 from quorate_broker.wire.messages import write_txn_markers as markers
 from quorate_testkit.broker.harnesses.mirror_link import Link
@@ -39,6 +44,10 @@ async def test_clients_cannot_change_a_mirrored_partition(source: Site, target: 
     for _ in range(3):
         with pytest.raises(KafkaError, match="NOT_ENOUGH_REPLICAS"):
             await target.write_once("t", b"refused")
+    of_http = peer_requests.Produce(str(target.image.topics["t"].id), 0, 1_000)
+    data = batch.build([batch.Record(None, b"refused")], timestamp_ms=0)
+    with pytest.raises(KafkaError, match="read-only while it belongs to the mirror source"):
+        await target.call(lambda node: peer_requests.append_here(node.context, of_http, data))
     with pytest.raises(KafkaError, match="POLICY_VIOLATION"):
         await target.trim("t", 1)
     topics = [markers.WritableTxnMarkerTopic(name="t", partition_indexes=[0])]
@@ -152,3 +161,34 @@ async def test_a_replica_gets_the_fence_with_a_snapshot(source: Site, target: Si
     await until(lambda: target.replicas("t")[absent].state.next_offset == 6)
     mark = target.replicas("t")[absent].replica.mirrored.mark
     assert (mark.phase, mark.source_epoch) == (Phase.COPYING, source.replicas("t")[1].state.term)
+
+
+@on_two_clusters(settings=["connections.max.reauth.ms=5000"])
+async def test_the_copy_outlasts_its_sasl_sessions(source: Site, target: Site, monkeypatch):
+    user = {"username": "copier", "password": "the-password"}
+    await source.admin("POST", "/v1/security/users", user | {"algorithm": "SCRAM-SHA-512"})
+    link = await mirror(source, target)
+    await link.create(source={"bootstrap_servers": source.sasl_bootstrap, **user})
+    await advance(1)
+    problems = []
+    monkeypatch.setattr(Target, "interrupt", lambda _, problem: problems.append(problem))
+    await advance(12)
+    await source.write("t", b"2")
+    await link.catch_up("t")
+    assert not problems
+
+
+@on_two_clusters(target=3)
+async def test_a_leader_stops_fetching_while_its_followers_take_nothing(
+    source: Site, target: Site, monkeypatch
+):
+    monkeypatch.setattr(fetcher, "WINDOW_BYTES", 1)
+    monkeypatch.setattr(fetcher, "PARTITION_BYTES", 1)
+    link = await mirror(source, target)
+    with monkeypatch.context() as stalled:
+        stalled.setattr(following, "_is_acceptable", lambda *_: False)
+        for _ in range(8):
+            await source.write("t", b"more")
+        await advance(2 * fetcher.REPLICATION_S)
+        assert max(one.state.next_offset for one in target.replicas("t").values()) == 4
+    await link.catch_up("t")

@@ -7,7 +7,6 @@ always leads to a new check. Read next: `target`.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import itertools
 from collections.abc import Callable, Sequence
 
@@ -29,7 +28,9 @@ TRANSFER_MS = 25_000
 LINGER_S = 0.04
 """The pause after a response that left nothing to fetch. It lets partitions share their syncs."""
 BLOCKED_S = 0.1
-REPLICATION_S = 1.0
+WINDOW_BYTES = 4 << 20
+"""After each window of this size, the fetcher waits until the previous window is committed."""
+REPLICATION_S = 5.0
 """How long a partition that commits slowly may hold up the others."""
 BATCHES_PER_TURN, BYTES_PER_TURN = 256, 16 << 10
 """The amount of work after which other tasks may run."""
@@ -55,8 +56,10 @@ class Fetcher:
         self._node_id, self._gateway, self._throttle = node_id, gateway, throttle
         self._clock, self._notify = gateway.clock, notify
         self._session = FetchSession(PARTITION_BYTES)
-        self._uncommitted: list[tuple[Target, int]] = []
-        """The targets that the previous response left behind the source, with their ends."""
+        self._recent_bytes = 0
+        self._recent: dict[Target, int] = {}
+        self._earlier: dict[Target, int] = {}
+        """The end offsets that the current and the previous window have reached."""
 
     def _list_mine(self) -> list[Target]:
         return [one for one in self.targets if one.leader_id == self._node_id and one.is_active]
@@ -124,25 +127,23 @@ class Fetcher:
         if (answers := self._session.take(response)) is None:
             await asyncio.sleep(LINGER_S)
             return
-        served = set()
+        served: dict[Target, int] = {}
         for key, answer in answers.items():
             if key in targets and (taken := await self._take(targets[key], wanted[key], answer)):
                 size += taken
-                served.add(key)
+                served[targets[key]] = targets[key].copy.end
         self._throttle.count(size, self._clock.monotonic_ms())
-        behind = []
+        had_room = 2 * size < limit and not response.throttle_time_ms
         for key, one in targets.items():
             if not (one.is_following and self._is_at(one, wanted[key].leader_epoch)):
                 continue
             one.copy.confirm_end(wall_ms)
-            if one.copy.end < one.copy.source_end:
-                if key in served:
-                    behind.append((one, one.copy.end))
-                elif 2 * size < limit and not response.throttle_time_ms and one.may_append:
-                    with one.guarded():
-                        one.copy.skip_empty_tail()
-                    one.partition.kick_loan()
-        await self._pace(behind, size)
+            is_unserved = one.copy.end < one.copy.source_end and one not in served
+            if is_unserved and had_room and one.may_append:
+                with one.guarded():
+                    one.copy.skip_empty_tail()
+                one.partition.kick_loan()
+        await self._pace(served, size)
 
     async def _take(self, target: Target, asked: Position, answer: fetch.PartitionData) -> int:
         """Append one partition's batches, and return the size of its records."""
@@ -170,14 +171,23 @@ class Fetcher:
             await asyncio.sleep(0)
         return len(data)
 
-    async def _pace(self, behind: list[tuple[Target, int]], size: int) -> None:
-        """Keep at most two responses uncommitted, so that a fast source cannot fill the memory."""
-        earlier, self._uncommitted = self._uncommitted, behind
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(REPLICATION_S):
-                for target, end in earlier:
-                    await target.replicated(end)
-        if not behind and size < PARTITION_BYTES:
+    async def _pace(self, served: dict[Target, int], size: int) -> None:
+        """Wait for the replicas, so that a fast source cannot fill this broker's memory."""
+        self._recent |= served
+        self._recent_bytes += size
+        if self._recent_bytes >= WINDOW_BYTES:
+            earlier, self._earlier = self._earlier, self._recent
+            self._recent, self._recent_bytes = {}, 0
+            try:
+                async with asyncio.timeout(REPLICATION_S):
+                    for target, end in earlier.items():
+                        await target.replicated(end)
+            except TimeoutError:
+                for target, end in earlier.items():
+                    target.overdue_end = end
+        if size < PARTITION_BYTES and all(
+            end >= one.copy.source_end for one, end in served.items()
+        ):
             await asyncio.sleep(LINGER_S)
 
 

@@ -24,6 +24,8 @@ from quorate_broker.partition.partition import Partition
 from quorate_broker.wire import batch
 
 UNASSIGNED = -1
+SILENCE_MS = 2_000
+"""A copy no longer counts as complete if the source has not answered for this long."""
 STALE_METADATA_MS = 15_000
 """How long the source may name a leader epoch below one that was copied. A broker with outdated
 metadata does that briefly, and a cluster that runs on old disks does it for good."""
@@ -43,6 +45,8 @@ class Target:
         self.problem = ""
         self.failure: CannotCopy | None = None
         self.is_dropped = False
+        self.overdue_end = 0
+        """An offset whose commit takes too long. Fetching pauses until it is committed."""
         self._is_answered = False
         self._stale_since_ms: int | None = None
 
@@ -56,7 +60,13 @@ class Target:
 
     @property
     def may_append(self) -> bool:
-        return self.is_verified and not self.partition.state.is_paused and self.may_change
+        state = self.partition.state
+        is_blocked = state.is_paused or (self.overdue_end and self._is_overdue)
+        return self.is_verified and not is_blocked and self.may_change
+
+    @property
+    def _is_overdue(self) -> bool:
+        return self.partition.state.high_watermark < self.overdue_end
 
     def assign(self, leader_id: int, epoch: int) -> None:
         """Apply the source's metadata."""
@@ -122,16 +132,20 @@ class Target:
                 return batch.parse_header(found[0])
         return None
 
+    @property
+    def _is_open(self) -> bool:
+        return self.copy.is_current and not self.partition.is_stopped
+
     def _has_offset(self, offset: int) -> bool:
-        is_open = self.copy.is_current and not self.partition.is_stopped
-        return is_open and offset >= self.partition.state.local_start_offset
+        return self._is_open and offset >= self.partition.state.local_start_offset
 
     async def replicated(self, end: int) -> None:
         """Wait until the records before `end` are committed, or this leader's term is over."""
         moved = asyncio.Event()
         self.partition.refresh()
-        while self.copy.is_current and self.partition.state.high_watermark < end:
-            self.partition.add_waiter(moved.set)
+        while self._is_open and self.partition.state.high_watermark < end:
+            self.partition.add_waiter(moved.set, is_urgent=False)
+            self.partition.await_commit(self.partition.replica.log.index_of_offset(end - 1))
             try:
                 await moved.wait()
             finally:
@@ -142,11 +156,13 @@ class Target:
         copy, state = self.copy, self.partition.state
         lag = max(0, copy.source_end - max(state.high_watermark, copy.source_start))
         problem = "the leader's disk is full" if state.is_paused else self.problem
-        is_complete = self.is_following and not lag and not problem
+        problem = "the followers do not keep up" if self._is_overdue else problem
+        lag_ms = max(0, self._clock.wall_ms() - copy.caught_up_ms)
+        is_complete = self.is_following and not lag and lag_ms < SILENCE_MS
         return Progress(
             source_end=copy.source_end,
             lag_records=lag,
-            lag_ms=0 if is_complete else max(0, self._clock.wall_ms() - copy.caught_up_ms),
+            lag_ms=0 if is_complete else lag_ms,
             copied_bytes=copy.copied_bytes,
             is_verified=self.is_following,
             problem=str(self.failure or problem),
