@@ -51,11 +51,22 @@ def read(contents: Contents, topics: Collection[str], known_level: int) -> snaps
         )
     if missing := sorted(set(topics) - {topic.name for topic in state.topics}):
         raise BackupError(f"the backup has no topic {missing[:_MAX_NAMED]}: correct restore.topics")
-    stored = {(one.topic_id, one.index) for one in contents.partitions}
+    stored = {(one.topic_id, one.index): one.end_offset for one in contents.partitions}
     for topic in _chosen(state, topics):
         if any((topic.topic_id, index) not in stored for index in range(len(topic.partitions))):
             raise BackupError(f"the backup lacks a partition of the topic {topic.name}")
-    return state
+    return msgspec.structs.replace(state, topics=tuple(_end_copy(t, stored) for t in state.topics))
+
+
+def _end_copy(
+    topic: snapshot.StoredTopic, ends: dict[tuple[str, int], int]
+) -> snapshot.StoredTopic:
+    """Let an unfinished mirror end with the backup, so that the source's consumers can continue."""
+    if not topic.mirror or topic.mirror.copied_ends:
+        return topic
+    copied = tuple(ends.get((topic.topic_id, index), 0) for index in range(len(topic.partitions)))
+    mirror = msgspec.structs.replace(topic.mirror, copied_ends=copied)
+    return msgspec.structs.replace(topic, mirror=mirror)
 
 
 def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot.State:

@@ -1,5 +1,6 @@
 """A mirrored log with gaps goes through tiered storage and backups."""
 
+from quorate_broker.api.topics import mirrored
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.mirrors import TopicMirror
 from quorate_broker.mirroring.copying import batches, rules
@@ -31,5 +32,6 @@ async def test_a_copy_with_huge_gaps_is_uploaded_and_restored(site: Site) -> Non
         await site.back_up("b")
     async with site.serving(1, RESTORE):
         restored = await site.leader("t")
-        await until(lambda: restored.state.is_fenced)
+        stored = site.broker.context.image.topics["t"]
+        assert mirrored.end_of_source_epoch(stored, 0, EPOCH) == 2 * START + 1
         assert (restored.state.start_offset, await topic.consume()) == (START, [b"a", b"b"])
