@@ -27,6 +27,8 @@ TRANSFER_MS = 25_000
 """The additional time that a large response may take on a slow network."""
 LINGER_S = 0.04
 """The pause after a response that left nothing to fetch. It lets partitions share their syncs."""
+LINGER_PER_PARTITION_S = 0.000_1
+"""Each fetch visits all partitions, so thousands of them need a longer pause."""
 BLOCKED_S = 0.1
 WINDOW_BYTES = 4 << 20
 """After each window of this size, the fetcher waits until the previous window is committed."""
@@ -188,7 +190,7 @@ class Fetcher:
         if size < PARTITION_BYTES and all(
             end >= one.copy.source_end for one, end in served.items()
         ):
-            await asyncio.sleep(LINGER_S)
+            await asyncio.sleep(max(LINGER_S, LINGER_PER_PARTITION_S * len(self.targets)))
 
 
 def _ask_for_starts(by_topic: dict[str, list[Target]]) -> list_offsets.ListOffsetsRequest:
