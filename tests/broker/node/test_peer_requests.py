@@ -8,7 +8,7 @@ import pytest
 
 from quorate_broker.cluster import commands
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.node import peer_requests
+from quorate_broker.node import forwarded_appends, peer_requests
 from quorate_broker.node.coordinators import marker_requests
 from quorate_broker.partition import admission
 from quorate_broker.proxy.local import LocalPort
@@ -32,7 +32,7 @@ async def post(
     """What the HTTP Proxy of that broker does with them."""
     one = cluster.nodes[node]
     assert one.parts is not None
-    append = peer_requests.ProxyAppends(one.parts, one.context).append
+    append = forwarded_appends.ProxyAppends(one.parts, one.context).append
     return await LocalPort(one.context, append).produce(topic, records, client)
 
 
@@ -76,7 +76,7 @@ def test_a_batch_whose_acknowledgement_is_lost_with_its_leader_is_stored_once() 
         others = sorted({1, 2, 3} - {leader})
         node, offsets = cluster.nodes[others[0]], []
         assert node.parts is not None
-        appends = peer_requests.ProxyAppends(node.parts, node.context)
+        appends = forwarded_appends.ProxyAppends(node.parts, node.context)
 
         async def append(*arguments: Any) -> int:
             offsets.append(await appends.append(*arguments))

@@ -19,7 +19,7 @@ from starlette.routing import Route
 from quorate_broker.admin import app as admin
 from quorate_broker.admin.http import access
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.node import peer_requests
+from quorate_broker.node import forwarded_appends, peer_requests
 from quorate_broker.proxy import app as proxy
 from quorate_broker.proxy.port import ProxyRecord, RecordResult
 from quorate_broker.security.acls import Acl
@@ -193,7 +193,7 @@ OWN_NAME = {
 
 
 def test_every_method_between_brokers_has_its_row() -> None:
-    for_clients = {peer_requests.PRODUCE, "dashboard", "kafka-request", "proxy-consumer"}
+    for_clients = {forwarded_appends.METHOD, "dashboard", "kafka-request", "proxy-consumer"}
     assert OWN_NAME | for_clients == set(peer_requests.HANDLERS)
 
 
@@ -203,11 +203,11 @@ def test_a_forwarded_batch_needs_the_right_of_the_client_who_sent_it() -> None:
         node.topic(NAME)
         node.authorizer = authorizer(*given)
         topic_id = str(node.image.topics[NAME].id)
-        sender = peer_requests.Sender("User", "alice", ALICE.host)
-        asked = peer_requests.Produce(topic_id, 0, 1000, sender)
+        sender = forwarded_appends.Sender("User", "alice", ALICE.host)
+        asked = forwarded_appends.Produce(topic_id, 0, 1000, sender)
         serving = peer_requests.PeerRequests(lambda: types.SimpleNamespace(context=node))
         records = memoryview(batch.build([batch.Record(None, b"x")], timestamp_ms=1))
-        await serving.serve(peer_requests.PRODUCE, msgspec.msgpack.encode(asked), records)
+        await serving.serve(forwarded_appends.METHOD, msgspec.msgpack.encode(asked), records)
 
     right = (Op.WRITE, TOPIC)
     for given in ((), (allow(right), deny(right))):

@@ -15,7 +15,7 @@ from quorate_broker.admin.http import access
 from quorate_broker.net.clients import server
 from quorate_broker.net.clients.limits import ConnectionLimits, choose_max_idle_ms
 from quorate_broker.net.tls_ports import make_https
-from quorate_broker.node import peer_requests
+from quorate_broker.node import forwarded_appends, peer_requests
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.security.http_sign_in import make_sign_in
 from quorate_broker.node.security.security_status import SecurityState
@@ -101,7 +101,7 @@ async def _open_proxy(
         lambda: context.authenticator,
     )
     proxy = proxy_app.build(
-        LocalPort(context, peer_requests.ProxyAppends(parts, context).append),
+        LocalPort(context, forwarded_appends.ProxyAppends(parts, context).append),
         settings.proxy_request_max_bytes,
         context.authorizer,
         middleware=[

@@ -7,7 +7,6 @@ Before this broker is a member of a cluster, it only reports the state of its da
 from __future__ import annotations
 
 import dataclasses
-import uuid
 from collections.abc import Awaitable, Callable
 from typing import NoReturn
 
@@ -17,8 +16,7 @@ from quorate_broker.api.dispatch import BrokerContext
 from quorate_broker.dashboard import entry as dashboard
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import on_behalf
-from quorate_broker.net.peers.peers import PeerLost
-from quorate_broker.node import backups, disk_usage, mirroring, schema_registry
+from quorate_broker.node import backups, disk_usage, forwarded_appends, mirroring, schema_registry
 from quorate_broker.node.balancing import balancer
 from quorate_broker.node.broker import Broker
 from quorate_broker.node.components import BrokerComponents
@@ -39,43 +37,11 @@ from quorate_broker.node.membership import (
 )
 from quorate_broker.node.metadata import controller, metadata_propagation, metadata_quorum
 from quorate_broker.node.replicas import leadership_transfer, quorum_recovery, replica_removal
-from quorate_broker.node.replicas.replica_manager import group_name
 from quorate_broker.node.tiering import usage as tiered_usage
 from quorate_broker.proxy.consumers import entry as consumers
-from quorate_broker.security.principal import Client, Operation, Principal, ResourceType
-from quorate_broker.wire.schema import Buffer
-
-PRODUCE = "produce"
 
 Answer = bytes | Awaitable[bytes]
 """The body of a response. A handler that never waits returns it directly."""
-
-
-class Sender(msgspec.Struct, frozen=True, array_like=True):
-    """The client whose request a broker forwards."""
-
-    kind: str
-    name: str
-    host: str
-
-    @property
-    def client(self) -> Client:
-        return Client(Principal(self.name, self.kind), self.host)
-
-
-class Produce(msgspec.Struct, frozen=True):
-    """A request to append one batch to a partition that the receiver leads. The batch itself is
-    sent separately, as the request's `bulk` payload."""
-
-    topic_id: str
-    index: int
-    timeout_ms: int
-    sender: Sender | None = None
-    """The client, whose write permission is checked again. Older brokers send None."""
-
-
-class Produced(msgspec.Struct, frozen=True):
-    base_offset: int
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -114,13 +80,6 @@ def _refuse_restore(call: Call) -> NoReturn:
     raise KafkaError(ErrorCode.INVALID_REQUEST, "restore.store.url is not set: set it on all seeds")
 
 
-async def _produce(call: Call) -> bytes:
-    context = call.broker.context
-    asked = msgspec.msgpack.decode(call.body, type=Produce)
-    _check_sender(context, asked)
-    return msgspec.msgpack.encode(Produced(await append_here(context, asked, call.bulk)))
-
-
 HANDLERS: dict[str, Handler] = {
     disk_usage.METHOD: _with_parts(disk_usage.serve),
     dropped_records.METHOD: _with_parts(dropped_records.serve),
@@ -139,7 +98,9 @@ HANDLERS: dict[str, Handler] = {
     read_offsets.METHOD: _with_context(read_offsets.serve),
     share_states.METHOD: _with_context(share_states.serve),
     transactions.METHOD: _with_context(transactions.serve),
-    PRODUCE: _produce,
+    forwarded_appends.METHOD: lambda call: forwarded_appends.serve(
+        call.broker.context, call.body, call.bulk
+    ),
     backups.METHOD: lambda call: call.broker.backups.load().serve(call.body),
     balancer.METHOD: lambda call: call.broker.balancer.serve(call.body),
     controller.METHOD: _with_parts(lambda parts, body: parts.controller.serve(body, parts.peers)),
@@ -168,7 +129,7 @@ HANDLERS: dict[str, Handler] = {
 """All methods that other brokers may call.
 
 These requests need no ACL check, because the sending broker is identified when it connects. If a
-broker acts for a client, it authorizes the client before it sends the request. Only `PRODUCE` is
+broker acts for a client, it authorizes the client before it sends the request. Only an append is
 authorized a second time by the receiver. The Kafka requests of the dashboard and of the HTTP Proxy
 name their user, and the receiver authorizes them.
 """
@@ -196,62 +157,3 @@ class PeerRequests:
             return answer if isinstance(answer, bytes) else await answer
         except (msgspec.MsgspecError, ValueError) as error:  # an invalid UUID raises ValueError
             raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
-
-
-def _check_sender(context: BrokerContext, asked: Produce) -> None:
-    """Raise KafkaError if the client is not authorized to write to the topic."""
-    topic = context.image.topics_by_id.get(uuid.UUID(asked.topic_id))
-    if asked.sender is None or topic is None:
-        return
-    client = asked.sender.client
-    if not context.authorizer.allows(client, Operation.WRITE, ResourceType.TOPIC, topic.name):
-        raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-
-
-async def append_here(context: BrokerContext, asked: Produce, batch: Buffer) -> int:
-    """Append a batch with acks=all to a partition that this broker leads; return its base offset.
-
-    The same rules apply as for a batch from the Kafka API.
-    """
-    topic = context.image.topics_by_id.get(uuid.UUID(asked.topic_id))
-    if topic is None:
-        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    appended = await context.batch_appender.append(
-        context, topic, asked.index, batch, -1, asked.timeout_ms
-    )
-    return appended.base_offset
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class ProxyAppends:
-    """Appends the records of HTTP Proxy clients, regardless of which broker leads the partition."""
-
-    parts: BrokerComponents
-    context: BrokerContext
-
-    async def append(
-        self, client: Client, topic_id: uuid.UUID, index: int, batch: Buffer, timeout_ms: int
-    ) -> int:
-        sender = Sender(client.principal.kind, client.principal.name, client.host)
-        asked = Produce(str(topic_id), index, timeout_ms, sender)
-        return await append_anywhere(self.parts, self.context, asked, batch)
-
-
-async def append_anywhere(
-    parts: BrokerComponents, context: BrokerContext, asked: Produce, batch: Buffer
-) -> int:
-    """Append a batch locally if this broker is the leader, otherwise forward it to the leader."""
-    group = group_name(uuid.UUID(asked.topic_id), asked.index)
-    leader = parts.leaders.get(group).leader_id
-    if leader == parts.settings.node_id:
-        return await append_here(context, asked, batch)
-    if leader == -1:
-        raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, None)
-    body = msgspec.msgpack.encode(asked)
-    try:
-        answer = await parts.peers.request(
-            leader, PRODUCE, body, (batch,), timeout_ms=asked.timeout_ms
-        )
-    except (PeerLost, TimeoutError) as error:
-        raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
-    return msgspec.msgpack.decode(answer, type=Produced).base_offset

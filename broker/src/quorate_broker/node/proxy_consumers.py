@@ -18,8 +18,8 @@ from quorate_broker.admin.http import access
 from quorate_broker.errors import KafkaError
 from quorate_broker.net.peers.peers import PeerLost
 from quorate_broker.node.broker import Broker
+from quorate_broker.node.forwarded_appends import Sender
 from quorate_broker.node.membership import proxy_addresses
-from quorate_broker.node.peer_requests import Sender
 from quorate_broker.proxy.consumers import entry, owners
 from quorate_broker.proxy.consumers.calls import Call, Reply
 from quorate_broker.proxy.consumers.forwarding import ABSENT, Unreachable, timeout_s

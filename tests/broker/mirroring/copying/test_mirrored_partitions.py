@@ -10,7 +10,7 @@ from quorate_broker.client.gateway import Partition
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.mirroring.copying import fetcher
 from quorate_broker.mirroring.copying.target import Target
-from quorate_broker.node import peer_requests
+from quorate_broker.node import forwarded_appends
 from quorate_broker.partition.mirror_mark import Phase
 from quorate_broker.raft import following
 from quorate_broker.wire import batch
@@ -44,10 +44,10 @@ async def test_clients_cannot_change_a_mirrored_partition(source: Site, target: 
     for _ in range(3):
         with pytest.raises(KafkaError, match="NOT_ENOUGH_REPLICAS"):
             await target.write_once("t", b"refused")
-    of_http = peer_requests.Produce(str(target.image.topics["t"].id), 0, 1_000)
+    of_http = forwarded_appends.Produce(str(target.image.topics["t"].id), 0, 1_000)
     data = batch.build([batch.Record(None, b"refused")], timestamp_ms=0)
     with pytest.raises(KafkaError, match="read-only while it belongs to the mirror source"):
-        await target.call(lambda node: peer_requests.append_here(node.context, of_http, data))
+        await target.call(lambda node: forwarded_appends.append_here(node.context, of_http, data))
     with pytest.raises(KafkaError, match="POLICY_VIOLATION"):
         await target.trim("t", 1)
     topics = [markers.WritableTxnMarkerTopic(name="t", partition_indexes=[0])]
