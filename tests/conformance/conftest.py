@@ -22,6 +22,7 @@ import pytest
 from quorate_testkit.broker.kafka import kafka_jars
 from quorate_testkit.broker.kafka.apache_kafka import ApacheKafka
 from quorate_testkit.broker.kafka.kafka_tools import QUICK, from_source
+from quorate_testkit.broker.scripts.dead_letters import CREATES_TOPICS
 from quorate_testkit.broker.scripts.sharing import PATIENT
 
 HERE = pathlib.Path(__file__).parent
@@ -64,6 +65,7 @@ def apache_kafka(
     """One Apache Kafka for all tests that need no authorizer. Its timeouts suit the scripts."""
     kafka = ApacheKafka(tmp_path_factory.mktemp("apache-kafka"), jars)
     kafka.settings |= {
+        CREATES_TOPICS: "true",
         **PATIENT,
         **{name.replace("share.", "share.max."): value for name, value in PATIENT.items()},
         "transaction.abort.timed.out.transaction.cleanup.interval.ms": 100,

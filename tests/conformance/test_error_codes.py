@@ -410,6 +410,27 @@ async def commit_with_topic_ids(to: Conversation) -> None:
     await producer.end("end", 5)
 
 
+async def write_large_records(to: Conversation) -> None:
+    limit = create_topics.CreatableTopicConfig(name="max.decompressed.message.bytes", value="107")
+    new = create_topics.CreatableTopic(
+        name="small", num_partitions=1, replication_factor=1, configs=[limit]
+    )
+    await to.ask("limit records", create_topics.CreateTopicsRequest(topics=[new]), 7)
+
+    def write(size: int, codec: batch.Codec) -> Any:
+        written = [batch.Record(None, b"a"), batch.Record(None, bytes(size))]
+        return produce_request(
+            "small", batch.build(written, timestamp_ms=now_ms(), attributes=codec)
+        )
+
+    for _ in range(20):  # enough for the native extension to take over the connection
+        await to.repeat(write(1, batch.Codec.LZ4), 12)
+    for size in (100, 101):
+        for codec in batch.Codec:
+            await to.ask(f"write {size} bytes with {codec.name}", write(size, codec), 12)
+    assert to.codes["write 101 bytes with LZ4"] == ["INVALID_RECORD"]
+
+
 async def expect_a_broker(to: Conversation) -> None:
     """KIP-1242."""
     found = await to.ask("brokers", metadata.MetadataRequest(topics=[]), 12)
@@ -439,6 +460,7 @@ PARTS: tuple[Callable[[Conversation], Awaitable[None]], ...] = (
     transact_as_before,
     transact,
     commit_with_topic_ids,
+    write_large_records,
     expect_a_broker,
 )
 

@@ -63,11 +63,14 @@ COMPARED = {*api_rights.REFUSED.values()}
 DEPENDS_ON_GROUP = ("OFFSET_DELETE", "SHARE_GROUP_DESCRIBE", "_SHARE_GROUP_OFFSETS")
 """Whether these report a refused topic depends on the type and the members of the group, which the
 other requests change. Only the refusal of the group is compared."""
+RANGES = {"inside": "127.0.0.9/8", "exact": "127.0.0.1/32", "outside": "127.0.0.2/31", "v6": "::/0"}
+"""The users whose ACLs apply only to an address range."""
 
 
 def list_users() -> Iterator[tuple[str, list[Grant]]]:
     everything = [(Permission.ALLOW, Op.ALL, resource) for resource in OPERATIONS]
     yield "nothing", []
+    yield from ((user, everything) for user in RANGES)
     for resource, operations in OPERATIONS.items():
         for operation in (Op.ALL, Op.DESCRIBE, *operations):
             name = f"{operation.name}-{resource.name}"
@@ -107,7 +110,7 @@ async def prepare(admin: KafkaClient) -> dict[str, uuid.UUID]:
             resource_type=resource,
             resource_name=CLUSTER_NAME if resource is CLUSTER else "*",
             principal=f"User:{user}",
-            host="*",
+            host=RANGES.get(user, "*"),
             operation=operation,
             permission_type=permission,
         )

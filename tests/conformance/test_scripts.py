@@ -12,6 +12,7 @@ import pytest
 
 from quorate_testkit.broker.kafka.apache_kafka import ApacheKafka
 from quorate_testkit.broker.processes import cluster
+from quorate_testkit.broker.scripts.dead_letters import CREATES_TOPICS, DeadLetterScript
 from quorate_testkit.broker.scripts.script import UNFINISHED, Script
 from quorate_testkit.broker.scripts.sharing import PATIENT, ShareScript
 from quorate_testkit.broker.scripts.transactions import TransactionScript
@@ -47,7 +48,9 @@ def brokers(
     tmp_path_factory: pytest.TempPathFactory, apache_kafka: ApacheKafka
 ) -> Iterator[list[str]]:
     """The addresses of this broker and of Kafka."""
-    settings = [f"{name}={apache_kafka.settings[name]}" for name in (ABORT_CHECK, *PATIENT)]
+    settings = [
+        f"{name}={apache_kafka.settings[name]}" for name in (ABORT_CHECK, CREATES_TOPICS, *PATIENT)
+    ]
     with cluster(tmp_path_factory.mktemp("scripts"), nodes=1, settings=settings) as ours:
         yield [ours.bootstrap, apache_kafka.bootstrap]
 
@@ -95,6 +98,16 @@ def test_clients_see_the_same_as_with_kafka(
     if not first:
         text = "\n".join(line for lines in ours for line in lines)
         assert [words for words in SEEN[kind] if words not in text] == []
+
+
+def test_share_groups_write_the_same_dead_letters_as_on_kafka(brokers: list[str]) -> None:
+    ours, kafkas = (asyncio.run(transcripts(DeadLetterScript, range(4), one)) for one in brokers)
+    for seed, pair in enumerate(zip(ours, kafkas, strict=True)):
+        assert first_difference(*pair) is None, f"seed {seed}"
+    text = "\n".join(line for lines in ours for line in lines)
+    assert UNFINISHED not in text
+    for words in ("rejected by client", "count exceeded", "None b'plain'", "None None"):
+        assert words in text
 
 
 def test_the_java_producer_aborts_after_a_time_out_and_continues(

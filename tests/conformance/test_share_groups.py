@@ -30,7 +30,7 @@ def test_a_group_reads_from_the_begin_and_shows_how_far_it_is(
         for value in (b"one", b"two"):
             producer.produce("orders", value)
         assert producer.flush(30) == 0
-        configure, consume, describe = (
+        configure, consume, describe, create_letters, use_letters = (
             line.replace("quickstart-bootstrap:9092", one.bootstrap)
             for line in pages.commands("share-groups")
         )
@@ -38,3 +38,14 @@ def test_a_group_reads_from_the_begin_and_shows_how_far_it_is(
         assert {"one", "two"} <= {*run(consume).split()}
         # GROUP TOPIC PARTITION START-OFFSET LAG
         assert re.search(r"(?m)^workers\s+orders\s+0\s+2\s+0", run(describe))
+
+        run(create_letters)
+        run(use_letters)
+        producer.produce("orders", b"three")
+        assert producer.flush(30) == 0
+        assert "three" in run(f"{consume} --reject --max-messages 1")
+        letter = run(
+            f"kafka-console-consumer.sh --bootstrap-server {one.bootstrap} --topic dlq.orders"
+            " --from-beginning --max-messages 1 --formatter-property print.headers=true"
+        )
+        assert re.search(r"__dlq.errors.offset:2,.*\sthree", letter)

@@ -58,7 +58,7 @@ def test_kafka_features(run: Run) -> None:
         rows = (re.split(r"\s+", line) for line in printed.splitlines() if line)
         return {row[1]: [row[3], row[5], row[7]] for row in rows}
 
-    assert levels()["metadata.version"] == ["4.3-IV0", "4.3-IV0", "4.3-IV0"]
+    assert levels()["metadata.version"] == ["4.3-IV0", "4.4-IV2", "4.4-IV2"]
     assert levels()["group.version"] == ["0", "1", "1"]
     assert levels()["transaction.version"] == ["0", "2", "2"]
     group = ("--feature", "group.version=0")
@@ -82,9 +82,9 @@ def test_kafka_features_of_a_release(run: Run) -> None:
     before = features("describe")
     assert before[0] == 0
     for action in ("upgrade", "downgrade"):
-        status, printed = features(action, "--release-version", "4.3", "--dry-run")
-        assert (status, f"metadata.version can be {action}d to 30." in printed) == (0, True)
-        status, printed = features(action, "--release-version", "4.3")
+        status, printed = features(action, "--release-version", "4.4", "--dry-run")
+        assert (status, f"metadata.version can be {action}d to 33." in printed) == (0, True)
+        status, printed = features(action, "--release-version", "4.4")
         assert (status, f"group.version was {action}d to 1." in printed) == (0, True)
         status, printed = features(action, "--release-version", "4.2")
         assert status == 1
@@ -92,7 +92,7 @@ def test_kafka_features_of_a_release(run: Run) -> None:
     levels = re.compile("FinalizedVersionLevel: .*?Epoch")
     assert levels.findall(features("describe")[1]) == levels.findall(before[1])
 
-    status, mapping = features("version-mapping", "--release-version", "4.3")
+    status, mapping = features("version-mapping", "--release-version", "4.4")
     assert status == 0
     listed = {name: int(level) for name, level in re.findall(r"(?m)^(\S+)=(\d+)", mapping)}
     assert listed == {name: one.highest for name, one in FEATURES.items()} | RELEASE_LEVELS

@@ -206,6 +206,7 @@ def test_features_are_active_available_or_not() -> None:
         "tiered_storage": "unavailable",
         "user_managers": "unavailable",
         "share_batches": "unavailable",
+        "kafka_4_4": "unavailable",
         "mirroring": "unavailable",
         "store_owner": "unavailable",
         "topic_restore": "unavailable",

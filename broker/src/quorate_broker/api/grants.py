@@ -168,6 +168,8 @@ def grant_writes(
         if not topic.is_writable:
             continue
         rules = context.batch_appender.rules_of(context.settings, topic)
+        if rules.max_record_bytes is not None:  # only Python checks the size of each record
+            continue
         codec = admission.required_codec(rules)
         topics.append(WritableTopic(topic.name, topic.id.bytes, codec, rules))
     return Grant(call.client_id, topics, transactional_id)

@@ -20,7 +20,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 8   brokers sync small writes in an append journal, which older versions cannot read
     level 9   tiered storage
     level 10  the object store has an identity and an owner; topics are restored from backups
-    level 11  mirrors; each cluster has its own range of producer ids
+    level 11  mirrors; the features of Kafka 4.4; each cluster has its own range of producer ids
 
 Read next: `image`.
 """
@@ -68,6 +68,8 @@ USER_MANAGERS = 10
 """The first level at which the metadata records which tool manages a user."""
 SHARE_BATCHES = 10
 """The first level at which brokers save the share state of several partitions in one request."""
+KAFKA_4_4 = 11
+"""The first level with dead letters of share groups, and with ACLs for address ranges."""
 MIRRORING = 11
 """The first level at which topics can be mirrored from another cluster."""
 
@@ -87,6 +89,7 @@ FEATURES = {
     "user_managers": USER_MANAGERS,
     "share_batches": SHARE_BATCHES,
     "mirroring": MIRRORING,
+    "kafka_4_4": KAFKA_4_4,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 

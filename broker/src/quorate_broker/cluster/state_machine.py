@@ -173,7 +173,7 @@ class ClusterStateMachine:
         self._require(records.SECURITY)
         match command:
             case commands.CreateAcls():
-                return acls.create(self.image.acls, command)
+                return acls.create(self.image.acls, command, self.image.feature_level)
             case commands.DeleteAcls():
                 return acls.delete(self.image.acls, command)
             case commands.AlterClientQuotas():

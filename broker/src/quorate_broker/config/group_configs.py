@@ -29,11 +29,12 @@ class GroupSetting:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class GroupChoice:
-    """A group setting with a fixed set of values, and without a broker setting."""
+    """A group setting whose values match a pattern, and that has no broker setting."""
 
     default: str
     pattern: re.Pattern[str]
     doc: str
+    is_boolean: bool = False
 
 
 def _row(name: str) -> GroupSetting:
@@ -54,6 +55,8 @@ SHARE_DELIVERIES = "share.delivery.count.limit"
 SHARE_LOCKS = "share.partition.max.record.locks"
 SHARE_RESET = "share.auto.offset.reset"
 SHARE_ISOLATION = "share.isolation.level"
+DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
+DEAD_LETTER_COPY = "errors.deadletterqueue.copy.record.enable"
 
 GROUP_SETTINGS: Mapping[str, GroupSetting] = {
     SESSION_TIMEOUT: _row("session.timeout.ms"),
@@ -85,6 +88,18 @@ GROUP_CHOICES: Mapping[str, GroupChoice] = {
         re.compile("read_(un)?committed"),
         "Whether a share group also receives the records of aborted and open transactions"
         " (read_uncommitted), or only committed records (read_committed)",
+    ),
+    DEAD_LETTER_TOPIC: GroupChoice(
+        "",
+        re.compile(r"(?!__)[a-z0-9._-]{0,249}"),
+        "Topic that gets a dead letter for each record that a share group rejects or fails to"
+        " process. The name must not start with two underscores. If empty, no letters are written",
+    ),
+    DEAD_LETTER_COPY: GroupChoice(
+        "false",
+        re.compile("true|false"),
+        "Whether a dead letter has the key and the value of the original record",
+        is_boolean=True,
     ),
 }
 

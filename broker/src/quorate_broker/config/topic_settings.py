@@ -1,4 +1,4 @@
-"""Validates the settings that clients set on topics. All topic settings of Kafka 4.3 are
+"""Validates the settings that clients set on topics. All topic settings of Kafka 4.4 are
 recognized.
 
 `topic_config` declares the settings that take effect, and `accepted` lists those that are accepted

@@ -40,6 +40,7 @@ from quorate_broker.groups.commands import (
 from quorate_broker.groups.coordinator import Coordinator
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.consumer_lag.lag_monitor import LagMonitor
+from quorate_broker.node.coordinators.dead_letters import DeadLetters
 from quorate_broker.node.coordinators.marker_requests import MarkerRequests
 from quorate_broker.node.coordinators.share_states import ShareStates
 from quorate_broker.node.coordinators.transactions import TransactionCoordinators
@@ -109,6 +110,7 @@ class NodeContext:
         self.fetch_sessions = FetchSessions(parts.random)
         self.share_sessions = ShareSessions()
         self.share_states = ShareStates(parts, self)
+        self.dead_letters = DeadLetters(parts, self)
         self.client_metrics = ClientMetrics(lambda: new_uuid(parts.random))
         self.recent_deletions = RecentDeletions()
         self.commit_log = CommitLog()

@@ -116,6 +116,8 @@ def admit(
     _check_attributes(header)
     seen = _walk(buf, header, max_bytes, pause, rules.checks_natively)
     _check_records(buf, header, rules, seen, now_ms)
+    if rules.max_record_bytes is not None and header.codec != Codec.NONE:
+        _check_record_sizes(buf, header, rules.max_record_bytes)
     codec = _CODECS.get(rules.compression, header.codec)
     if codec != header.codec or not seen.in_order:
         buf = _rewritten(buf, header, Codec(codec), seen.in_order, rules)
@@ -212,6 +214,16 @@ def _check_records(
             break
     if found:
         raise RejectedRecords(code, f"{found[0][1]} The whole batch is refused.", found)
+
+
+def _check_record_sizes(buf: bytearray, header: BatchHeader, max_bytes: int) -> None:
+    largest = max(walker.sizes(_chunks(buf, header, LIMITS.decompressed_bytes), header.count))
+    if largest > max_bytes:
+        raise KafkaError(
+            ErrorCode.INVALID_RECORD,
+            f"A record has {largest} bytes after decompression, more than "
+            f"max.decompressed.message.bytes ({max_bytes}).",
+        )
 
 
 def _accepted_timestamps(rules: AppendRules, now_ms: int) -> tuple[int, int]:

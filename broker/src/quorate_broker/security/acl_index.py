@@ -24,6 +24,7 @@ from quorate_broker.security.acls import (
     Permission,
     covering_names,
 )
+from quorate_broker.security.address_ranges import RangeIndex
 from quorate_broker.security.principal import Client, Operation, ResourceType
 
 MAX_CACHED = 10_000
@@ -62,6 +63,7 @@ class AclIndex:
         """The reverse index: the patterns for which each subject has ACLs."""
         self._prefix_lengths: dict[ResourceType, Counter[int]] = {}
         """For each resource type, the number of prefixed patterns of each length."""
+        self._ranges = RangeIndex()
         self._cache: BoundedMap[tuple[Client, ResourceType, str], Operations | None] = BoundedMap(
             MAX_CACHED
         )
@@ -85,6 +87,7 @@ class AclIndex:
         if acl in self._acls:
             return
         self._acls.add(acl)
+        self._ranges.add(acl.host)
         self._cache.clear()
         pattern, subject = _pattern(acl), (acl.principal, acl.host)
         if pattern not in self._subjects:
@@ -99,6 +102,7 @@ class AclIndex:
         if acl not in self._acls:
             return
         self._acls.remove(acl)
+        self._ranges.remove(acl.host)
         self._cache.clear()
         pattern, subject = _pattern(acl), (acl.principal, acl.host)
         subjects = self._subjects[pattern]
@@ -126,7 +130,7 @@ class AclIndex:
         key = (client, resource, name)
         if key in self._cache:
             return self._cache[key]
-        found = self._find(subjects_of(client), resource, name)
+        found = self._find(self._subjects_of(client), resource, name)
         self._cache[key] = found
         return found
 
@@ -148,6 +152,15 @@ class AclIndex:
                     found.denied |= each[subject].denied
         return found
 
+    def _subjects_of(self, client: Client) -> tuple[Subject, ...]:
+        """Return the (principal, host) pairs under which an ACL can apply to a client."""
+        own = spellings(client.host)
+        return tuple(
+            (principal, host)
+            for host in (WILDCARD, *own, *self._ranges.containing(own[0]))
+            for principal in (str(client.principal), WILDCARD_PRINCIPAL)
+        )
+
     def _matching_patterns(self, resource: ResourceType, name: str) -> Iterator[Pattern]:
         """Yield the resource patterns that match this resource and have ACLs."""
         possible = [
@@ -168,7 +181,7 @@ class AclIndex:
         mask = bit(operation) | bit(Operation.ALL)
         allowed: set[Pattern] = set()
         denied: set[Pattern] = set()
-        for subject in subjects_of(client):
+        for subject in self._subjects_of(client):
             for pattern in self._patterns.get(subject, ()):
                 if pattern[0] is resource:
                     operations = self._subjects[pattern][subject]
@@ -193,15 +206,6 @@ def _is_denied(pattern: Pattern, denied: set[Pattern]) -> bool:
 
 def _pattern(acl: Acl) -> Pattern:
     return acl.resource, acl.pattern, acl.name
-
-
-def subjects_of(client: Client) -> tuple[Subject, ...]:
-    """Return the (principal, host) pairs under which an ACL can apply to a client."""
-    return tuple(
-        (principal, host)
-        for principal in (str(client.principal), WILDCARD_PRINCIPAL)
-        for host in (WILDCARD, *spellings(client.host))
-    )
 
 
 @functools.lru_cache(maxsize=1_000)

@@ -2,8 +2,8 @@
 
 An ACL allows or denies one operation for a principal that connects from a given host. The ACL
 applies to all resources that match its pattern. An ACL is identified by its values, so there are no
-duplicates. As in Kafka, names, principals and hosts are compared as strings. A host is an IP
-address or `*`, never a host name.
+duplicates. As in Kafka, names and principals are compared as strings. A host is an IP address, an
+address range or `*`, never a host name.
 
     pattern    name     covers
     LITERAL    orders   the resource of that name
@@ -24,6 +24,7 @@ import enum
 
 import msgspec
 
+from quorate_broker.security import address_ranges
 from quorate_broker.security.principal import CLUSTER_NAME, Operation, ResourceType
 
 WILDCARD = "*"
@@ -138,4 +139,6 @@ def problem_of(acl: Acl) -> str | None:
     ):
         if len(text) > limit:
             return f"The {what} has {len(text)} characters; at most {limit} are allowed"
+    if "/" in acl.host and address_ranges.parse(acl.host) is None:
+        return f"An address range must be like 10.1.0.0/16, not {acl.host!r}"
     return None

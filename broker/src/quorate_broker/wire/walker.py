@@ -118,6 +118,16 @@ def each_record(chunks: Iterable[Chunk], count: int, begin: int = 0) -> Iterator
     _end(seen)
 
 
+def sizes(chunks: Iterable[Chunk], count: int) -> Iterator[int]:
+    """Yields the length of each record of a batch that `walk` has accepted."""
+    seen = Walk(chunks, 0)
+    for _ in range(count):
+        seen.left = INT_BYTES
+        size = seen.left = _read_varint(seen, INT_BYTES)
+        _skip(seen, size)
+        yield size
+
+
 def _end(seen: Walk) -> None:
     if seen.at < len(seen.buf) or seen.next_chunk():
         raise RecordError(f"there are bytes after the last of {seen.index} records")

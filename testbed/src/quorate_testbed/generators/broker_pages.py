@@ -133,6 +133,7 @@ FEATURE_DESCRIPTIONS = {
     "tiered_storage": "Topics can use tiered storage.",
     "user_managers": "Backups record which users the operator manages.",
     "share_batches": "A share group's acknowledgements for several partitions share one write.",
+    "kafka_4_4": "Share groups can write dead letters, and ACLs can name address ranges.",
     "mirroring": "Topics can be mirrored. Each cluster has its own range of producer ids.",
     "store_owner": "Brokers recognize the cluster's object store and its owner.",
     "topic_restore": "A topic can be restored from a backup into a running cluster.",
@@ -200,13 +201,20 @@ def _versions(first: int, last: int) -> str:
     return str(first) if first == last else f"{first} to {last}"
 
 
+def _required_level(feature: features.Feature) -> str:
+    first = str(feature.since or "any")
+    if feature.in_kafka_4_3 is None:
+        return first
+    return f"{first}; {records.KAFKA_4_4} for versions above {feature.in_kafka_4_3}"
+
+
 def levels() -> str:
     enabled = (
         (str(level), tables.code(name), FEATURE_DESCRIPTIONS[name])
         for name, level in records.FEATURES.items()
     )
     of_kafka = (
-        (tables.code(name), _versions(one.lowest, one.highest), str(one.since or "any"))
+        (tables.code(name), _versions(one.lowest, one.highest), _required_level(one))
         for name, one in features.FEATURES.items()
     )
     return tables.page(

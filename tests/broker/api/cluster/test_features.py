@@ -15,6 +15,7 @@ from quorate_broker.cluster.settings.features import (
     FEATURES,
     GROUP_VERSION,
     KAFKA_4_3,
+    KAFKA_4_4,
     METADATA_VERSION,
     RELEASE_LEVELS,
     SAFE_DOWNGRADE,
@@ -70,7 +71,7 @@ class TestApiVersions:
         assert response.finalized_features_epoch == node.image.version
 
     def test_clients_infer_the_version_of_kafka(self) -> None:
-        assert finalized_levels(StubNode())[METADATA_VERSION] == KAFKA_4_3
+        assert finalized_levels(StubNode())[METADATA_VERSION] == KAFKA_4_4
 
         served = {
             one.api_key: (one.min_version, one.max_version) for one in shown(StubNode(), 4).api_keys
@@ -107,7 +108,7 @@ class TestUpdateFeatures:
             (GROUP_VERSION, -1, SAFE_DOWNGRADE, "only supports versions 0-1"),
             (GROUP_VERSION, 0, UPGRADE, "Can't downgrade the version of this feature without"),
             (GROUP_VERSION, 0, 0, "does not support the given upgrade type"),
-            (METADATA_VERSION, 25, SAFE_DOWNGRADE, "only supports versions 30-30"),
+            (METADATA_VERSION, 25, SAFE_DOWNGRADE, "only supports versions 30-33"),
         ],
     )
     def test_one_refused_update_refuses_all(
@@ -141,7 +142,7 @@ class TestUpdateFeatures:
     def test_the_levels_of_the_same_release_are_accepted(
         self, kind: int, caplog: pytest.LogCaptureFixture
     ) -> None:
-        """As `kafka-features upgrade --release-version 4.3` requests them."""
+        """As `kafka-features upgrade --release-version 4.4` requests them."""
         node = StubNode()
         before = finalized_levels(node)
         levels = RELEASE_LEVELS | {name: one.highest for name, one in FEATURES.items()}

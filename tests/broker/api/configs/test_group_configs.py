@@ -65,6 +65,8 @@ def test_a_group_sets_and_resets_its_own_timeouts(node: StubNode) -> None:
         "share.delivery.count.limit": ("5", 5),
         "share.heartbeat.interval.ms": ("5000", 5),
         "share.isolation.level": ("read_uncommitted", 5),
+        "errors.deadletterqueue.topic.name": ("", 5),
+        "errors.deadletterqueue.copy.record.enable": ("false", 5),
         "share.partition.max.record.locks": ("2000", 5),
         "share.record.lock.duration.ms": ("30000", 5),
         "share.session.timeout.ms": ("45000", 5),

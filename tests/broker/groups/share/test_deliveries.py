@@ -117,7 +117,7 @@ def test_another_leader_goes_on() -> None:
     assert other.encode() == "v2.1 r2.1 v6.1"
     assert acquire(other, "b", 20, 3, 0) == [Acquired(7, 8, 2), Acquired(11, 11, 2)]
     with pytest.raises(ValueError, match="invalid delivery state"):
-        Deliveries(0, "x1.1")
+        Deliveries(0, "z1.1")
 
 
 def test_the_log_may_begin_later() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import functools
 import random
 from collections.abc import Awaitable, Callable, Iterator
 from typing import cast
@@ -428,6 +429,7 @@ def of_quotas(value: str, windows: Windows) -> Callable[[Running], Awaitable[Non
     return row
 
 
+of_share_groups = functools.partial(of_consumer_groups, kind="share")
 ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "num.partitions": num_partitions,
     "default.replication.factor": default_replication_factor,
@@ -444,6 +446,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "log.cache.bytes": cache_bytes,
     "log.flush.interval.ms": flush_interval,
     "message.max.bytes": message_max,
+    "max.decompressed.message.bytes": of_append("max_record_bytes", "5", 5),
     "log.message.timestamp.after.max.ms": message_ahead,
     "log.message.timestamp.before.max.ms": of_append("max_behind_ms", "5", 5),
     "log.message.timestamp.type": of_append("log_append_time", "LogAppendTime", True),
@@ -539,15 +542,13 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "group.consumer.max.size": of_consumer_groups("max_size", "5", 5),
     "group.consumer.migration.policy": of_consumer_groups("upgrades", "DOWNGRADE", False),
     "group.consumer.assignors": of_consumer_groups("assignors", "range", ("range",)),
-    "group.share.session.timeout.ms": of_consumer_groups(
-        "session_timeout_ms", "50000", 50000, "share"
-    ),
-    "group.share.heartbeat.interval.ms": of_consumer_groups(
-        "heartbeat_interval_ms", "6000", 6000, "share"
-    ),
-    "group.share.max.size": of_consumer_groups("max_size", "5", 5, "share"),
+    "group.share.session.timeout.ms": of_share_groups("session_timeout_ms", "50000", 50000),
+    "group.share.heartbeat.interval.ms": of_share_groups("heartbeat_interval_ms", "6000", 6000),
+    "group.share.max.size": of_share_groups("max_size", "5", 5),
     "group.share.record.lock.duration.ms": looked_up("5000"),
     "group.share.delivery.count.limit": looked_up("3"),
+    "errors.deadletterqueue.auto.create.topics.enable": looked_up("true"),
+    "errors.deadletterqueue.topic.name.prefix": looked_up("failed."),
     "group.share.linger.ms": looked_up("5"),
     "group.share.partition.max.record.locks": looked_up("200"),
     "offsets.retention.minutes": of_groups("offsets_retention_ms", "5", 300_000),

@@ -10,6 +10,7 @@ from typing import Any, cast
 import pytest
 
 from quorate_broker.client import gateway
+from quorate_broker.cluster import commands
 from quorate_broker.config.settings import RACK_AWARE
 from quorate_broker.dashboard.scan import Filter, Scan
 from quorate_broker.dashboard.user import User
@@ -297,3 +298,28 @@ async def test_the_dashboard_waits_for_a_slow_store_and_marks_aborted_records(si
         with topic.delayed(0.9):
             found = [one.transaction async for one in scan.run(Filter("", "", ""), 1 << 20)]
         assert (found, scan.problem) == (["aborted", "committed"], "")
+
+
+@on_site
+async def test_a_dead_letter_copies_a_record_that_is_only_in_the_store(site: Site) -> None:
+    async with site.serving(1):
+        topic, context = await uploaded(site, "t", b"a"), site.broker.context
+        await join_share_group(topic, "earliest")
+        new = commands.NewTopic(
+            "dlq.t", 1, 1, config={"errors.deadletterqueue.group.enable": "true"}
+        )
+        await context.controller(commands.CreateTopics((new,)))
+        settings = {
+            "errors.deadletterqueue.topic.name": "dlq.t",
+            "errors.deadletterqueue.copy.record.enable": "true",
+            "share.delivery.count.limit": "2",
+        }
+        await context.controller(
+            commands.ChangeGroupConfigs((commands.ConfigChange("g", settings),))
+        )
+        for member in "ab":
+            assert await acquire(topic, member) == [b"a"]
+            context.share_sessions.disconnected(0)
+        await virtual_time.advance(2)
+        (letters,) = (await site.leader("dlq.t")).read(0, 1 << 20)
+        assert [one.value for one in batch.records(letters)] == [b"a"]

@@ -93,7 +93,7 @@ def list_for_topic(dynamic_config: config.DynamicConfig, own: Mapping[str, str])
         # otherwise copy them to Kafka, which rejects them.
         if name in own:
             yield _entry(name, row, ((name, own[name], Source.TOPIC),), read_only=False)
-        elif name.startswith("remote."):
+        elif name.startswith(("remote.", "errors.")):
             yield Entry(name, "false", Source.DEFAULT, Type.BOOLEAN, row.doc, False, ())
 
 
@@ -107,7 +107,8 @@ def list_for_group(dynamic_config: config.DynamicConfig, own: Mapping[str, str])
         default = (name, choice.default, Source.DEFAULT)
         synonyms = ((name, own[name], Source.GROUP), default) if name in own else (default,)
         _, value, source = synonyms[0]
-        yield Entry(name, value, source, Type.STRING, choice.doc, False, synonyms)
+        kind = Type.BOOLEAN if choice.is_boolean else Type.STRING
+        yield Entry(name, value, source, kind, choice.doc, False, synonyms)
 
 
 def list_for_client_metrics(own: Mapping[str, str]) -> Iterator[Entry]:

@@ -19,6 +19,7 @@ from collections.abc import Iterable
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
+from quorate_broker.api.share import archiving
 from quorate_broker.api.share.idle_partitions import IdlePartitions
 from quorate_broker.api.share.idle_partitions import Partition as Partition
 from quorate_broker.api.share.pacing import Pacing
@@ -87,7 +88,9 @@ class ShareSessions:
         self._shared: dict[SharePartitionKey, SharedPartition] = {}
         self._unsaved: dict[SharePartitionKey, int] = {}
         """For each share-partition with unsaved changes, the number of those changes."""
-        self._has_unsaved = asyncio.Event()
+        self._archiving: dict[SharePartitionKey, bool] = {}
+        """For each share-partition that needs dead letters, whether its task has started."""
+        self._has_work = asyncio.Event()
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -174,16 +177,32 @@ class ShareSessions:
             self.end(session)
 
     async def run(self) -> None:
-        """Save the changes that no request saves, such as expired locks. Runs in the background."""
-        while True:
-            await self._has_unsaved.wait()
-            self._has_unsaved.clear()
-            await self._save(list(self._unsaved))
+        """Save the changes that no request saves, such as expired locks, and write dead letters."""
+        attempts = asyncio.Semaphore(archiving.MAX_ATTEMPTS_AT_ONCE)
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                await self._has_work.wait()
+                self._has_work.clear()
+                for place in [one for one, started in self._archiving.items() if not started]:
+                    self._archiving[place] = True
+                    tasks.create_task(self._archive(place, attempts))
+                await self._save(list(self._unsaved))
+
+    def _archive_soon(self, place: SharePartitionKey) -> None:
+        shared = self._shared.get(place)
+        if shared is not None and place not in self._archiving and shared.needs_dead_letters:
+            self._archiving[place] = False
+            self._has_work.set()
+
+    async def _archive(self, place: SharePartitionKey, attempts: asyncio.Semaphore) -> None:
+        await archiving.run(self._shared[place], attempts)
+        del self._archiving[place]
+        self._drop_unused(place.group_id)
 
     def _save_soon(self, place: SharePartitionKey) -> None:
         if place in self._shared:
             self._unsaved[place] = self._unsaved.get(place, 0) + 1
-            self._has_unsaved.set()
+            self._has_work.set()
 
     async def _save(self, places: list[SharePartitionKey]) -> None:
         await asyncio.gather(*map(self._save_one, places))
@@ -206,11 +225,11 @@ class ShareSessions:
     def _drop_unused(self, group_id: str) -> None:
         """Evict a group's share-partitions from memory once the group has no session here.
 
-        Share-partitions with unsaved changes are kept.
+        Share-partitions with unsaved changes or unwritten dead letters are kept.
         """
         if not any(one.group_id == group_id for one in self._sessions.values()):
             for place in self._keys_of_group(group_id):
-                if place not in self._unsaved:
+                if place not in self._unsaved and place not in self._archiving:
                     del self._shared[place]
 
     def shared(
@@ -223,5 +242,7 @@ class ShareSessions:
             topic = context.image.topics_by_id.get(place.topic_id)
             if topic is None:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-            found = self._shared[place] = SharedPartition(context, place, topic, self._save_soon)
+            found = self._shared[place] = SharedPartition(
+                context, place, topic, self._save_soon, self._archive_soon
+            )
         return found

@@ -17,9 +17,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from msgspec.structs import replace
+
 from quorate_broker.api.context import PartitionView, ReadContext, ShareStates, is_remote
 from quorate_broker.api.fetch.time_lookup import TimeLookup
 from quorate_broker.api.share import reading
+from quorate_broker.api.topics import lookup
+from quorate_broker.cluster.settings import features
 from quorate_broker.config import group_configs
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.groups.share.commands import (
@@ -28,6 +32,7 @@ from quorate_broker.groups.share.commands import (
     SaveShareState,
     ShareState,
 )
+from quorate_broker.groups.share.dead_letters import Failures
 from quorate_broker.groups.share.deliveries import (
     Acknowledgement,
     Acquired,
@@ -53,12 +58,14 @@ RETRIABLE_ERRORS = frozenset(
 RETRY_MS = 100
 COORDINATOR_TIMEOUT_MS = 10_000
 """The maximum time that an acknowledgement waits for a new coordinator to take over."""
+MAX_COPY_BYTES = 1 << 20
+"""The size of the batches that are read at a time, to copy their records into dead letters."""
 _RULE_SETTINGS = (
     group_configs.SHARE_LOCK_DURATION,
     group_configs.SHARE_DELIVERIES,
     group_configs.SHARE_LOCKS,
 )
-"""The settings of a group for the fields of `Rules`."""
+"""The settings of a group for the numeric fields of `Rules`."""
 
 
 class SharePartitionKey(NamedTuple):
@@ -88,15 +95,34 @@ def rules_of(context: ShareStateContext, group_id: str) -> Rules:
         settings.group_share_partition_max_record_locks,
     )
     if own := context.image.group_configs.get(group_id):
-        return Rules(*(int(own.get(*one)) for one in zip(_RULE_SETTINGS, rules, strict=True)))
+        lock_ms, deliveries, locks = (
+            int(own.get(*one)) for one in zip(_RULE_SETTINGS, rules[:3], strict=True)
+        )
+        topic = own.get(group_configs.DEAD_LETTER_TOPIC, "")
+        is_enabled = topic and features.has_dead_letters(context.image)
+        return Rules(lock_ms, deliveries, locks, topic if is_enabled else "")
     return rules
 
 
+class DeadLetters(Protocol):
+    """Access to the dead-letter topics."""
+
+    async def write(self, name: str, failures: Failures) -> int:
+        """Commit one batch of dead letters to a topic, and return the last offset that they report.
+
+        Raises KafkaError. The batch may then have been written nevertheless.
+        """
+        ...
+
+
 class ShareStateContext(ReadContext, Protocol):
-    """Extends the context with the share group state that the coordinators store."""
+    """Extends the context with the stored state and the dead letters of share groups."""
 
     @property
     def share_states(self) -> ShareStates: ...
+
+    @property
+    def dead_letters(self) -> DeadLetters: ...
 
 
 class SharedPartition:
@@ -108,7 +134,9 @@ class SharedPartition:
         place: SharePartitionKey,
         topic: Topic,
         save_soon: Callable[[SharePartitionKey], None],
+        archive_soon: Callable[[SharePartitionKey], None],
     ) -> None:
+        self._archive_soon = archive_soon
         self._save_soon = save_soon
         self._context = context
         self.place = place
@@ -123,6 +151,9 @@ class SharedPartition:
         An administrator may have changed that copy."""
         self._deliveries = Deliveries(0)
         self._waiters: dict[Callable[[], None], None] = {}
+
+    def __str__(self) -> str:
+        return f"share group {self.place.group_id!r} on {self._topic.name}-{self.place.partition}"
 
     def _rules(self) -> Rules:
         return rules_of(self._context, self.place.group_id)
@@ -166,10 +197,10 @@ class SharedPartition:
             deliveries.begin_at(view.state.start_offset)
             offset = deliveries.next_offset(rules)
             end = view.state.last_stable_offset if self._is_stable else view.state.high_watermark
-            if offset is None or offset >= end:
+            if offset is None or not view.state.start_offset <= offset < end:
                 return None
             reach = min(deliveries.reach(demand, rules), end - 1)
-            batches = await self._read(view, offset, reach, max_bytes)
+            batches = await self._read(view, offset, reach, max_bytes, self._is_stable)
             if deliveries is not self._deliveries or deliveries.next_offset(rules) != offset:
                 continue  # another request has changed the state while the disk was read
             if not batches:
@@ -181,20 +212,20 @@ class SharedPartition:
             await asyncio.sleep(0)  # yield to other tasks while skipping aborted records
 
     async def _read(
-        self, view: PartitionView, first: int, last: int, max_bytes: int
+        self, view: PartitionView, first: int, last: int, max_bytes: int, is_stable: bool
     ) -> list[reading.Batch]:
         """Read batches without waiting for the object store. A download wakes the members."""
 
         async def read_step(offset: int, size: int) -> list[reading.Batch]:
             if not is_remote(view.state, offset):
-                return await reading.read_local(view, offset, size, self._is_stable)
+                return await reading.read_local(view, offset, size, is_stable)
             remote = self._context.remote_partition(self.place.topic_id, self.place.partition)
             if (download := remote.prefetch(offset)) is not None:
                 download.remove_done_callback(self._notify)
                 download.add_done_callback(self._notify)
             if offset > first and not remote.is_cached(offset):
                 return []  # a failed download must not hold back the records before it
-            return reading.read_remote(remote, offset, size, self._is_stable)
+            return reading.read_remote(remote, offset, size, is_stable)
 
         return await reading.read(read_step, first, last, max_bytes)
 
@@ -240,6 +271,7 @@ class SharedPartition:
         self._deliveries.acknowledge(member, given, rules, now_ms)
         if self._deliveries.next_offset(rules) != before:
             self._notify()
+        self._archive_soon(self.place)
         try:
             await self.save()
         except asyncio.CancelledError:  # the client has disconnected
@@ -253,7 +285,54 @@ class SharedPartition:
 
     def _mark_changed(self) -> None:
         self._save_soon(self.place)
+        self._archive_soon(self.place)
         self._notify()
+
+    # --- dead letters
+
+    @property
+    def needs_dead_letters(self) -> bool:
+        """Whether records wait for `archive_next`. After a new election, the next leader finds
+        these records in the stored state."""
+        if not self._deliveries.failed():
+            return False
+        view = self._context.partition(self.place.topic_id, self.place.partition)
+        return view is not None and view.state.term == self._epoch
+
+    async def archive_next(self) -> None:
+        """Write one batch of dead letters, and archive their records. Raises KafkaError.
+
+        The failures are saved first, so that a record with a dead letter is never delivered again.
+        The records are archived last, so that a crash can repeat a dead letter but not lose it.
+        """
+        deliveries = self._deliveries
+        failures = await self._read_failures(deliveries)
+        if not failures.ranges or deliveries is not self._deliveries:
+            return
+        last = failures.ranges[-1].last
+        if topic := self._rules().dead_letter_topic:
+            await self.save()
+            last = await self._context.dead_letters.write(topic, failures)
+        deliveries.archive(failures.ranges, last)
+        self._notify()
+        await self.save()
+
+    async def _read_failures(self, deliveries: Deliveries) -> Failures:
+        """Return the first failed records, with their batches if the group copies records."""
+        failed = deliveries.failed()
+        failures = Failures(self.place.group_id, self._topic.name, self.place.partition, failed)
+        copies = self._group_config().get(group_configs.DEAD_LETTER_COPY, "").lower() == "true"
+        if not (failed and copies and self._rules().dead_letter_topic):
+            return failures
+        view = lookup.find_leader(self._context, self._topic, self.place.partition)
+        first, last = max(failed[0].first, view.state.start_offset), failed[-1].last
+        batches = await self._read(view, first, last, MAX_COPY_BYTES, is_stable=False)
+        if batches:
+            last = batches[-1].last
+        elif first <= last and first < view.state.local_start_offset:
+            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, f"offset {first} is not downloaded yet")
+        read = [replace(one, last=min(one.last, last)) for one in failed if one.first <= last]
+        return failures._replace(ranges=read, originals=[bytes(one.data) for one in batches])
 
     # --- the coordinator
 
@@ -291,6 +370,7 @@ class SharedPartition:
         except ValueError:  # unknown, newer format: redeliver from the start offset
             self._deliveries = Deliveries(state.start)
         self._version, self._epoch = state.version, epoch
+        self._archive_soon(self.place)
         self._notify()
 
     async def save(self) -> None:

@@ -6,6 +6,8 @@ may be retried after its reply was lost. Read next: `security.acls`.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from quorate_broker.cluster import commands, records
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.security.acl_index import AclIndex
@@ -17,14 +19,26 @@ MAX_FILTERS = 1_000
 """The maximum number of filters in one request. Each filter is compared with all ACLs."""
 
 
-def create(known: AclIndex, command: commands.CreateAcls) -> Decision:
+def create(known: AclIndex, command: commands.CreateAcls, feature_level: int) -> Decision:
     """Creates all requested ACLs, or raises KafkaError and creates none."""
     for acl in command.acls:
         if (problem := problem_of(acl)) is not None:
             raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
     new = tuple(acl for acl in dict.fromkeys(command.acls) if acl not in known)
     check_count(len(known), len(new))
+    check_ranges(new, feature_level)
     return ([records.AclsCreated(new)] if new else []), commands.Done()
+
+
+def check_ranges(new: Iterable[Acl], feature_level: int) -> None:
+    """Raises KafkaError for an address range that older brokers would ignore."""
+    for acl in new:
+        if feature_level < records.KAFKA_4_4 and "/" in acl.host:
+            raise KafkaError(
+                ErrorCode.UNSUPPORTED_VERSION,
+                f"The address range {acl.host} requires feature level {records.KAFKA_4_4}, but the "
+                f"cluster is at level {feature_level}. Upgrade all brokers, and raise the level.",
+            )
 
 
 def check_count(known: int, more: int) -> None:

@@ -166,6 +166,7 @@ class _Batch:
             try:
                 _check_acls(change.name, new)
                 acls.check_count(count - len(gone), len(new))
+                acls.check_ranges(new, self._image.feature_level)
             except KafkaError as error:
                 self.errors[change.name] = error
                 continue

@@ -7,8 +7,8 @@ Quorate also has its own feature level, which is the version of the cluster's me
 feature requires a certain Quorate feature level, and is disabled below it. From that level on, the
 Kafka feature defaults to its highest supported level.
 
-`metadata.version` names the Kafka version that the cluster is compatible with, and has only one
-valid value. The format of the metadata depends on `records.FEATURE_LEVEL` instead.
+`metadata.version` names the Kafka version that the cluster is compatible with, and has no other
+effect. The format of the metadata depends on `records.FEATURE_LEVEL` instead.
 Read next: `state_machine`.
 """
 
@@ -28,21 +28,21 @@ METADATA_VERSION = "metadata.version"
 GROUP_VERSION = "group.version"
 """Level 1 enables the consumer group protocol (KIP-848)."""
 SHARE_VERSION = "share.version"
-"""Level 1 enables share groups (KIP-932)."""
+"""Level 1 enables share groups (KIP-932), and level 2 their dead letters (KIP-1191)."""
 TRANSACTION_VERSION = "transaction.version"
 """At level 2, each transaction has its own epoch, and brokers add partitions to the transaction on
 the producer's behalf (KIP-890)."""
-KAFKA_4_3 = 30
-"""Kafka's level number for `4.3-IV0`."""
+KAFKA_4_3, KAFKA_4_4 = 30, 33
+"""Kafka's level numbers for `4.3-IV0` and `4.4-IV2`."""
 
 RELEASE_LEVELS: Mapping[str, int] = {
     "eligible.leader.replicas.version": 1,
     "kraft.version": 1,
     "streams.version": 1,
 }
-"""The features of Kafka 4.3 that Quorate does not have, with their levels in Kafka 4.3.
+"""The features of Kafka 4.4 that Quorate does not have, with their levels in Kafka 4.4.
 
-`kafka-features upgrade --release-version 4.3` requests them together with `metadata.version`, and
+`kafka-features upgrade --release-version 4.4` requests them together with `metadata.version`, and
 the response has one result for all features. Rejecting them would fail the whole upgrade, so they
 are accepted without effect.
 """
@@ -59,12 +59,20 @@ class Feature:
     highest: int
     since: int = 0
     """The Quorate feature level that this Kafka feature requires."""
+    in_kafka_4_3: int | None = None
+    """The highest level below the Quorate feature level `KAFKA_4_4`, if it differs."""
+
+    def highest_in(self, image: Image) -> int:
+        """The highest level that all brokers of the cluster support."""
+        if self.in_kafka_4_3 is not None and image.feature_level < records.KAFKA_4_4:
+            return self.in_kafka_4_3
+        return self.highest
 
 
 FEATURES: Mapping[str, Feature] = {
-    METADATA_VERSION: Feature(KAFKA_4_3, KAFKA_4_3),
+    METADATA_VERSION: Feature(KAFKA_4_3, KAFKA_4_4, in_kafka_4_3=KAFKA_4_3),
     GROUP_VERSION: Feature(0, 1, since=records.KAFKA_API),
-    SHARE_VERSION: Feature(0, 1, since=records.SHARE_GROUPS),
+    SHARE_VERSION: Feature(0, 2, since=records.SHARE_GROUPS, in_kafka_4_3=1),
     TRANSACTION_VERSION: Feature(0, 2, since=records.KAFKA_API),
 }
 
@@ -74,7 +82,11 @@ def finalized(image: Image, name: str) -> int:
     feature = FEATURES[name]
     if image.feature_level < feature.since:
         return 0
-    return image.features.get(name, feature.highest)
+    return image.features.get(name, feature.highest_in(image))
+
+
+def has_dead_letters(image: Image) -> bool:
+    return finalized(image, SHARE_VERSION) >= 2
 
 
 def without_effect(levels: Mapping[str, int]) -> list[str]:
@@ -118,8 +130,9 @@ def _find_problem(image: Image, one: commands.FeatureUpdate) -> str:
         return "The cluster does not support this feature."
     if one.kind not in (UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE):
         return "The controller does not support the given upgrade type."
-    if not feature.lowest <= one.level <= feature.highest:
-        return f"The cluster only supports versions {feature.lowest}-{feature.highest}."
+    highest = feature.highest_in(image)
+    if not feature.lowest <= one.level <= highest:
+        return f"The cluster only supports versions {feature.lowest}-{highest}."
     now = finalized(image, one.name)
     if one.level < now and one.kind == UPGRADE:
         return (

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorate_broker import config, native
+from quorate_broker.wire.limits import LIMITS
 
 PRODUCER = "producer"
 """The compression type that keeps batches as their producer compressed them."""
@@ -35,6 +36,8 @@ class AppendRules:
     """The compression level for that codec, or -1 for the codec's default."""
     checks_natively: bool = False
     """Whether the native extension validates the records. The result is the same as in Python."""
+    max_record_bytes: int | None = None
+    """`max.decompressed.message.bytes`, or None if the limit for whole batches is stricter."""
 
 
 def append_rules(settings: config.Settings, topic: config.TopicConfig) -> AppendRules:
@@ -44,6 +47,7 @@ def append_rules(settings: config.Settings, topic: config.TopicConfig) -> Append
         "lz4": topic.compression_lz4_level,
         "zstd": topic.compression_zstd_level,
     }
+    record_bytes = topic.max_decompressed_message_bytes
     return AppendRules(
         max_message_bytes=min(MAX_BATCH_BYTES, topic.max_message_bytes),
         needs_keys=topic.compacts,
@@ -53,4 +57,5 @@ def append_rules(settings: config.Settings, topic: config.TopicConfig) -> Append
         compression=topic.compression_type,
         compression_level=levels.get(topic.compression_type, -1),
         checks_natively=native.is_used(settings.native_enable),
+        max_record_bytes=record_bytes if record_bytes < LIMITS.decompressed_bytes else None,
     )

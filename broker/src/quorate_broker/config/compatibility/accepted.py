@@ -3,7 +3,7 @@
 Clients can set and read these settings, so that tools can copy a configuration from Kafka. If a
 value would enable an unsupported feature, the broker rejects the value with an explanation.
 Accepted values are stored like the values of other settings, but no code uses them. Source:
-`TopicConfig`, `LogConfig`, `ServerTopicConfigSynonyms` and `QuotaConfig` of Kafka 4.3. Read next:
+`TopicConfig`, `LogConfig`, `ServerTopicConfigSynonyms` and `QuotaConfig` of Kafka 4.4. Read next:
 `topic_settings`.
 """
 
@@ -76,6 +76,7 @@ _SENDERS = (
     "Has no effect, because only leaders throttle replication. Use"
     " leader.replication.throttled.rate instead"
 )
+_NO_LAG = "Has no effect, because tiered storage uploads each segment as soon as it is closed"
 _ONE_FOLDER = "Has no effect, because a broker has only one data directory"
 
 _ACCEPTED = (
@@ -114,6 +115,8 @@ _ACCEPTED = (
         reason="only a replica that has every acknowledged record can lead; when most disks are "
         "permanently lost, use quorate-broker recover to continue with the remaining disks",
     ),
+    Accepted("remote.copy.lag.ms", "log.remote.copy.lag.ms", 0, _NO_LAG, minimum=-1),
+    Accepted("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", -1, _NO_LAG, minimum=-1),
     Accepted("leader.replication.throttled.replicas", "", "", _THROTTLED),
     Accepted("follower.replication.throttled.replicas", "", "", _THROTTLED),
     Accepted("", "follower.replication.throttled.rate", MAX_INT64, _SENDERS),

@@ -6,7 +6,7 @@ Settings that would change permissions or the protection of data are rejected, a
 names Quorate's equivalent. If the broker ignored security settings, an administrator could believe
 that an unprotected cluster is secure.
 
-Source: `AbstractKafkaConfig` of Kafka 4.3, and the settings that Kafka 4.0 removed. Read next:
+Source: `AbstractKafkaConfig` of Kafka 4.4, and the settings that Kafka 4.0 removed. Read next:
 `accepted`, which lists further settings without effect and validates their values.
 """
 
@@ -28,6 +28,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
         num.io.threads num.network.threads num.recovery.threads.per.data.dir
         num.replica.alter.log.dirs.threads num.replica.fetchers
         producer.purgatory.purge.interval.requests queued.max.request.bytes queued.max.requests
+        group.consumer.assignor.offload.enable group.share.assignor.offload.enable
     """,
     "The operating system chooses the sizes of socket buffers": """
         socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes
@@ -90,7 +91,7 @@ WITHOUT_EFFECT: Mapping[str, str] = {
     """,
     "Quorate has no separate share coordinator, and the allowed ranges of the share group"
     " settings are fixed": """
-        group.share.assignment.interval.ms group.share.assignors
+        group.share.assignment.interval.ms group.share.assignors group.share.dlq.manager.class.name
         group.share.initialize.retry.interval.ms group.share.max.assignment.interval.ms
         group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
         group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms
@@ -101,6 +102,9 @@ WITHOUT_EFFECT: Mapping[str, str] = {
         auto.include.jmx.reporter kafka.metrics.polling.interval.secs kafka.metrics.reporters
         metric.reporters metrics.num.samples metrics.recording.level metrics.sample.window.ms
         telemetry.max.bytes
+    """,
+    "The broker always checks the audience and the issuer of a token": """
+        sasl.oauthbearer.allow.unverified.audience sasl.oauthbearer.allow.unverified.issuer
     """,
     "There is no ZooKeeper": "zookeeper.*",
     "The broker has no JVM, and does not authenticate to other services with SASL": """

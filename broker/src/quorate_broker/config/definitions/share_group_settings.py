@@ -8,7 +8,8 @@ from __future__ import annotations
 import dataclasses
 
 from quorate_broker.config.definitions.consumer_group_settings import ConsumerGroupSettings
-from quorate_broker.config.definitions.rows import shared
+from quorate_broker.config.definitions.rows import row, shared, string
+from quorate_broker.config.setting import Kind, Scope
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,4 +70,17 @@ class ShareGroupSettings(ConsumerGroupSettings):
         unit="ms",
         minimum=0,
         maximum=500,
+    )
+    errors_deadletterqueue_topic_name_prefix: str = string(
+        "errors.deadletterqueue.topic.name.prefix",
+        "dlq.",
+        "Prefix that the dead-letter topic of a share group must have. If empty, any name is valid",
+        scope=Scope.CLUSTER,
+    )
+    errors_deadletterqueue_auto_create_topics_enable: bool = row(
+        "errors.deadletterqueue.auto.create.topics.enable",
+        Kind.BOOLEAN,
+        False,
+        "Whether brokers create the dead-letter topic of a share group if it does not exist",
+        scope=Scope.CLUSTER,
     )

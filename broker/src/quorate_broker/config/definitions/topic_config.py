@@ -18,6 +18,7 @@ from quorate_broker.config.definitions.storage_settings import DAY_MS, StorageSe
 from quorate_broker.config.setting import MAX_INT64, Kind, Scope, Setting
 
 WEEK_MS = 7 * DAY_MS
+ACCEPTS_DEAD_LETTERS = "errors.deadletterqueue.group.enable"
 SAME_AS_TOTAL = -2
 """The value that makes a local retention limit equal to the topic's total retention limit."""
 
@@ -39,6 +40,7 @@ class TopicConfig:
     min_compaction_lag_ms: int
     max_compaction_lag_ms: int
     max_message_bytes: int
+    max_decompressed_message_bytes: int
     message_timestamp_after_max_ms: int
     message_timestamp_before_max_ms: int
     message_timestamp_type: str
@@ -54,6 +56,7 @@ class TopicConfig:
     remote_log_copy_disable: bool
     remote_log_delete_on_disable: bool
     balancer_pinned: bool
+    errors_deadletterqueue_group_enable: bool
 
     @property
     def uploads(self) -> bool:
@@ -255,6 +258,15 @@ class TopicDefaults(StorageSettings):
         minimum=0,
         maximum=(1 << 31) - 1,
     )
+    max_decompressed_message_bytes: int = shared(
+        "max.decompressed.message.bytes",
+        (1 << 31) - 9,
+        "Maximum size of one record of a compressed batch after decompression. The limit applies"
+        " only to new records. With a limit below 128 MiB, produce requests need more CPU time",
+        topic_name="max.decompressed.message.bytes",
+        unit="bytes",
+        maximum=(1 << 31) - 9,
+    )
     log_message_timestamp_after_max_ms: int = shared(
         "log.message.timestamp.after.max.ms",
         60 * 60 * 1000,
@@ -381,6 +393,13 @@ _TOPIC_ONLY = (
             "Must be true to change remote.storage.enable to false. That change deletes the"
             " records that are only in the object store"
         ),
+        scope=Scope.TOPIC,
+    ),
+    Setting(
+        name=ACCEPTS_DEAD_LETTERS,
+        kind=Kind.BOOLEAN,
+        default=False,
+        doc="Whether share groups may use the topic for their dead letters",
         scope=Scope.TOPIC,
     ),
     Setting(

@@ -5,6 +5,11 @@
     ACQUIRED  --release, or the lock expires--------------------> AVAILABLE
     ACQUIRED  --reject, or the delivery count limit is reached--> ARCHIVED
 
+If the group has a dead-letter topic, a record is archived only after its dead letter is written:
+
+    ACQUIRED  --reject---------------------------> REJECTED  --archive--> ARCHIVED
+    ACQUIRED  --delivery count limit is reached--> EXHAUSTED --archive--> ARCHIVED
+
 Offsets before `start` are acknowledged or archived, and offsets from `end` on were never delivered.
 Every offset in between has a state; adjacent offsets with the same state form an `OffsetRange`.
 
@@ -45,6 +50,10 @@ class State(enum.Enum):
     ACKNOWLEDGED = "k"
     ARCHIVED = "r"
     """The record was rejected, or has reached the delivery count limit."""
+    REJECTED = "j"
+    """The record was rejected, and needs a dead letter. Kafka's name is *archiving*."""
+    EXHAUSTED = "x"
+    """The record has reached the delivery count limit, and needs a dead letter."""
 
 
 class Type(enum.IntEnum):
@@ -59,6 +68,7 @@ class Type(enum.IntEnum):
 
 
 _DONE = (State.ACKNOWLEDGED, State.ARCHIVED)
+_FAILED = (State.REJECTED, State.EXHAUSTED)
 
 
 class OffsetRange(msgspec.Struct, frozen=True):
@@ -91,6 +101,7 @@ class Rules(NamedTuple):
     max_locks: int = 2_000
     """The maximum number of in-flight offsets, from `Deliveries.start` to `Deliveries.end`. At this
     limit, no new batch is delivered."""
+    dead_letter_topic: str = ""
 
 
 class Span(NamedTuple):
@@ -285,10 +296,23 @@ class Deliveries:
             self._merge_and_advance()
         return bool(late)
 
+    def failed(self) -> list[OffsetRange]:
+        """Return the records that need a dead letter."""
+        return [one for one in self._ranges if one.state in _FAILED]
+
+    def archive(self, written: Sequence[OffsetRange], last: int) -> None:
+        """Archive the records of an earlier result of `failed`, up to the offset `last`."""
+        for one in written:
+            if one.first <= last:
+                self._put(OffsetRange(one.first, min(one.last, last), State.ARCHIVED, one.count))
+        self._merge_and_advance()
+
     def begin_at(self, offset: int) -> None:
-        """Advance `start` to the new log start offset."""
+        """Advance `start` to the new log start offset, but not past a missing dead letter."""
         if offset <= self.start:
             return
+        if failed := self.failed():
+            offset = min(offset, failed[0].first)
         self._ranges = [
             replace(one, first=max(one.first, offset)) for one in self._ranges if one.last >= offset
         ]
@@ -385,15 +409,16 @@ def _acknowledged(one: OffsetRange, kind: Type, rules: Rules, now_ms: int) -> Of
             return _released(one, rules)
         case Type.RENEW:
             return replace(one, deadline_ms=now_ms + rules.lock_ms)
+        case Type.REJECT if rules.dead_letter_topic:
+            return OffsetRange(one.first, one.last, State.REJECTED, one.count)
         case _:
             return OffsetRange(one.first, one.last, State.ARCHIVED, one.count)
 
 
 def _released(one: OffsetRange, rules: Rules) -> OffsetRange:
     is_last = one.count >= rules.max_deliveries
-    return OffsetRange(
-        one.first, one.last, State.ARCHIVED if is_last else State.AVAILABLE, one.count
-    )
+    final = State.EXHAUSTED if rules.dead_letter_topic else State.ARCHIVED
+    return OffsetRange(one.first, one.last, final if is_last else State.AVAILABLE, one.count)
 
 
-_PART = re.compile(r"([vkr])([1-9]\d{0,9})\.(\d{1,5})")
+_PART = re.compile(r"([vkrjx])([1-9]\d{0,9})\.(\d{1,5})")

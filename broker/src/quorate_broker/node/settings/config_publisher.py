@@ -64,6 +64,8 @@ READ_AT_USE = frozenset(
         "dashboard.allowed.hosts",
         "dashboard.changes.enable",
         "dashboard.records.enable",
+        "errors.deadletterqueue.auto.create.topics.enable",
+        "errors.deadletterqueue.topic.name.prefix",
         "fetch.max.bytes",
         "group.share.delivery.count.limit",
         "group.share.linger.ms",

@@ -402,6 +402,10 @@ class StubNode:
     async def before_purge(self, topic_id: uuid.UUID, index: int, offset: int) -> None:
         """This node takes no backups."""
 
+    @property
+    def dead_letters(self) -> NoReturn:
+        raise AssertionError("this node writes no dead letters")
+
     def remote_partition(self, topic_id: uuid.UUID, index: int) -> NoReturn:
         raise AssertionError("all records of this node are local")
 

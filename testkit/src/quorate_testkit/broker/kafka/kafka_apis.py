@@ -105,6 +105,7 @@ _TOKENS = "Delegation tokens are not supported."
 _TELEMETRY = "Requires a [metrics subscription](../guides/monitor.md#collect-client-metrics)."
 
 REMARKS = {
+    18: "A client that expects another broker or cluster is told to bootstrap again (KIP-1242).",
     34: "Replicas cannot be moved, because a broker has only one data directory.",
     38: _TOKENS,
     39: _TOKENS,

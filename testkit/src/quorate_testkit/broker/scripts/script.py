@@ -78,6 +78,8 @@ class Script:
                 (step,) = self.dice.choices(list(weights), list(weights.values()))
                 async with asyncio.timeout(PATIENCE_S):
                     await step()
+            async with asyncio.timeout(PATIENCE_S):
+                await self.finish()
         except TimeoutError:
             self.note(UNFINISHED)
         finally:
@@ -86,6 +88,9 @@ class Script:
 
     async def begin(self) -> None:
         """Runs before the first step."""
+
+    async def finish(self) -> None:
+        """Runs after the last step."""
 
     def weights(self) -> Mapping[Step, int]:
         """The steps that are possible now, and how likely each is."""

@@ -287,11 +287,12 @@ class ShareScript(Script):
         await self._observe()
 
     async def _describe(self) -> Any:
+        return await self.ask(self._describe_request(), 1)
+
+    def _describe_request(self) -> object:
         topic = share_group_offsets.DescribedTopic(topic_name=self.name, partitions=[0])
         group = share_group_offsets.DescribedGroup(group_id=self.name, topics=[topic])
-        return await self.ask(
-            share_group_offsets.DescribeShareGroupOffsetsRequest(groups=[group]), 1
-        )
+        return share_group_offsets.DescribeShareGroupOffsetsRequest(groups=[group])
 
     async def _describe_unknown_group(self) -> None:
         group = share_group_offsets.DescribedGroup(group_id=self.name, topics=None)
