@@ -20,6 +20,54 @@ tests:
               description: >-
                 A scheduled backup is more than an hour late. See status.backup of the BrokerCluster, and
                 kubectl get brokerbackups -A
+  - name: one of two mirrors has trouble
+    interval: 1m
+    input_series:
+      - series: 'quorate_mirror_topic_problem{namespace="shop", quorate_dev_cluster="orders", pod="a", mirror="old", topic="t", reason="late-writer"}'
+        values: 1x30
+      - series: 'quorate_mirror_topic_problem{namespace="shop", quorate_dev_cluster="orders", pod="b", mirror="old", topic="t", reason="late-writer"}'
+        values: 1x30
+      - series: 'quorate_mirror_lag_seconds{namespace="shop", quorate_dev_cluster="orders", mirror="old", topic="u", partition="0"}'
+        values: 0+60x30
+      - series: 'quorate_mirror_lag_seconds{namespace="shop", quorate_dev_cluster="orders", mirror="other", topic="v", partition="0"}'
+        values: 1x30
+      - series: 'quorate_mirror_topics{namespace="shop", quorate_dev_cluster="orders", mirror="old", state="paused"}'
+        values: 1x370
+      - series: 'quorate_mirror_topics{namespace="shop", quorate_dev_cluster="orders", mirror="other", state="paused"}'
+        values: 0x370
+      - series: 'quorate_mirror_topics{namespace="shop", quorate_dev_cluster="orders", mirror="other", state="mirroring"}'
+        values: 1x370
+    alert_rule_test:
+      - {eval_time: 1m, alertname: QuorateMirrorStopped}
+      - eval_time: 3m
+        alertname: QuorateMirrorStopped
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: shop, quorate_dev_cluster: orders, mirror: old, reason: late-writer}
+            exp_annotations:
+              summary: Mirror old of shop/orders reports late-writer for 1 topics
+              description: >-
+                The topics keep their records, but new records of the source do not reach them. To see what to do, run
+                quorate --cluster orders --namespace shop mirror status old
+      - {eval_time: 10m, alertname: QuorateMirrorLagging}
+      - eval_time: 20m
+        alertname: QuorateMirrorLagging
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, quorate_dev_cluster: orders, mirror: old}
+            exp_annotations:
+              summary: Mirror old of shop/orders is 20m 0s behind
+              description: >-
+                A forced promotion would lose the missing records. Check the source, the network and the throttle with
+                quorate --cluster orders --namespace shop mirror status old
+      - {eval_time: 300m, alertname: QuorateMirrorPaused}
+      - eval_time: 365m
+        alertname: QuorateMirrorPaused
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, quorate_dev_cluster: orders, mirror: old}
+            exp_annotations:
+              summary: Mirror old of shop/orders has been paused for six hours
+              description: >-
+                Resume the copy before the source deletes records that it lacks. To see the topics, run
+                quorate --cluster orders --namespace shop mirror status old
   - name: one of two processors fails
     interval: 1m
     input_series:

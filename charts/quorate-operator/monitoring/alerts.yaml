@@ -134,6 +134,41 @@ groups:
           description: >-
             The processor has sent records to its dead-letter topic. To see the last error, run
             kubectl quorate status {{ $labels.quorate_dev_cluster }} -n {{ $labels.namespace }}
+      - alert: QuorateMirrorStopped
+        expr: >-
+          count by (namespace, quorate_dev_cluster, mirror, reason)
+          (max by (namespace, quorate_dev_cluster, mirror, reason, topic) (quorate_mirror_topic_problem))
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Mirror {{ $labels.mirror }} of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }}
+            reports {{ $labels.reason }} for {{ $value }} topics
+          description: >-
+            The topics keep their records, but new records of the source do not reach them. To see what to do, run
+            quorate --cluster {{ $labels.quorate_dev_cluster }} --namespace {{ $labels.namespace }} mirror status {{ $labels.mirror }}
+      - alert: QuorateMirrorLagging
+        expr: max by (namespace, quorate_dev_cluster, mirror) (quorate_mirror_lag_seconds) > 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Mirror {{ $labels.mirror }} of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }}
+            is {{ $value | humanizeDuration }} behind
+          description: >-
+            A forced promotion would lose the missing records. Check the source, the network and the throttle with
+            quorate --cluster {{ $labels.quorate_dev_cluster }} --namespace {{ $labels.namespace }} mirror status {{ $labels.mirror }}
+      - alert: QuorateMirrorPaused
+        expr: max by (namespace, quorate_dev_cluster, mirror) (quorate_mirror_topics{state="paused"}) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Mirror {{ $labels.mirror }} of {{ $labels.namespace }}/{{ $labels.quorate_dev_cluster }}
+            has been paused for six hours
+          description: >-
+            Resume the copy before the source deletes records that it lacks. To see the topics, run
+            quorate --cluster {{ $labels.quorate_dev_cluster }} --namespace {{ $labels.namespace }} mirror status {{ $labels.mirror }}
   - name: quorate-operator
     rules:
       - alert: QuorateOperatorAway

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import cProfile
+import dataclasses
 import datetime
 import pathlib
 import re
 
 from quorate_broker.admin.flanking import flanking_app
 from quorate_broker.admin.metrics import metrics
+from quorate_broker.admin.metrics.mirror_metrics import MirrorSnapshot
 from quorate_broker.admin.view import (
     BackupReport,
     BalancerCounters,
@@ -98,7 +100,8 @@ def names_and_types(text: str) -> set[tuple[str, str]]:
 
 
 def test_every_metric_has_a_row_in_the_reference_and_every_row_a_metric() -> None:
-    broker = names_and_types(metrics.render(picture(1, COUNTED)))
+    snapshot = dataclasses.replace(picture(1, COUNTED), mirrors=MirrorSnapshot(["old"], {}, [], {}))
+    broker = names_and_types(metrics.render(snapshot))
     collector = flanking_app._Collector(FlankingView())  # type: ignore[arg-type]
     flanking = names_and_types(metrics.text_of(collector))
     text, _, _ = PAGE.read_text().partition("\n## Operator\n")
@@ -111,6 +114,7 @@ def test_unknown_counters_are_omitted() -> None:
     text = metrics.render(picture(1, Counters(uptime_seconds=1, cpu_seconds=1, resident_bytes=1)))
     assert "redpanda_kafka_request_bytes" not in text
     assert "quorate_kafka_requests" not in text
+    assert "quorate_mirror" not in text
 
 
 def test_values_are_those_of_the_partition_in_the_labels() -> None:

@@ -347,6 +347,7 @@ def watch(overview: Overview) -> responses.ClusterState:
         "single_points_of_failure": failure_points(overview, MAX_LISTED_TOPICS),
         "short_internal_topics": list(overview.short_internal_topics),
         "balancer": overview.balancer,
+        "mirrors": overview.mirrors,
         "topics_version": overview.topics_version,
         "users_version": overview.users_version,
         "store_holds_records": overview.store_holds_records,

@@ -251,6 +251,8 @@ class Overview:
     defaults: int = defaults.LATEST
     """The version of the default settings. A cluster keeps the defaults that it was created
     with."""
+    mirrors: int = 0
+    """The number of mirrors. The operator asks for them only if there are any."""
     topics_version: int = 0
     """A counter that changes when a topic is created, deleted or reconfigured, or gets more
     partitions or another replication factor. Each broker process counts separately.

@@ -39,6 +39,7 @@ from quorate_broker.dashboard.views import (
     balance,
     cluster,
     groups,
+    mirrors,
     processors,
     records,
     security,
@@ -95,6 +96,7 @@ VIEWS: Mapping[str, Callable[[User, Listing], Awaitable[Json]]] = {
     "transactions": transactions.list_open,
     "processors": processors.list_all,
     "backups": backups.list_backups,
+    "mirrors": mirrors.list_all,
 }
 SURVEYED_LISTS = ("topics", "groups", "readers")
 """These views are expensive, so a stream rebuilds them only when their cached figures expire, or

@@ -102,6 +102,7 @@ class Survey:
         self.processors = Shared(lambda: processors.describe(backend.view))
         self.balancer = Shared(lambda: backend.view.balancer_status())
         self.traffic = Shared(lambda: backend.view.traffic(MAX_BUSY_TOPICS))
+        self.mirrors = Shared(lambda: backend.view.mirrors().statuses())
         self._stored_backups = StoredBackups(backend.view)
         self.backups = Shared(self._collect_backups)
         self.backups.max_age_s = BACKUPS_INTERVAL_S

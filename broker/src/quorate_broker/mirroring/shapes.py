@@ -56,6 +56,8 @@ class SkippedTopic(msgspec.Struct, frozen=True):
     name: str
     reason: str
     message: str
+    is_expected: bool = False
+    """Whether nothing is wrong, for example because the source is this cluster's standby."""
 
 
 class SourceStatus(msgspec.Struct, frozen=True):

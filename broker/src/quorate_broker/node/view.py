@@ -52,7 +52,7 @@ from quorate_broker.cluster.replicas.replication_factor import find_short_intern
 from quorate_broker.cluster.topics import store_claim
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.mirroring.progress import Progress
-from quorate_broker.mirroring.shapes import Mirrors
+from quorate_broker.mirroring.shapes import Mirrors, SkippedTopic
 from quorate_broker.net.clients.server import Server
 from quorate_broker.node import disk_usage, scan_interval
 from quorate_broker.node.balancing.balancer import Balancer
@@ -327,6 +327,9 @@ class NodeView:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
         return self._mirrors.load()
 
+    def skipped_by_mirrors(self) -> dict[str, list[SkippedTopic]]:
+        return self._mirrors.skipped() if self._mirrors else {}
+
     def mirror_progress(self) -> list[tuple[Topic, int, Progress]]:
         return self._mirrors.progress() if self._mirrors else []
 
@@ -465,6 +468,7 @@ class NodeView:
             settings=controller.image.settings.get(0, {}),
             settings_version=controller.image.settings_version,
             defaults=controller.image.defaults,
+            mirrors=len(controller.image.mirrors),
             topics_version=controller.image.topics_version,
             store_holds_records=store_claim.holds_records(controller.image),
             users_version=controller.image.users_version,

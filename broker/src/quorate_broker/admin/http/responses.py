@@ -268,6 +268,7 @@ class ClusterState(TypedDict):
     single_points_of_failure: list[FailurePoint]
     short_internal_topics: list[str]
     balancer: BalancerSummary | None
+    mirrors: int
     topics_version: int
     users_version: int
     store_holds_records: bool

@@ -15,12 +15,11 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from quorate_broker.admin import shapes
-from quorate_broker.admin.metrics import balancer_metrics, client_metrics
+from quorate_broker.admin.metrics import balancer_metrics, client_metrics, mirror_metrics
 from quorate_broker.admin.security import security
 from quorate_broker.admin.view import (
     CONTROLLER_GROUP_ID,
     BackupReport,
-    ClusterView,
     ConsumerGroupCounters,
     Counters,
     DataPathReport,
@@ -68,9 +67,10 @@ class Snapshot:
     unwatched_s: float | None = None
     """The seconds since the last watch ended, or None if no watch has ended since the broker
     started."""
+    mirrors: mirror_metrics.MirrorSnapshot | None = None
 
 
-class View(ClusterView, security.View, Protocol):
+class View(mirror_metrics.View, security.View, Protocol):
     """What a scrape needs from the broker."""
 
     @property
@@ -102,6 +102,7 @@ def gather(view: View, watchers: int = 0, unwatched_s: float | None = None) -> S
         view.security().ports,
         watchers,
         unwatched_s,
+        mirror_metrics.gather(view),
     )
 
 
@@ -131,6 +132,7 @@ class _SnapshotCollector:
         if snapshot.counters.backup is not None:
             yield from _backup(snapshot.counters.backup)
         yield from balancer_metrics.collect(snapshot.counters.balancer)
+        yield from mirror_metrics.collect(snapshot.mirrors)
         yield from _certificates(snapshot.tls)
         if snapshot.counters.quotas is not None:
             yield from _quotas(snapshot.counters.quotas)

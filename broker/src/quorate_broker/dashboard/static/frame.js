@@ -36,6 +36,7 @@ export function header(session, section, status) {
       item("Transactions", "transactions"),
       session.may_describe && item("Processors", "processors"),
       session.may_describe && item("Backups", "backups"),
+      session.may_describe && item("Mirrors", "mirrors"),
       session.may_describe
         ? item("Security", "users")
         : session.may_describe_configs && item("Security", "quotas"),

@@ -9,6 +9,7 @@ import { backups } from "./views/backups.js";
 import { balance, traffic } from "./views/balance.js";
 import { cluster } from "./views/cluster.js";
 import { group, groups, readers } from "./views/groups.js";
+import { mirrors } from "./views/mirrors.js";
 import { processors } from "./views/processors.js";
 import { records } from "./views/records.js";
 import { acls, quotas, users } from "./views/security.js";
@@ -40,6 +41,7 @@ const VIEWS = {
   transactions,
   processors,
   backups,
+  mirrors,
 };
 const RETRY_MS = 2000;
 const PERMANENT = [400, 403];

@@ -49,7 +49,7 @@ function columnHeader({ label, key, kind }) {
 }
 
 /** A table with one page of the broker's rows, and buttons for the other pages. */
-export function pagedTable(noun, columns, { rows, total, page, pages }, empty) {
+export function pagedTable(noun, columns, { rows, total, page, pages }, empty, keyOf) {
   const { search } = route.current().params;
   const turn = (label, to) =>
     h(
@@ -63,6 +63,7 @@ export function pagedTable(noun, columns, { rows, total, page, pages }, empty) {
       columns,
       rows,
       search ? `No ${noun} matches “${search}”.` : empty,
+      keyOf,
     ),
     total > 0 &&
       h(

@@ -14,6 +14,7 @@ from quorate_broker.partition.partition import Partition
 
 if TYPE_CHECKING:
     from quorate_broker.mirroring.progress import Progress
+    from quorate_broker.mirroring.shapes import SkippedTopic
     from quorate_broker.node.mirroring.service import MirrorService
 
 
@@ -42,6 +43,10 @@ class MirrorLoader:
     def leadership_changed(self, partition: Partition) -> None:
         if self._service:
             self._service.leadership_changed(partition)
+
+    def skipped(self) -> dict[str, list[SkippedTopic]]:
+        """Return the topics that each mirror skips. Only the cluster leader knows them."""
+        return self._service.skipped() if self._service else {}
 
     def progress(self) -> list[tuple[Topic, int, Progress]]:
         """Return the progress of the mirrored partitions that this broker leads."""

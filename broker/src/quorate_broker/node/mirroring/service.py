@@ -20,7 +20,7 @@ from quorate_broker.cluster.mirrors import MirrorSpec, Reason, Source
 from quorate_broker.cluster.state_machine import require
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.mirroring import actions, transitions
-from quorate_broker.mirroring.shapes import Action, MirrorStatus, Verb
+from quorate_broker.mirroring.shapes import Action, MirrorStatus, SkippedTopic, Verb
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.context import NodeContext
 from quorate_broker.node.environment import OpenSource
@@ -88,6 +88,9 @@ class MirrorService:
         self.copier.leadership_changed(partition)
         if partition is self._parts.controller.partition:
             self._changed.set()
+
+    def skipped(self) -> dict[str, list[SkippedTopic]]:
+        return {one.link.name: one.link.findings.skipped for one in self._controllers.values()}
 
     async def run(self) -> None:
         running: dict[MirrorController, asyncio.Task[None]] = {}

@@ -33,7 +33,7 @@ async def add_topics(link: Link) -> None:
     pending = _find_promotion_of_all(link)
     for name, source in new.items():
         if found := _find_obstacle(link, name, source, pending is not None):
-            problems[name] = SkippedTopic(name, *found)
+            problems[name] = found
     names = [name for name in new if name not in problems]
     settings = await source_view.read_settings(link.source, names)
     created, factor, defaults = [], link.mirror.spec.replication_factor, _read_defaults(link)
@@ -68,21 +68,22 @@ def _find_promotion_of_all(link: Link) -> TopicMirror | None:
 
 def _find_obstacle(
     link: Link, name: str, source: SourceTopic, is_promoting: bool
-) -> tuple[Reason, str] | None:
+) -> SkippedTopic | None:
     image, role = link.local.image, source.role
     if role and role.source_cluster_id == image.cluster_id and role.state is not State.PROMOTED:
-        return Reason.BOTH_DIRECTIONS, "the source mirrors the topic from this cluster"
+        why = "the source mirrors the topic from this cluster"
+        return SkippedTopic(name, Reason.BOTH_DIRECTIONS, why, is_expected=True)
     if topic := image.topics.get(name):
         if transitions.is_copied_from(source, topic):
-            return (
-                Reason.BOTH_DIRECTIONS,
-                "the source has promoted its copy: reverse the topic here",
-            )
-        return Reason.TOPIC_EXISTS, "the topic exists here: delete it, or reverse it if it is empty"
+            why = "the source has promoted its copy: reverse the topic here"
+            return SkippedTopic(name, Reason.BOTH_DIRECTIONS, why)
+        why = "the topic exists here: delete it, or reverse it if it is empty"
+        return SkippedTopic(name, Reason.TOPIC_EXISTS, why)
     if not (link.mirror.adds_topics or is_promoting):
-        return Reason.NOT_CREATED, "the whole mirror was paused or promoted: resume it"
+        why = "the whole mirror was paused or promoted: resume it"
+        return SkippedTopic(name, Reason.NOT_CREATED, why, is_expected=True)
     problem = topic_names.find_name_problem(name)
-    return (Reason.NOT_CREATED, problem) if problem else None
+    return SkippedTopic(name, Reason.NOT_CREATED, problem) if problem else None
 
 
 async def _adopt_empty_registry(link: Link) -> None:
