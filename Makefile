@@ -91,7 +91,7 @@ generate: setup ## Regenerate crds/, the cluster chart's schema, deploy/operator
 	@.venv/bin/python -m quorate_testbed.release.version
 	@testbed/setup
 	@.venv/bin/python -m quorate_operator.model.crds \
-		$(foreach kind,brokerclusters brokertopics brokerusers brokerbackups,crds/quorate.dev_$(kind).yaml \
+		$(foreach kind,brokerclusters brokertopics brokerusers brokerbackups brokermirrors,crds/quorate.dev_$(kind).yaml \
 		charts/quorate-crds/files/quorate.dev_$(kind).yaml)
 	@.venv/bin/python -m quorate_operator.model.values_schema charts/quorate-cluster/values.schema.json
 	@cp $(addprefix broker/src/quorate_broker/cli/,shared.py printing.py) operator/src/quorate_operator/cli

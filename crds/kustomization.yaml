@@ -5,5 +5,6 @@ resources:
   - quorate.dev_brokertopics.yaml
   - quorate.dev_brokerusers.yaml
   - quorate.dev_brokerbackups.yaml
+  - quorate.dev_brokermirrors.yaml
   - quorate-view.yaml
   - quorate-edit.yaml

@@ -1,5 +1,5 @@
 # Part of the roles `edit` and `admin`, by its labels: who may make workloads in a namespace may make, change, scale and
-# delete its clusters, topics, users and backups. The status is the operator's alone.
+# delete its clusters, topics, users, backups and mirrors. The status is the operator's alone.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -9,7 +9,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [quorate.dev]
-    resources: [brokerclusters, brokertopics, brokerusers, brokerbackups]
+    resources: [brokerclusters, brokertopics, brokerusers, brokerbackups, brokermirrors]
     verbs: [create, update, patch, delete, deletecollection]
   - apiGroups: [quorate.dev]
     resources: [brokerclusters/scale]

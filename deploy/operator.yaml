@@ -80,6 +80,14 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [brokerbackups/status]
     verbs: [patch]
+  # The operator watches mirrors.
+  - apiGroups: [quorate.dev]
+    resources: [brokermirrors]
+    verbs: [list, watch]
+  # The operator reports the state and the lag of each mirror.
+  - apiGroups: [quorate.dev]
+    resources: [brokermirrors/status]
+    verbs: [patch]
   # The operator manages a cluster's objects with server-side apply, which needs `create` for a new object. It never
   # deletes these two kinds: Kubernetes garbage-collects them with their BrokerCluster.
   - apiGroups: [""]

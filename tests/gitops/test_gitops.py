@@ -246,7 +246,7 @@ def test_argo_cd_shows_the_message_of_the_operators_condition():
 
 def test_the_script_for_argo_cd_is_the_same_in_its_file_and_in_the_config_map():
     (config,) = documents(ARGO / "argocd-cm.yaml")
-    kinds = (model.KIND, model.TOPIC_KIND, model.USER_KIND, model.BACKUP_KIND)
+    kinds = (model.KIND, model.TOPIC_KIND, model.USER_KIND, model.BACKUP_KIND, model.MIRROR_KIND)
     keys = [f"resource.customizations.health.{model.GROUP}_{kind}" for kind in kinds]
     script = (ARGO / "health.lua").read_text(encoding="utf-8")
     assert config["data"] == dict.fromkeys(keys, script)

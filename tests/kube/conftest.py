@@ -32,7 +32,7 @@ from quorate_testbed.suite import shared_cluster
 HERE = Path(__file__).parent
 SEED = 5
 EXPLAINED = (
-    ("get", "brokerclusters", "-o", "yaml"),
+    ("get", "brokerclusters,brokermirrors", "-o", "yaml"),
     ("get", "statefulsets,pods,services,pvc", "-o", "wide"),
     ("get", "events", "--sort-by=.lastTimestamp"),
     ("logs", "-l", "quorate.dev/cluster", "--tail=60", "--prefix", "--ignore-errors"),

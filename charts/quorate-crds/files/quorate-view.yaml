@@ -1,4 +1,4 @@
-# Part of the roles `view`, `edit` and `admin`, by its labels: who may look into a namespace may see its clusters, topics, users and backups.
+# Part of the roles `view`, `edit` and `admin`, by its labels: who may look into a namespace may see its clusters, topics, users, backups and mirrors.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -21,4 +21,6 @@ rules:
       - brokerusers/status
       - brokerbackups
       - brokerbackups/status
+      - brokermirrors
+      - brokermirrors/status
     verbs: [get, list, watch]

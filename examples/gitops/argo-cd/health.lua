@@ -1,4 +1,4 @@
--- How Argo CD sees a BrokerCluster, BrokerTopic or BrokerUser: by its conditions, and by nothing else.
+-- How Argo CD sees a resource of Quorate: by its conditions, and by nothing else.
 -- Into the ConfigMap argocd-cm, as argocd-cm.yaml beside this file has it.
 local status = obj.status or {}
 local found = {}
@@ -20,8 +20,8 @@ local broken = {
 }
 -- These wait for a person or for the time of day.
 local held = {AwaitingApproval = true, OutsideWindow = true}
--- A cluster that hibernates; a topic or user that is not changed while its cluster is paused.
-local idle = {Hibernated = true, Paused = true}
+-- A cluster hibernates, a mirror or cluster is paused, or changes to a topic wait for its promotion.
+local idle = {Hibernated = true, Paused = true, Mirrored = true}
 
 if found.Ready == nil or status.observedGeneration ~= obj.metadata.generation then
   return {status = "Progressing", message = "Waiting for the operator."}

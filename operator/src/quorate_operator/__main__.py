@@ -45,6 +45,7 @@ from quorate_operator.runtime.health import HealthMonitor, PortTaken
 from quorate_operator.runtime.leadership.claims import Claims
 from quorate_operator.runtime.leadership.lease import LeaseLost
 from quorate_operator.runtime.leadership.leases import Leases
+from quorate_operator.runtime.mirrors import MirrorClients, PassesWithMirrors
 from quorate_operator.runtime.topics_and_users.declared import Kinds, PassesWithDeclared
 from quorate_operator.runtime.topics_and_users.topics import TopicReconciler
 from quorate_operator.runtime.topics_and_users.user_secrets import UserSecrets
@@ -185,7 +186,9 @@ async def _run_as_active(
         secrets = UserSecrets(kube, random.SystemRandom(), RANDOMNESS, versions)
         users = UserReconciler(kube, admin, settings.namespaces, clock, secrets)
         kinds: Kinds = {model.TOPIC_PLURAL: topics, model.USER_PLURAL: users}
-        passes = PassesWithDeclared(reconciler, kinds, health_monitor, clock)
+        mirrors = MirrorClients(kube, admin, SecretVersions(kube))
+        with_mirrors = PassesWithMirrors(reconciler, mirrors, health_monitor, clock)
+        passes = PassesWithDeclared(with_mirrors, kinds, health_monitor, clock)
         claims = Claims(passes, kube, leases.name, clock, budget)
         health_monitor.describe = claims.describe
         with_backups = PassesWithBackups(claims, kube, admin, health_monitor, clock)
@@ -199,12 +202,15 @@ async def _run_as_active(
         watching = group.create_task(
             watch(lambda: _watch(target, settings, clock, handover), listed)
         )
-        looking = group.create_task(versions.run(watcher, workers.wake))
+        looking = [
+            group.create_task(one.run(watcher, workers.wake))
+            for one in (versions, mirrors.secret_versions)
+        ]
         deleted = DeletedNamespaces(watcher, (topics, users), workers.wake)
         releasing = group.create_task(deleted.run(settings.namespaces))
         await stop.wait()
         LOGGER.info("stopping")
-        for task in (watching, resync, looking, releasing):
+        for task in (watching, resync, *looking, releasing):
             task.cancel()
         workers.stop()
 

@@ -16,6 +16,7 @@ from quorate_operator.model.backup_reports import RestoreProgress
 from quorate_operator.model.balancing import BalancerStatus, FailurePoint
 from quorate_operator.model.base import Model
 from quorate_operator.model.cluster import BrokerClusterSpec
+from quorate_operator.model.mirror import BrokerMirrorSpec, BrokerMirrorStatus
 from quorate_operator.model.status import DeclaredStatus
 from quorate_operator.model.topic import BrokerTopicSpec, BrokerTopicStatus
 from quorate_operator.model.user import BrokerUserSpec, BrokerUserStatus
@@ -117,6 +118,8 @@ class View:
     departed: tuple[int, ...] = ()
     """The decommissioned node ids. An id must be recommissioned before a broker can join with it
     again."""
+    mirrors: int = 0
+    """The number of mirrors that copy into the cluster."""
     topics_version: int = 0
     """A version that changes whenever a topic is created, changed or deleted. Older brokers report
     0.
@@ -478,6 +481,12 @@ class DeclaredBackup(Declared[BrokerBackupSpec, BrokerBackupStatus]):
     def declares(self) -> str:
         """The name in the store, which outlives the resource and may be shared by clusters."""
         return f"{self.name[:180]}-{self.uid[-8:]}"
+
+
+class DeclaredMirror(Declared[BrokerMirrorSpec, BrokerMirrorStatus]):
+    """A `BrokerMirror` that belongs to the cluster. The mirror has the resource's name."""
+
+    __slots__ = ()
 
 
 ESCAPED_PLUS: Final = "\\+"

@@ -43,7 +43,7 @@ BROKER_CALLS: Final = Counter(
     ["what"],
 )
 """The label `what` is Transfer, Decommission, Readmit, Configure, RaiseLevel, TakeStore,
-ChangeTopics or ChangeUsers. The counter does not increase in a steady state.
+ChangeTopics, ChangeUsers or ChangeMirror. The counter does not increase in a steady state.
 """
 LOOP_LAG_SECONDS: Final = Gauge(
     "quorate_operator_loop_lag_seconds",

@@ -15,8 +15,8 @@ from quorate_testbed.shell import run
 
 BUILD_S = 1800
 JAVA = "quorate-java:dev"
-JAVA_MODULES = "java.management,java.naming,java.security.jgss,java.security.sasl,jdk.unsupported"
-"""The modules that Kafka's client needs."""
+JAVA_MODULES = "java.se,jdk.crypto.ec,jdk.management,jdk.unsupported"
+"""The modules that Kafka's broker and client need."""
 
 
 def load_broker_of(revision: str, target: cluster.Cluster, folder: Path) -> None:
@@ -43,7 +43,8 @@ def load_java(
     classes.mkdir(parents=True)
     for jar in jars:
         shutil.copy(jar, classes)
-    run(["javac", "-d", classes, "-cp", f"{classes}/*", *sources], timeout_s=BUILD_S)
+    if sources:
+        run(["javac", "-d", classes, "-cp", f"{classes}/*", *sources], timeout_s=BUILD_S)
     run(
         ["jlink", "--add-modules", JAVA_MODULES, "--output", context / "runtime"], timeout_s=BUILD_S
     )

@@ -40,7 +40,7 @@ COLLECTIONS = {
     **{kind: f"{_CORE}/{kind}s" for kind in ("configmap", "secret", "service", "serviceaccount")},
     **{
         kind: f"{_OURS}/{kind}s"
-        for kind in ("brokercluster", "brokertopic", "brokeruser", "brokerbackup")
+        for kind in ("brokercluster", "brokertopic", "brokeruser", "brokerbackup", "brokermirror")
     },
     "hpa": "/apis/autoscaling/v2/namespaces/{}/horizontalpodautoscalers",
 }

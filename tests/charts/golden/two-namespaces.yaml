@@ -169,6 +169,14 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [brokerbackups/status]
     verbs: [patch]
+  # The operator watches mirrors.
+  - apiGroups: [quorate.dev]
+    resources: [brokermirrors]
+    verbs: [list, watch]
+  # The operator reports the state and the lag of each mirror.
+  - apiGroups: [quorate.dev]
+    resources: [brokermirrors/status]
+    verbs: [patch]
   # The operator manages a cluster's objects with server-side apply, which needs `create` for a new object. It never
   # deletes these two kinds: Kubernetes garbage-collects them with their BrokerCluster.
   - apiGroups: [""]
@@ -279,6 +287,14 @@ rules:
   # The operator reports the progress and the result of each backup.
   - apiGroups: [quorate.dev]
     resources: [brokerbackups/status]
+    verbs: [patch]
+  # The operator watches mirrors.
+  - apiGroups: [quorate.dev]
+    resources: [brokermirrors]
+    verbs: [list, watch]
+  # The operator reports the state and the lag of each mirror.
+  - apiGroups: [quorate.dev]
+    resources: [brokermirrors/status]
     verbs: [patch]
   # The operator manages a cluster's objects with server-side apply, which needs `create` for a new object. It never
   # deletes these two kinds: Kubernetes garbage-collects them with their BrokerCluster.
@@ -573,10 +589,10 @@ metadata:
   name: quorate-operator
   namespace: quorate-system
   labels:
-    app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/version: 0.3.0
     helm.sh/chart: quorate-operator-0.3.0
     release: prometheus
 spec:

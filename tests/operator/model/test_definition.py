@@ -16,7 +16,11 @@ from quorate_operator.model import crds
 ROOT = Path(__file__).parents[3]
 SCHEMAS = {
     kind: one.definition()["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
-    for kind, one in (("clusters", crds.CLUSTERS), ("topics", crds.TOPICS))
+    for kind, one in (
+        ("clusters", crds.CLUSTERS),
+        ("topics", crds.TOPICS),
+        ("mirrors", crds.MIRRORS),
+    )
 }
 SCHEMA = SCHEMAS["clusters"]
 every = pytest.mark.parametrize("schema", SCHEMAS.values(), ids=SCHEMAS)

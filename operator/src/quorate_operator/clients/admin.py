@@ -35,6 +35,7 @@ from quorate_operator.facts import (
 )
 from quorate_operator.model.backup_reports import Backup, Deletion, RestoreProgress, StoreListing
 from quorate_operator.model.base import Model
+from quorate_operator.model.mirror_reports import Mirror, MirrorListing
 from quorate_operator.processor_facts import ProcessorFacts
 
 M = TypeVar("M", bound=Model)
@@ -61,6 +62,10 @@ class ConfigRefused(AdminError):
 
 class Unsupported(AdminError):
     """The broker's version does not have the required Admin API endpoint."""
+
+
+class Refused(AdminError):
+    """The brokers have rejected a change to a mirror, and will do so again."""
 
 
 class Busy(AdminError):
@@ -275,6 +280,21 @@ class HttpAdmin:
 
     async def delete_backup(self, host: str, name: str) -> Deletion:
         return _parse(Deletion, *await self._send("DELETE", host, f"/v1/backups/{name}"))
+
+    async def mirrors(self, host: str) -> Mapping[str, Mirror]:
+        status, body = await self._send("GET", host, "/v1/mirrors")
+        if status == 404:
+            raise Unsupported("The brokers' version cannot mirror topics: upgrade the brokers.")
+        return {one.name: one for one in _parse(MirrorListing, status, body).mirrors}
+
+    async def change_mirror(self, host: str, method: str, path: str, body: Json) -> Mirror:
+        status, found = await self._send(method, host, f"/v1/mirrors/{path}", body, BATCH_TIMEOUT_S)
+        if status == 400:
+            raise Refused(_message(status, found))
+        return _parse(Mirror, status, found)
+
+    async def delete_mirror(self, host: str, name: str) -> None:
+        await self._do("DELETE", host, f"/v1/mirrors/{name}")
 
     async def _list(self, host: str, what: str) -> list[Json]:
         """Lists all topics or all users of the cluster."""

@@ -286,6 +286,7 @@ def parse(body: Any) -> View:
             balancer=BalancerStatus.model_validate(balancer) if balancer else None,
             short_internal_topics=tuple(map(str, body.get("short_internal_topics") or ())),
             departed=tuple(int(node_id) for node_id in body.get("departed") or ()),
+            mirrors=int(body.get("mirrors") or 0),
             topics_version=int(body.get("topics_version") or 0),
             users_version=int(body.get("users_version") or 0),
             store_holds_records=None if holds is None else bool(holds),

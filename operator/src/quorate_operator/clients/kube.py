@@ -61,6 +61,7 @@ KINDS: Final[Mapping[str, tuple[str, str]]] = {
     model.TOPIC_KIND: (f"{model.GROUP}/{model.VERSION}", model.TOPIC_PLURAL),
     model.USER_KIND: (f"{model.GROUP}/{model.VERSION}", model.USER_PLURAL),
     model.BACKUP_KIND: (f"{model.GROUP}/{model.VERSION}", model.BACKUP_PLURAL),
+    model.MIRROR_KIND: (f"{model.GROUP}/{model.VERSION}", model.MIRROR_PLURAL),
     "ServiceAccount": ("v1", "serviceaccounts"),
     "ConfigMap": ("v1", "configmaps"),
     "Secret": ("v1", "secrets"),

@@ -1,4 +1,4 @@
-"""Parses `BrokerTopic`, `BrokerUser` and `BrokerBackup` resources into data classes.
+"""Parses the resources that refer to a cluster, such as `BrokerTopic`, into data classes.
 
 This module does no I/O.
 """
@@ -9,9 +9,17 @@ from typing import Final, TypeVar
 
 import pydantic
 
-from quorate_operator.facts import DeclaredBackup, DeclaredTopic, DeclaredUser, Json, StatusT
+from quorate_operator.facts import (
+    DeclaredBackup,
+    DeclaredMirror,
+    DeclaredTopic,
+    DeclaredUser,
+    Json,
+    StatusT,
+)
 from quorate_operator.model.backup import BrokerBackupSpec, BrokerBackupStatus
 from quorate_operator.model.base import Model
+from quorate_operator.model.mirror import BrokerMirrorSpec, BrokerMirrorStatus
 from quorate_operator.model.topic import BrokerTopicSpec, BrokerTopicStatus
 from quorate_operator.model.user import BrokerUserSpec, BrokerUserStatus
 from quorate_operator.names import Key
@@ -43,6 +51,12 @@ def declared_backup(raw: Json) -> DeclaredBackup:
     spec, invalid = _spec(BrokerBackupSpec, raw)
     status = _status(BrokerBackupStatus, raw)
     return DeclaredBackup(**_metadata(raw), spec=spec, invalid=invalid, status=status)
+
+
+def declared_mirror(raw: Json) -> DeclaredMirror:
+    spec, invalid = _spec(BrokerMirrorSpec, raw)
+    status = _status(BrokerMirrorStatus, raw)
+    return DeclaredMirror(**_metadata(raw), spec=spec, invalid=invalid, status=status)
 
 
 def _metadata(raw: Json) -> Json:

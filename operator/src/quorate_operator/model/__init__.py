@@ -2,8 +2,8 @@
 
 This module defines the names that all other modules refer to. Read next: `cluster.py` and
 `status.py` define the `BrokerCluster` resource, `topic.py` defines `BrokerTopic`, `user.py` defines
-`BrokerUser`, and `backup.py` defines `BrokerBackup`. `crds.py` generates the CRDs from these
-models.
+`BrokerUser`, `backup.py` defines `BrokerBackup`, and `mirror.py` defines `BrokerMirror`. `crds.py`
+generates the CRDs from these models.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ USER_KIND: Final = "BrokerUser"
 USER_PLURAL: Final = "brokerusers"
 BACKUP_KIND: Final = "BrokerBackup"
 BACKUP_PLURAL: Final = "brokerbackups"
+MIRROR_KIND: Final = "BrokerMirror"
+MIRROR_PLURAL: Final = "brokermirrors"
 
 FIRST_FLANKING_ID: Final = 101
 """The lowest ID of a flanking node, which is a stateless node that serves the HTTP Proxy. Brokers

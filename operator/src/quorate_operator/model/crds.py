@@ -25,6 +25,7 @@ from quorate_operator.model import status
 from quorate_operator.model.backup import SPEC_RULE, BrokerBackupSpec, BrokerBackupStatus
 from quorate_operator.model.base import Model
 from quorate_operator.model.cluster import NAME_RULES, SIZE_RULE, BrokerClusterSpec
+from quorate_operator.model.mirror import CLUSTER_RULE, BrokerMirrorSpec, BrokerMirrorStatus
 from quorate_operator.model.topic import TOPIC_RULES, BrokerTopicSpec, BrokerTopicStatus
 from quorate_operator.model.user import USER_RULES, BrokerUserSpec, BrokerUserStatus
 
@@ -88,6 +89,18 @@ BACKUP_COLUMNS: Final[Columns] = (
     ("Age", "date", ".metadata.creationTimestamp", 0),
     ("Bytes", "integer", ".status.sizeBytes", 1),
     ("Uploaded", "integer", ".status.uploadedBytes", 1),
+)
+
+MIRROR_COLUMNS: Final[Columns] = (
+    ("Cluster", "string", ".spec.clusterRef.name", 0),
+    ("Ready", "string", f"{_CONDITION}.status", 0),
+    ("Reason", "string", f"{_CONDITION}.reason", 0),
+    ("Topics", "integer", ".status.topics", 0),
+    ("Promoted", "integer", ".status.promotedTopics", 0),
+    ("Lag", "integer", ".status.lagRecords", 0),
+    ("Age", "date", ".metadata.creationTimestamp", 0),
+    ("Source", "string", ".spec.source.bootstrapServers", 1),
+    ("Switchover", "integer", ".status.switchoverSequence", 1),
 )
 
 
@@ -259,7 +272,17 @@ BACKUPS: Final = Resource(
     columns=BACKUP_COLUMNS,
     rules=(SPEC_RULE,),
 )
-RESOURCES: Final = {one.file: one for one in (CLUSTERS, TOPICS, USERS, BACKUPS)}
+MIRRORS: Final = Resource(
+    kind=model.MIRROR_KIND,
+    plural=model.MIRROR_PLURAL,
+    short="bm",
+    description="A copy of another cluster's topics in a BrokerCluster, with the same offsets.",
+    spec=BrokerMirrorSpec,
+    status=BrokerMirrorStatus,
+    columns=MIRROR_COLUMNS,
+    rules=(CLUSTER_RULE,),
+)
+RESOURCES: Final = {one.file: one for one in (CLUSTERS, TOPICS, USERS, BACKUPS, MIRRORS)}
 """The resources by the name of their generated file."""
 
 

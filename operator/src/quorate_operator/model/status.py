@@ -43,7 +43,7 @@ class Condition(Model):
 
 
 class DeclaredStatus(Model):
-    """The status fields that `BrokerTopic`, `BrokerUser` and `BrokerBackup` have in common."""
+    """The status fields that all resources with a `clusterRef` have in common."""
 
     observed_generation: int | None = Field(
         default=None, description="The `metadata.generation` that the status is based on."

@@ -25,6 +25,7 @@ READ_OR_OWN = {
     *("BrokerCluster", "BrokerTopic", "BrokerUser", "Event", "Lease", "Node", "PersistentVolume"),
     *("Secret", "Certificate"),  # `test_certificate_passes.py`
     "BrokerBackup",  # it is created under a new name, and never applied
+    "BrokerMirror",
 }
 """Kinds for which a cluster cannot have a name conflict with other owners."""
 MADE = sorted(kube.KINDS.keys() - READ_OR_OWN)

@@ -86,7 +86,7 @@ def test_an_error_event_in_a_watch_restarts_the_watches(tmp_path: pathlib.Path) 
     asyncio.run(story())
 
 
-def test_the_operator_manages_clusters_where_the_definition_of_topics_is_not_installed(
+def test_the_operator_manages_clusters_where_the_other_definitions_are_not_installed(
     tmp_path: pathlib.Path,
 ) -> None:
     """The operator's chart may be upgraded before that of the definitions."""
@@ -95,7 +95,7 @@ def test_the_operator_manages_clusters_where_the_definition_of_topics_is_not_ins
         api = WatchedKubernetes(runs_pods=False)
 
         def without_topics(request: web.Request) -> web.Response | None:
-            if request.path.endswith("/brokertopics"):
+            if request.path.endswith(("/brokertopics", "/brokermirrors")):
                 return answer(404)
             if request.path.strip("/") == "apis/quorate.dev/v1alpha1":
                 verbs = ["get", "list", "watch", "patch"]
@@ -114,7 +114,7 @@ def test_the_operator_manages_clusters_where_the_definition_of_topics_is_not_ins
                 await program.until(lambda: first in api.objects and api.watched, api.changed)
                 second = put_cluster(api, "two")
                 await program.until(lambda: second in api.objects, api.changed)
-                assert "cannot list brokertopics" not in operator.printed
+                assert "cannot list broker" not in operator.printed.lower()
                 assert "the watches have ended" not in operator.printed
             assert operator.process.returncode == 0
 

@@ -28,7 +28,7 @@ the resource's current generation.
 """
 UNKNOWN: Final = TRANSIENT | {"VersionTooOld", "InvalidSpec"}
 """Problems that leave the state of the topic or user unknown."""
-IDLE: Final = frozenset({"Paused"})
+IDLE: Final = frozenset({"Paused", "Mirrored"})
 """Problems that only mean that the operator is waiting for the user; nothing is wrong."""
 FAILED: Final = "ReconcileFailed"
 CLUSTER_INVALID: Final = "ClusterInvalid"

@@ -23,6 +23,7 @@ from quorate_operator.names import TOPIC_FINALIZER
 from quorate_operator.plan.declared import owners
 from quorate_operator.plan.declared.assessment import Assessment
 from quorate_operator.plan.declared.owners import Problem
+from quorate_operator.plan.mirrors import topic_claims
 from quorate_operator.plan.topics import values
 from quorate_operator.plan.topics.context import TopicsContext
 
@@ -60,8 +61,9 @@ def assess(
     if topic is not None and topic.internal:
         message = f"{one.declares} is an internal topic, which the brokers manage themselves."
         return TopicAssessment(one, problem=Problem("InternalTopic", message))
-    changes = tuple(_changes(context, one, one.spec, topic))
-    problem = _find_problem(context, one, changes)
+    wanted = tuple(_changes(context, one, one.spec, topic))
+    changes, postponed = topic_claims.restrict(context.claims, one.declares, wanted)
+    problem = _find_problem(context, one, changes) or postponed
     if topic is not None and problem is None:
         problem = _find_difference(one.spec, topic)
     due = () if context.is_paused else changes

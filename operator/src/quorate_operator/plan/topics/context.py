@@ -10,6 +10,7 @@ from quorate_operator import model
 from quorate_operator.facts import DeclaredTopic, Topic
 from quorate_operator.plan.declared import declarations
 from quorate_operator.plan.declared.context import DeclaredContext
+from quorate_operator.plan.mirrors.topic_claims import TopicClaims
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -23,6 +24,8 @@ class TopicsContext(DeclaredContext[DeclaredTopic]):
     """The topics on the brokers by name, or None if the brokers did not respond."""
     brokers: int = 0
     """How many brokers can take new partitions."""
+    claims: TopicClaims | None = dataclasses.field(default_factory=TopicClaims)
+    """The topics of the cluster's mirrors, or None if the `BrokerMirror`s could not be listed."""
 
     def prefixes(self, namespace: str) -> tuple[str, ...]:
         assert self.spec is not None

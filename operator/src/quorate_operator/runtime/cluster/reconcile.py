@@ -35,6 +35,7 @@ from quorate_operator.plan.backups import schedule
 from quorate_operator.plan.blocked import Reason
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import loss, scaling
+from quorate_operator.plan.mirrors.topic_claims import TopicClaims
 from quorate_operator.plan.network import peer_tls, pod_annotations, routes
 from quorate_operator.plan.object_store import changes as store_changes
 from quorate_operator.plan.objects import admission_changes, children
@@ -115,6 +116,11 @@ class ManagedCluster:
     missing."""
     marking_id: str = ""
     """The cluster id for the marks of managed users, or "" if the brokers cannot store marks."""
+    feature_level: int = 0
+    mirrors: int = 0
+    """The number of mirrors on the brokers."""
+    topic_claims: TopicClaims | None = dataclasses.field(default_factory=TopicClaims)
+    """The topics of the mirrors, or None if `runtime/mirrors.py` could not determine them."""
 
     def has_record(self, plural: str) -> bool:
         """Whether the brokers may still have users whose `BrokerUser` is gone. Always False for
@@ -130,7 +136,7 @@ class ManagedCluster:
         basis = (spec.declarations, spec.paused, spec.replicas, has_leader, self.capabilities)
         version = self.versions.get(plural, 0)
         if plural == model.TOPIC_PLURAL:
-            return (*basis, version)
+            return (*basis, version, self.topic_claims)
         return (
             *basis,
             version,
@@ -560,6 +566,8 @@ def _build_managed_state(context: ReconcileContext, status: BrokerClusterStatus)
         record_version=str(record["metadata"]["resourceVersion"]) if record else "",
         marking_id=view.cluster_id if view and view.feature_level >= MARKS_LEVEL else "",
         brokers=sum(one.alive and not one.draining for one in view.members) if view else 0,
+        feature_level=view.feature_level if view else 0,
+        mirrors=view.mirrors if view else 0,
         capabilities=_find_capabilities(view) if view else (),
     )
 

@@ -59,7 +59,7 @@ class TopicReconciler(DeclaredReconciler[DeclaredTopic, TopicsContext, TopicAsse
         context = TopicsContext(key, spec, found, self._clock.now(), unseen=unseen)
         if cluster is None:
             return context
-        context = dataclasses.replace(context, brokers=cluster.brokers)
+        context = dataclasses.replace(context, brokers=cluster.brokers, claims=cluster.topic_claims)
         return await self._with_topics(context, cluster.leader)
 
     async def _with_topics(self, context: TopicsContext, leader: str) -> TopicsContext:

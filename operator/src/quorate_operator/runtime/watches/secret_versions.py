@@ -1,4 +1,4 @@
-"""Detects changes to the Secrets of users, with a watch in each namespace and with lists.
+"""Detects changes to the Secrets of users or mirrors, with a watch in each namespace and lists.
 
     watch event, or two-minute timer -> list the Secrets' metadata -> wake the changed clusters
 
@@ -46,7 +46,7 @@ class MetadataLister(Protocol):
 
 
 class SecretVersions:
-    """Tracks the versions of the Secrets that each cluster's users depend on."""
+    """Tracks the versions of the Secrets that each cluster's users, or its mirrors, depend on."""
 
     def __init__(self, kube_client: MetadataLister) -> None:
         self._kube = kube_client
@@ -62,7 +62,7 @@ class SecretVersions:
         self._news = asyncio.Event()
 
     def record(self, key: Key, versions: Mapping[tuple[str, str], str]) -> None:
-        """Records the versions that a pass over the cluster's users is based on."""
+        """Records the versions that a pass over the cluster's resources is based on."""
         self._reported.discard(key)
         self._seen.pop(key, None)
         if versions:

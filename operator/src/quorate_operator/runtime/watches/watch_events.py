@@ -35,7 +35,7 @@ WATCHED: Final = (
 """The watched kinds of owned objects. The API server filters them by the cluster label."""
 LISTED: Final = ("podmonitors", "tlsroutes", "routes")
 """The kinds whose CRDs may not be installed. They are listed every two minutes, not watched."""
-DECLARED: Final = (model.TOPIC_PLURAL, model.USER_PLURAL, model.BACKUP_PLURAL)
+DECLARED: Final = (model.TOPIC_PLURAL, model.USER_PLURAL, model.BACKUP_PLURAL, model.MIRROR_PLURAL)
 """The resources that refer to their cluster by `spec.clusterRef`."""
 
 

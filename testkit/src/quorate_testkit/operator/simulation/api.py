@@ -119,7 +119,7 @@ class Api:
     async def each(
         self, kind: str, namespace: str | None, take: Callable[[Json], T | None]
     ) -> list[T]:
-        if not self.declares or kind == "BrokerBackup":  # the simulation has no backups
+        if not self.declares or kind in ("BrokerBackup", "BrokerMirror"):  # not simulated
             return []
         if (KINDS[kind][1], namespace or NAMESPACE) in self._cluster.unlisted:
             self._saw("a list of resources failed")

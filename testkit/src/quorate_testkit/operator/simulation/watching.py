@@ -122,7 +122,7 @@ class Watches:
         self._every = {
             (plural, namespace): Watch(plural, namespace, cluster, api, news)
             for plural in (*PLURALS, *(DECLARED if api.declares else ()))
-            if plural != model.BACKUP_PLURAL
+            if plural not in (model.BACKUP_PLURAL, model.MIRROR_PLURAL)
             for namespace in namespaces or ("",)
         }
         cluster.store.watchers.append(self._happened)

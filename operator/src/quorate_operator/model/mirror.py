@@ -1,0 +1,229 @@
+"""The `BrokerMirror` resource, which copies topics from another cluster with the same offsets.
+
+A mirror creates topics and ACLs of any name, so the resource must be in the cluster's namespace.
+Read next: `plan/mirrors/`.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal
+
+from pydantic import ConfigDict, Field
+
+from quorate_operator.model.backup import LocalClusterRef
+from quorate_operator.model.base import Model, Name, rule, rules
+from quorate_operator.model.status import DeclaredStatus, Text
+from quorate_operator.model.user import SECRET_NAME_PATTERN
+
+MAX_NOTES: Final = 20
+"""The maximum length of each list in the status."""
+Patterns = Annotated[
+    list[Annotated[str, Field(min_length=1, max_length=249)]], Field(max_length=256)
+]
+SecretName = Annotated[str, Field(max_length=253, pattern=SECRET_NAME_PATTERN)]
+Notes = Annotated[list[Annotated[str, Field(max_length=1024)]], Field(max_length=MAX_NOTES)]
+
+
+class SourceTls(Model):
+    """Encrypts the connections to the source. Use `tls: {}` to trust the CAs of the brokers'
+    image."""
+
+    ca_secret_name: SecretName | None = Field(
+        default=None, description="Name of the Secret with the CA certificates to trust, as PEM."
+    )
+    ca_key: Name = Field(
+        default="ca.crt", description="Key of the certificates in the Secret. Defaults to ca.crt."
+    )
+
+
+class SourceAuthentication(Model):
+    """How the brokers authenticate to the source. When the Secret changes, they get the new
+    credentials without a restart."""
+
+    type: Literal["scram-sha-512", "scram-sha-256", "plain", "tls"] = Field(
+        description="Authentication mechanism. One of scram-sha-512, scram-sha-256, plain, tls."
+    )
+    secret_name: SecretName = Field(
+        description=(
+            "Name of the Secret with the password, or with the client certificate and its key. The"
+            " default keys fit the Secret of a BrokerUser or of Strimzi's KafkaUser."
+        )
+    )
+    username: Name | None = Field(
+        default=None, description="Name of the user. Defaults to the key `username` of the Secret."
+    )
+    password_key: Name = Field(
+        default="password", description="Key of the password in the Secret. Defaults to password."
+    )
+    certificate_key: Name = Field(
+        default="user.crt",
+        description="Key of the client certificate in the Secret. Defaults to user.crt.",
+    )
+    private_key_key: Name = Field(
+        default="user.key",
+        description="Key of the certificate's private key in the Secret. Defaults to user.key.",
+    )
+
+
+class Source(Model):
+    """Cluster to copy from: Apache Kafka, or another Quorate cluster. Its Secrets must be in the
+    namespace of this resource."""
+
+    bootstrap_servers: str = Field(
+        min_length=1,
+        max_length=2048,
+        description=(
+            "Addresses of the source, as HOST:PORT separated by commas. If you change them, they"
+            " must lead to the same cluster."
+        ),
+    )
+    tls: SourceTls | None = None
+    authentication: SourceAuthentication | None = None
+
+    model_config = ConfigDict(
+        json_schema_extra=rules(
+            rule(
+                "!has(self.authentication) || self.authentication.type != 'tls' || has(self.tls)",
+                "authentication with a client certificate needs TLS: set source.tls",
+            )
+        )
+    )
+
+
+class Switchover(Model):
+    """Request to promote or reverse topics. The operator carries out each request once, so that an
+    older manifest cannot undo a later switchover."""
+
+    sequence: int = Field(
+        ge=1,
+        le=2**53 - 1,
+        description=(
+            "Number of the request, which must be higher than `status.switchoverSequence`. A"
+            " request that is already present when the operator creates or adopts the mirror is"
+            " not carried out."
+        ),
+    )
+    action: Literal["Promote", "Reverse"] = Field(
+        description=(
+            "`Promote`: finish the copy, and make the topics writable. `Reverse`: stop writes to"
+            " the topics, and copy them from the source once they are promoted there."
+        )
+    )
+    topics: Patterns = Field(
+        default=[], description="Names or patterns of the topics. Defaults to all of the mirror."
+    )
+    force: bool = Field(
+        default=False,
+        description=(
+            "Whether to promote without the source, and give up what has not been copied. Defaults"
+            " to false."
+        ),
+    )
+    allow_writable_source: bool = Field(
+        default=False,
+        description=(
+            "Whether to promote although the source is a Quorate cluster that still accepts writes."
+            " Defaults to false."
+        ),
+    )
+
+    model_config = ConfigDict(
+        json_schema_extra=rules(
+            rule(
+                "self.sequence != oldSelf.sequence || self == oldSelf",
+                "a switchover is carried out only once: increase sequence to request another one",
+            ),
+            rule(
+                "self.action == 'Promote' || !has(self.force) || !self.force",
+                "force applies only to the action Promote: remove it",
+            ),
+        )
+    )
+
+
+class BrokerMirrorSpec(Model):
+    """Specification of the mirror. In patterns, `*` matches any text and `?` one character."""
+
+    cluster_ref: LocalClusterRef = Field(
+        description="BrokerCluster that receives the copy, in this namespace. Cannot be changed.",
+    )
+    source: Source
+    topics: Patterns = Field(
+        default=["*"],
+        description=(
+            "Patterns of the topics to copy. A name that begins with `_` is matched only by a"
+            " pattern that begins with `_`. Defaults to `*`."
+        ),
+    )
+    exclude_topics: Patterns = Field(default=[], description="Patterns of topics not to copy.")
+    groups: Patterns = Field(
+        default=["*"],
+        description="Patterns of the consumer groups whose offsets are copied. Defaults to `*`.",
+    )
+    exclude_groups: Patterns = Field(default=[], description="Patterns of groups not to copy.")
+    acls: bool = Field(
+        default=True,
+        description=(
+            "Whether to copy ACLs. Those of a user that has a BrokerUser are never copied. Defaults"
+            " to true."
+        ),
+    )
+    exclude_principals: Patterns = Field(
+        default=[], description="Principals whose ACLs are not copied, such as `User:admin`."
+    )
+    schemas: bool = Field(
+        default=True, description="Whether to copy the schema registry's topic. Defaults to true."
+    )
+    replicas: int | None = Field(
+        default=None,
+        ge=1,
+        le=99,
+        description=(
+            "Replication factor of the topics that the mirror creates. Defaults to the cluster's"
+            " default.replication.factor."
+        ),
+    )
+    throttle_bytes_per_second: int = Field(
+        default=0,
+        ge=0,
+        le=10**12,
+        description="Limit of the copy's rate, for all brokers together. Defaults to 0: no limit.",
+    )
+    paused: bool = Field(
+        default=False,
+        description=(
+            "Whether to stop copying. A pause cancels a promotion that is still waiting, and"
+            " postpones a new switchover unless it is forced. Defaults to false."
+        ),
+    )
+    switchover: Switchover | None = None
+
+
+CLUSTER_RULE: Final = rule(
+    "self.spec.clusterRef == oldSelf.spec.clusterRef",
+    "clusterRef cannot be changed: create another BrokerMirror",
+)
+
+
+class BrokerMirrorStatus(DeclaredStatus):
+    """Most recently observed status of the mirror, which is updated about once a minute. Each list
+    has at most 20 entries, and `quorate mirror status` shows all."""
+
+    source_cluster_id: Text | None = Field(default=None, description="ID of the source cluster.")
+    topics: int | None = Field(default=None, description="Number of topics of the mirror.")
+    promoted_topics: int | None = Field(
+        default=None, description="Number of topics that are promoted, and accept writes."
+    )
+    lag_records: int | None = Field(
+        default=None, description="Records that remain to be copied. Absent if unknown."
+    )
+    lag_seconds: int | None = Field(
+        default=None, description="Time since the copy was last complete. Absent if unknown."
+    )
+    switchover_sequence: int | None = Field(
+        default=None, description="Highest `spec.switchover.sequence` that has been used."
+    )
+    warnings: Notes | None = Field(
+        default=None, description="Topics, settings, group offsets and ACLs that need attention."
+    )
+    gave_up: Notes | None = Field(default=None, description="What forced promotions have given up.")

@@ -1,0 +1,113 @@
+"""Determines which topics a `BrokerTopic` has to leave to a mirror.
+
+A mirror owns the partitions and settings of its topics until they are promoted. It must also create
+the topics itself, because it skips a topic that already exists.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import fnmatch
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from quorate_operator.facts import DeclaredMirror, TopicChange
+from quorate_operator.model.mirror import BrokerMirrorSpec
+from quorate_operator.model.mirror_reports import Mirror
+from quorate_operator.plan.declared.owners import Problem
+
+LOCAL_PREFIXES: Final = (
+    "balancer.",
+    "flush.",
+    "follower.replication.",
+    "leader.replication.",
+    "local.retention.",
+    "min.insync.replicas",
+    "remote.",
+    "unclean.leader.",
+    "write.caching",
+)
+"""Settings with these prefixes are not copied, so a `BrokerTopic` can always change them."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class TopicClaims:
+    """The topics that the mirrors of one cluster own, or may still create."""
+
+    owners: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The name of the mirror, for each of its topics that is not promoted."""
+    adding: Mapping[str, BrokerMirrorSpec] = dataclasses.field(default_factory=dict)
+    """The mirrors that add new topics of their source, by name."""
+
+    def find_creator(self, topic: str) -> str | None:
+        """Returns the mirror that creates the topic if its source has one of that name."""
+        return next((name for name, spec in self.adding.items() if _selects(spec, topic)), None)
+
+
+def collect(declared: Iterable[DeclaredMirror], mirrors: Mapping[str, Mirror]) -> TopicClaims:
+    owners = {
+        topic.name: name
+        for name, mirror in mirrors.items()
+        for topic in mirror.topics
+        if topic.state != "promoted"
+    }
+    adding = {
+        one.name: one.spec
+        for one in declared
+        if one.spec and _expects_topics(one.spec, mirrors.get(one.name))
+    }
+    return TopicClaims(owners, adding)
+
+
+def restrict(
+    claims: TopicClaims | None, topic: str, changes: tuple[TopicChange, ...]
+) -> tuple[tuple[TopicChange, ...], Problem | None]:
+    """Returns the changes that a `BrokerTopic` may make now, and why the others have to wait."""
+    if not changes:
+        return (), None
+    if claims is None:
+        return (), Problem("Unseen", "The BrokerMirrors cannot be listed now.", needs_user=False)
+    if changes[0].kind == "create" and (creator := claims.find_creator(topic)):
+        message = (
+            f"BrokerMirror {creator} creates the topic when it finds it at the source. To create an"
+            " independent topic, add its name to spec.excludeTopics of that BrokerMirror."
+        )
+        return (), Problem("WaitingForMirror", message, needs_user=False)
+    if topic not in claims.owners or (allowed := tuple(_keep_local(changes))) == changes:
+        return changes, None
+    message = (
+        f"The mirror {claims.owners[topic]} copies the partitions and settings of the source. Where"
+        " the spec differs from them, it is applied after the topic's promotion."
+    )
+    return allowed, Problem("Mirrored", message, needs_user=False)
+
+
+def _keep_local(changes: Iterable[TopicChange]) -> Iterator[TopicChange]:
+    for one in changes:
+        if one.kind == "alter_configs":
+            put = {
+                name: text
+                for name, text in one.fields["set"].items()
+                if name.startswith(LOCAL_PREFIXES)
+            }
+            drop = [name for name in one.fields["delete"] if name.startswith(LOCAL_PREFIXES)]
+            if put or drop:
+                yield TopicChange(one.kind, one.name, {"set": put, "delete": drop})
+        elif one.kind == "set_replication_factor":
+            yield one
+
+
+def _expects_topics(spec: BrokerMirrorSpec, mirror: Mirror | None) -> bool:
+    if mirror is None:
+        return True
+    is_paused = bool(mirror.topics_in("paused")) or (spec.paused and not mirror.topics)
+    return (mirror.adds_topics or is_paused) and not (mirror.is_primary or mirror.is_promoted)
+
+
+def _selects(spec: BrokerMirrorSpec, topic: str) -> bool:
+    patterns = (one for one in spec.topics if one.startswith("_") or not topic.startswith("_"))
+    return _matches(patterns, topic) and not _matches(spec.exclude_topics, topic)
+
+
+def _matches(patterns: Iterable[str], topic: str) -> bool:
+    return any(fnmatch.fnmatchcase(topic, one.replace("[", "[[]")) for one in patterns)

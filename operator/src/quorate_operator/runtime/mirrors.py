@@ -1,0 +1,308 @@
+"""Reconciles the mirrors of a cluster, after the cluster itself and before its topics.
+
+    list the resources and the mirrors -> stop each mirror whose resource is gone
+    -> send the spec -> pause, resume, promote or reverse -> write the status
+
+One run of this sequence is a *step*. The actions do not wait for the spec to be accepted, because a
+forced promotion is needed exactly when the source or its Secret is lost. No request is sent for a
+cluster without a mirror and without a `BrokerMirror`. Read next: `plan/mirrors/requests.py`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import datetime
+import logging
+from collections.abc import Mapping
+from typing import Final, Protocol
+
+from quorate_operator import model
+from quorate_operator.clients import kube
+from quorate_operator.clients.admin import AdminError, Refused, Unsupported
+from quorate_operator.clients.kube import KubeClient, KubeError
+from quorate_operator.clock import Clock
+from quorate_operator.facts import DeclaredMirror, Json, Pod, View
+from quorate_operator.manifests import declared, secrets
+from quorate_operator.metrics import BROKER_CALLS, WRITES
+from quorate_operator.model.mirror import BrokerMirrorStatus
+from quorate_operator.model.mirror_reports import Mirror
+from quorate_operator.names import STATUS_MANAGER, Key
+from quorate_operator.plan.declared import conditions
+from quorate_operator.plan.declared.owners import Problem
+from quorate_operator.plan.mirrors import desired, requests, status, topic_claims
+from quorate_operator.plan.mirrors.requests import Request, Revision
+from quorate_operator.plan.mirrors.topic_claims import TopicClaims
+from quorate_operator.plan.status.events import Event
+from quorate_operator.runtime import event_objects
+from quorate_operator.runtime.cluster.reconcile import ManagedCluster, Result
+from quorate_operator.runtime.health import HealthMonitor
+from quorate_operator.runtime.topics_and_users import user_secrets
+from quorate_operator.runtime.watches.secret_versions import UNKNOWN, SecretVersions, Versions
+from quorate_operator.runtime.workers import Passes
+
+LOGGER: Final = logging.getLogger(__name__)
+MIRRORING_LEVEL: Final = 11
+IDLE_S: Final = 30.0
+"""The interval at which the lag is read, and at which a failed request is repeated."""
+POLL_S: Final = 1.0
+SETTLE_S: Final = 15.0
+"""For this long after a change to a mirror, steps run every `POLL_S` to report its effect."""
+
+
+class MirrorAdmin(Protocol):
+    """The calls of `HttpAdmin` that this module uses. All raise AdminError."""
+
+    async def mirrors(self, host: str) -> Mapping[str, Mirror]: ...
+
+    async def change_mirror(self, host: str, method: str, path: str, body: Json) -> Mirror: ...
+
+    async def delete_mirror(self, host: str, name: str) -> None: ...
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class MirrorClients:
+    """The connections that a step uses."""
+
+    kube: KubeClient
+    admin: MirrorAdmin
+    secret_versions: SecretVersions
+
+
+@dataclasses.dataclass(slots=True)
+class _LastStep:
+    inputs: object = None
+    due_s: float = 0.0
+    settled_s: float = 0.0
+    claims: TopicClaims | None = None
+
+
+class PassesWithMirrors:
+    """Reconciles a cluster, and then its mirrors if a step is due or its inputs have changed."""
+
+    def __init__(
+        self, passes: Passes, clients: MirrorClients, health_monitor: HealthMonitor, clock: Clock
+    ) -> None:
+        self._passes = passes
+        self._clients = clients
+        self._health_monitor = health_monitor
+        self._clock = clock
+        self._last: dict[Key, _LastStep] = {}
+
+    async def pods(self, key: Key) -> tuple[Pod, ...]:
+        return await self._passes.pods(key)
+
+    async def reconcile(self, key: Key, views: Mapping[str, View]) -> Result:
+        result = await self._passes.reconcile(key, views)
+        cluster, watched = result.managed, self._clients.secret_versions
+        if cluster is None and result.outcome not in ("gone", "invalid"):
+            return result
+        versions = self._health_monitor.versions(model.MIRROR_PLURAL, key)
+        last = self._last.pop(key, _LastStep())
+        if cluster is None or not (versions or cluster.mirrors):
+            watched.record(key, {})
+            if versions:
+                await _Step(self._clients, key, self._clock.now()).hold(_explain(key, result))
+            return result
+        basis = cluster.basis(model.TOPIC_PLURAL)
+        inputs = (versions, basis, cluster.mirrors, watched.count_changes(key))
+        if inputs != last.inputs or self._clock.monotonic() >= last.due_s:
+            step = _Step(self._clients, key, self._clock.now(), cluster.leader)
+            await step.run(cluster)
+            now_s = self._clock.monotonic()
+            settled_s = now_s + SETTLE_S if step.expects_change else last.settled_s
+            due_s = now_s + (POLL_S if now_s < settled_s else IDLE_S)
+            claims = step.claims or (None if versions else TopicClaims())
+            last = _LastStep(inputs, due_s, settled_s, claims)
+        self._last[key] = last
+        wait_s = max(0.0, last.due_s - self._clock.monotonic())
+        return dataclasses.replace(
+            result,
+            managed=dataclasses.replace(cluster, topic_claims=last.claims),
+            soon=result.soon or wait_s <= POLL_S,
+            due_in_s=wait_s if result.due_in_s is None else min(wait_s, result.due_in_s),
+        )
+
+
+def _explain(key: Key, result: Result) -> Problem:
+    if result.outcome == "gone":
+        return Problem("ClusterNotFound", f"BrokerCluster {key} does not exist.", needs_user=False)
+    message = f"The spec of BrokerCluster {key} is invalid: see its status."
+    return Problem(conditions.CLUSTER_INVALID, message, needs_user=False)
+
+
+def _explain_error(error: AdminError) -> Problem:
+    if isinstance(error, Unsupported):
+        return Problem("VersionTooOld", str(error))
+    if isinstance(error, Refused):
+        return Problem("Refused", f"The brokers rejected the change: {error}")
+    return Problem("Retrying", f"Retrying: {error}", needs_user=False)
+
+
+class _Step:
+    """One step for the mirrors of one cluster."""
+
+    def __init__(
+        self, clients: MirrorClients, key: Key, now: datetime.datetime, leader: str = ""
+    ) -> None:
+        self._kube, self._admin = clients.kube, clients.admin
+        self._secret_versions = clients.secret_versions
+        self._key = key
+        self._now = now
+        self._leader = leader
+        self._mirrors: dict[str, Mirror] = {}
+        self._secrets: dict[str, secrets.Secret | Problem] = {}
+        self.expects_change = False
+        self.claims: TopicClaims | None = None
+        """The topics of the mirrors, or None if the resources could not be listed."""
+
+    async def hold(self, obstacle: Problem) -> None:
+        """Reports why the mirrors cannot be reconciled. Raises KubeError."""
+        for one in await self._list():
+            await self._report(one, status.build_unknown(one, obstacle, self._now))
+
+    async def run(self, cluster: ManagedCluster) -> None:
+        """Runs the step. An error does not fail the cluster's reconciliation."""
+        try:
+            resources = await self._list()
+        except KubeError as error:  # no resource counts as deleted
+            if error.status != 404:  # the CRD may be installed after the operator
+                LOGGER.warning("%s: cannot list BrokerMirrors: %s", self._key, error.message)
+            return
+        obstacle = await self._read_mirrors(cluster.feature_level)
+        if cluster.spec.paused:
+            message = f"BrokerCluster {self._key} is paused: the mirror is not changed."
+            obstacle = Problem("Paused", message, needs_user=False)
+        if obstacle is None:
+            await self._stop_undeclared({one.name for one in resources})
+            await self._read_secrets(resources)
+        for one in resources:
+            if obstacle is None:
+                await self._report(one, await self._reconcile(one))
+            else:
+                await self._report(one, status.build_unknown(one, obstacle, self._now))
+        self.claims = topic_claims.collect(resources, self._mirrors)
+
+    async def _list(self) -> list[DeclaredMirror]:
+        def take(raw: Json) -> DeclaredMirror | None:
+            return declared.declared_mirror(raw) if declared.cluster_of(raw) == self._key else None
+
+        return await self._kube.each(model.MIRROR_KIND, self._key.namespace, take)
+
+    async def _read_mirrors(self, level: int) -> Problem | None:
+        if not self._leader:
+            return Problem("BrokersUnavailable", "The cluster has no leader.", needs_user=False)
+        try:
+            self._mirrors = dict(await self._admin.mirrors(self._leader))
+        except AdminError as error:
+            return _explain_error(error)
+        if level < MIRRORING_LEVEL:
+            message = (
+                f"Mirrors need metadataVersion {MIRRORING_LEVEL}, and the cluster has {level}. It"
+                " rises once all brokers are upgraded, unless the cluster's spec sets it."
+            )
+            return Problem("WaitingForBrokers", message, needs_user=False)
+        return None
+
+    async def _stop_undeclared(self, names: set[str]) -> None:
+        """Deletes the operator's mirrors that have no resource. Their topics stay as they are."""
+        for name, mirror in self._mirrors.items():
+            if name not in names and not mirror.is_deleted and requests.read_revision(mirror):
+                LOGGER.info("%s: stopping the mirror %s, whose resource is gone", self._key, name)
+                BROKER_CALLS.labels("ChangeMirror").inc()
+                try:
+                    await self._admin.delete_mirror(self._leader, name)
+                except AdminError as error:
+                    LOGGER.warning("%s: cannot stop the mirror %s: %s", self._key, name, error)
+
+    async def _read_secrets(self, resources: list[DeclaredMirror]) -> None:
+        namespace = self._key.namespace
+        sources = (one.spec.source for one in resources if one.spec)
+        names = {name for one in sources for name, _ in desired.find_references(one).values()}
+        seen: Versions = {}
+        for name in sorted(names):
+            seen[namespace, name] = ""
+            try:
+                if raw := await self._kube.get("Secret", namespace, name):
+                    self._secrets[name] = secret = secrets.read(raw)
+                    seen[namespace, name] = secret.resource_version
+            except KubeError as error:
+                self._secrets[name] = user_secrets.explain(error, namespace)
+                seen[namespace, name] = UNKNOWN
+        self._secret_versions.record(self._key, seen)
+
+    async def _reconcile(self, one: DeclaredMirror) -> BrokerMirrorStatus:
+        is_unmanaged = requests.read_revision(self._mirrors.get(one.name)) is None
+        problem = await self._send_spec(one)
+        mirror = self._mirrors.get(one.name)
+        if mirror is None or one.spec is None:
+            assert problem is not None
+            return status.build_unknown(one, problem, self._now)
+        if is_unmanaged and one.spec.switchover:
+            await self._emit(one, status.SWITCHOVER_IGNORED)
+        applied = requests.find_applied(one, mirror)
+        try:
+            for request, revision in requests.find_actions(one.spec, mirror, applied):
+                await self._send(one, request)
+                applied = revision
+                await self._store(one, applied)
+            await self._store(one, applied)  # an earlier step may have reached only the status
+        except AdminError as error:
+            problem = _explain_error(error)
+        return status.build(one, self._mirrors[one.name], applied.sequence, problem, self._now)
+
+    async def _store(self, one: DeclaredMirror, applied: Revision) -> None:
+        mirror = self._mirrors[one.name]
+        if not mirror.is_deleted and requests.read_revision(mirror) != applied:
+            await self._send(one, Request("PATCH", {"revision": str(applied)}))
+
+    async def _send_spec(self, one: DeclaredMirror) -> Problem | None:
+        if one.spec is None:
+            return Problem("InvalidSpec", f"The spec is invalid: {one.invalid}")
+        wanted = desired.build(one.spec, self._secrets)
+        if isinstance(wanted, Problem):
+            return wanted
+        mirror = self._mirrors.get(one.name)
+        try:
+            if request := requests.find_update(wanted, mirror, requests.find_applied(one, mirror)):
+                await self._send(one, request)
+        except AdminError as error:
+            return _explain_error(error)
+        return None
+
+    async def _send(self, one: DeclaredMirror, request: Request) -> None:
+        BROKER_CALLS.labels("ChangeMirror").inc()
+        path = f"{one.name}/{request.verb}".removesuffix("/")
+        found = await self._admin.change_mirror(self._leader, request.method, path, request.body)
+        LOGGER.info("%s: %s the mirror %s", self._key, request.verb or "update", one.name)
+        self._mirrors[one.name], self.expects_change = found, True
+
+    async def _report(self, one: DeclaredMirror, after: BrokerMirrorStatus) -> None:
+        if after.dump() == one.status.dump():
+            return
+        metadata = {"name": one.name, "namespace": one.namespace}
+        manifest = {
+            "apiVersion": kube.KINDS[model.MIRROR_KIND][0],
+            "kind": model.MIRROR_KIND,
+            "metadata": metadata | {"resourceVersion": one.resource_version},
+            "status": after.dump(),
+        }
+        WRITES.labels("status").inc()
+        try:
+            await self._kube.apply(manifest, STATUS_MANAGER, force=True, part="/status")
+        except KubeError as error:
+            if error.status in (404, kube.CONFLICT):
+                self.expects_change = True
+            else:
+                LOGGER.warning("BrokerMirror %s: cannot write the status: %s", one, error.message)
+            return
+        for event in status.find_events(one.status, after):
+            await self._emit(one, event)
+
+    async def _emit(self, one: DeclaredMirror, event: Event) -> None:
+        metadata = {"name": one.name, "namespace": one.namespace, "uid": one.uid}
+        WRITES.labels("event").inc()
+        with contextlib.suppress(KubeError):  # events are informational
+            await self._kube.create(
+                event_objects.build(model.MIRROR_KIND, metadata, event, self._now)
+            )

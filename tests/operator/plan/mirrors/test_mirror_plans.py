@@ -1,0 +1,91 @@
+"""The decisions about a `BrokerMirror` that `runtime/test_mirrors.py` does not reach."""
+
+import msgspec
+import pytest
+
+from quorate_broker.cluster import mirrors, records
+from quorate_broker.mirroring import selection
+from quorate_operator.manifests import declared, secrets
+from quorate_operator.model.mirror_reports import Mirror
+from quorate_operator.plan.mirrors import desired, requests, status, topic_claims
+from quorate_operator.runtime.mirrors import MIRRORING_LEVEL
+from quorate_testkit.operator.scene import NOW
+
+SOURCE = {"bootstrapServers": "kafka:9093"}
+
+
+def resource(**spec):
+    metadata = {"name": "old", "namespace": "shop", "uid": "1"}
+    spec = {"clusterRef": {"name": "orders"}, "source": SOURCE, **spec}
+    return declared.declared_mirror({"metadata": metadata, "spec": spec})
+
+
+def report(*topics, **fields):
+    found = dict.fromkeys(("revision", "reason", "message"), "")
+    found |= {"name": "old", "source": SOURCE | {"cluster_id": "c"}, "spec": {}}
+    found |= {"adds_topics": True, "is_deleted": False, "warnings": [], "skipped": []}
+    return Mirror.model_validate(found | {"topics": topics} | fields)
+
+
+def topic(state="", **fields):
+    return {"name": "t", "state": state, **fields}
+
+
+def test_the_operator_selects_topics_and_settings_as_the_brokers_do():
+    assert topic_claims.LOCAL_PREFIXES == mirrors._LOCAL_SETTINGS
+    assert MIRRORING_LEVEL == records.MIRRORING
+    one = resource(topics=["*a", "_b?", "[c]"], excludeTopics=["x*"])
+    wanted, claims = desired.build(one.spec, {}), topic_claims.collect([one], {})
+    spec = msgspec.convert({**wanted.selection, "source": wanted.source}, mirrors.MirrorSpec)
+    for name in ("a", "_a", "_b", "_b1", "c", "xa"):
+        assert bool(claims.find_creator(name)) == selection.selects_topic(spec, name), name
+
+
+def test_a_client_certificate_reaches_the_brokers_but_not_the_digest_or_a_log():
+    login = {"type": "tls", "secretName": "s", "privateKeyKey": "tls.key"}
+    one = resource(source=SOURCE | {"tls": {"caSecretName": "s"}, "authentication": login})
+
+    def build(key):
+        data = secrets.encode({"ca.crt": "CA", "user.crt": "CERTIFICATE", "tls.key": key})
+        secret = secrets.read({"metadata": {"name": "s", "uid": "2"}, "data": data})
+        return desired.build(one.spec, {"s": secret})
+
+    found = build("PRIVATE")
+    expected = mirrors.Source("kafka:9093", True, "CA", "CERTIFICATE", "PRIVATE")
+    assert msgspec.convert(found.source, mirrors.Source) == expected
+    assert found.digest == build("OTHER").digest
+    assert "PRIVATE" not in repr(found)
+
+
+@pytest.mark.parametrize(("force", "verbs"), [(False, ["pause"]), (True, ["pause", "promote"])])
+def test_a_pause_postpones_only_a_planned_promotion(force, verbs):
+    one = resource(paused=True, switchover={"sequence": 1, "action": "Promote", "force": force})
+    found = requests.find_actions(one.spec, report(topic("mirroring")), requests.Revision("", 0))
+    assert [request.verb for request, _ in found] == verbs
+
+
+@pytest.mark.parametrize(
+    ("mirror", "expected"),
+    [
+        (report(), "Reconciling NoTopics"),
+        (report(topic("promoted"), topic("sealing")), "Reconciling Promoting"),
+        (report(topic("mirroring"), reason="source-unreachable"), "Reconciling SourceUnreachable"),
+        (report(topic("promoted"), reason="source-unreachable"), "Ready Promoted"),
+        (report(topic("promoted", reason="late-writer")), "Stalled LateWriter"),
+        (report(topic("mirroring"), skipped=[topic(reason="topic-exists")]), "Stalled TopicExists"),
+        (report(skipped=[topic(reason="both-directions", is_expected=True)]), "Ready Primary"),
+        (report(skipped=[topic(reason="both-directions")]), "Stalled BothDirections"),
+    ],
+)
+def test_the_conditions_tell_a_wait_from_a_fault(mirror, expected):
+    found = status.build(resource(), mirror, 0, None, NOW).conditions
+    assert [f"{one.type} {one.reason}" for one in found if one.status == "True"] == [expected]
+
+
+def test_the_status_is_bounded_and_an_unknown_lag_is_not_zero():
+    losses = [{"partition": index, "message": "x" * 2000} for index in range(1000)]
+    copying, paused = topic("mirroring", lag_records=2, lag_ms=0), topic("paused", lag_records=5)
+    mirror = report(copying, paused, topic("promoted", gave_up=losses))
+    found = status.build(resource(), mirror, 0, None, NOW)
+    assert (found.lag_records, found.lag_seconds, len(found.gave_up)) == (7, None, 20)
+    assert found.gave_up[1].startswith("t-1: x")
