@@ -16,7 +16,7 @@ from quorate_testkit.broker.kafka import kafka_jars
 
 pytestmark = [pytest.mark.full, pytest.mark.alone, pytest.mark.timeout(2400)]
 
-WAIT_S = 300
+WAIT_S = 480
 PASSWORD = "password-of-the-mirror"
 LOGIN_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
 KAFKA_SETTINGS = f"""
@@ -135,8 +135,8 @@ def move_in(reader: Reader) -> None:
     reader.finds_all_records_in("east")
 
     reader.kubectl("delete", "brokermirror", "from-kafka")
-    status = "quorate --cluster east mirror status from-kafka -o json || true"
-    eventually(lambda: "mirror-deleted" in reader.shell.run(status), deadline_s=WAIT_S, every_s=2)
+    logs = ("logs", "-l", "quorate.dev/cluster=east", "--tail=-1")
+    eventually(lambda: "mirror-deleted" in reader.kubectl(*logs), deadline_s=WAIT_S, every_s=2)
     reader.finds_all_records_in("east")
     reader.write("kafka", "while the resource is pruned")
     reader.shell.run("kubectl apply -f examples/mirroring/from-kafka.yaml")

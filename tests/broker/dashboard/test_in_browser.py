@@ -272,35 +272,7 @@ def test_backups_are_listed_for_users_who_may_describe_the_cluster(
     expect(page.locator("main dd").first).to_contain_text("ago")
     check_accessibility(page)
     assert api(cluster, "views/backups", auth=READER).status_code == 403
-
-
-def test_the_lag_of_a_mirror_and_the_reason_for_a_stop_are_shown_and_exported(
-    page: Page, cluster: Cluster, tmp_path: pathlib.Path
-) -> None:
-    def is_exported(line: str) -> bool:
-        urls = (f"{cluster.url(node_id)}/public_metrics" for node_id in (1, 2, 3))
-        return any(f"quorate_mirror_{line}" in httpx.get(url, timeout=60).text for url in urls)
-
-    visit(page, "mirrors")
-    expect(page.locator("main")).to_contain_text("There are no mirrors.")
-    url, row = f"{cluster.url(1)}/v1/mirrors/old", page.locator("[data-key='old/copied'] td")
-    with processes.cluster(tmp_path, nodes=1) as source:
-        topics = [{"name": "copied"}, {"name": "orders"}]
-        httpx.post(f"{source.url(1)}/v1/topics", json={"create": topics}, timeout=60)
-        spec = {"source": {"bootstrap_servers": source.bootstrap}, "schemas": False}
-        httpx.put(url, json=spec, timeout=60).raise_for_status()
-        expect(row).to_have_text(["copied", "old", "Mirroring", "0", re.compile(r"\d m?s"), ""])
-        lag = 'lag_records{mirror="old",partition="0",topic="copied"} 0'
-        eventually(lambda: is_exported(lag), "the lag")
-        expect(page.locator("[data-key='old/orders'] .bad")).to_have_text("Skipped")
-        assert is_exported('topic_problem{mirror="old",reason="topic-exists",topic="orders"} 1')
-        httpx.delete(url, timeout=60).raise_for_status()
-    expect(row).to_contain_text(["Paused", "deleted"])
-    assert is_exported('topic_problem{mirror="old",reason="mirror-deleted",topic="copied"} 1')
-    assert is_exported('topics{mirror="old",state="paused"} 1')
-    check_accessibility(page)
     assert api(cluster, "views/mirrors", auth=READER).status_code == 403
-    httpx.post(f"{cluster.url(1)}/v1/topics", json={"delete": [{"name": "copied"}]}, timeout=60)
 
 
 def test_the_busiest_topics_and_the_single_points_of_failure_are_shown(

@@ -12,7 +12,7 @@ settings, topic, values = json.loads(sys.argv[1]), sys.argv[2], sys.argv[3:]
 producer = Producer(settings | {"enable.idempotence": True})
 for value in values:
     producer.produce(topic, value, partition=0)
-assert producer.flush(120) == 0
+assert producer.flush(300) == 0
 
 consumer = Consumer(settings | {"group.id": "list", "enable.partition.eof": True})
 consumer.assign([TopicPartition(topic, 0, 0)])

@@ -26,6 +26,7 @@ from quorate_broker.admin.flanking.flanking_registry import (
 )
 from quorate_broker.admin.storage.backups import Backups, RetentionHold, no_restore
 from quorate_broker.admin.storage.tiered_storage import StoreStatus, Usage
+from quorate_broker.admin.topics.mirrors import Mirrors
 from quorate_broker.admin.view import (
     AppliedSettings,
     BrokerInfo,
@@ -45,6 +46,8 @@ from quorate_broker.cluster.image import Image, PartitionInfo, Topic
 from quorate_broker.cluster.membership.quorum_loss import Findings, GroupAssessment, Recoverability
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
+from quorate_broker.mirroring.progress import Progress
+from quorate_broker.mirroring.shapes import SkippedTopic
 from quorate_broker.node.security.users import Users
 from quorate_testkit.broker.fakes.stub_node import StubNode
 
@@ -199,6 +202,15 @@ class FakeView:
 
     def partitions(self) -> Sequence[PartitionState]:
         return self.states
+
+    def mirrors(self) -> Mirrors:
+        raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
+
+    def skipped_by_mirrors(self) -> dict[str, list[SkippedTopic]]:
+        return {}
+
+    def mirror_progress(self) -> list[tuple[Topic, int, Progress]]:
+        return []
 
     def counters(self) -> Counters:
         return Counters(uptime_seconds=1.5, cpu_seconds=0.5, resident_bytes=1 << 20)
