@@ -51,7 +51,8 @@ def _change_acls(image: Image, old: Mirror, new: Mirror) -> Iterator[records.Met
     )
     if gone := tuple(one for one in sorted(before - after) if one in image.acls):
         yield records.AclsDeleted(gone)
-    yield from acls.create(image.acls, commands.CreateAcls(tuple(sorted(after - before))))[0]
+    added = commands.CreateAcls(tuple(sorted(after - before)))
+    yield from acls.create(image.acls, added, image.feature_level)[0]
 
 
 def _is_news(old: Mirror | TopicMirror | None, new: Mirror | TopicMirror) -> bool:
