@@ -194,8 +194,12 @@ async def test_a_source_that_has_lost_records_stops_the_copy(source: Site, targe
     source.kill()
     source.machines[0].take_disk(older)
     await source.start()
-    await source.write("t", b"x", b"y")
+    await source.write("t", b"x")
     await assert_stopped(link, "failed", "source-truncated")
+    await link.promote("t", force=True)
+    back = await Link(target, source).create()
+    await back.act("reverse")
+    await back.reach("t", "failed", "diverged")  # although both logs have the same length
 
 
 def test_a_backup_has_the_mirrored_topic_but_no_credential() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorate_broker.api.configs import describe_configs
 from quorate_broker.errors import KafkaError
 from quorate_testkit.broker.harnesses.mirror_link import Link, assert_same_records
 from quorate_testkit.broker.harnesses.two_clusters import on_two_clusters
@@ -153,3 +154,46 @@ async def test_a_standby_that_was_promoted_by_mistake_follows_again(source: Site
     await source.write("t", b"d")
     await link.act("reverse")
     await link.catch_up("t")
+
+
+@on_two_clusters()
+async def test_a_swap_survives_a_crash_of_both_clusters_in_each_state(source: Site, target: Site):
+    link, back = await mirror(source, target, "t"), await Link(target, source).create()
+    seen = []
+    await link.act("promote")
+    await back.act("reverse")
+    for _ in range(100_000):
+        topics = [
+            m.parts and m.parts.controller.image.topics.get("t")
+            for s in (source, target)
+            for m in s.machines
+        ]
+        states = tuple(one.mirror.state for one in topics if one and one.mirror)
+        if states == ("mirroring", "promoted"):
+            break
+        if len(states) == 2 and states not in seen:
+            seen.append(states)
+            for site in (source, target):
+                site.kill()
+                site.machines[0].start()
+        await advance(0.001)
+    assert seen == [
+        ("demoting", "promoting"),
+        ("demoted", "promoting"),
+        ("demoted", "sealing"),
+        ("demoted", "promoted"),
+    ]
+    await target.write("t", b"d")
+    await back.catch_up("t")
+
+
+@on_two_clusters()
+async def test_an_upgraded_source_has_to_be_demoted(source: Site, target: Site, monkeypatch):
+    with monkeypatch.context() as older:
+        older.setattr(describe_configs, "ROLE_KEY", "")
+        link = await mirror(source, target, "t")
+    assert not (await link.status())["source"]["is_quorate"]
+    monkeypatch.setattr(describe_configs, "MAX_VALUE_LENGTH", 20)  # as with thousands of partitions
+    await link.act("promote")
+    await advance(2)
+    assert "not been demoted" in (await link.topic("t"))["message"]

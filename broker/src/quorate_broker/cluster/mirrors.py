@@ -178,6 +178,13 @@ class TopicMirror(msgspec.Struct, frozen=True):
     """The number of the planned promotion that the topic waits for, or 0."""
     was_primary: bool = False
     """Whether the topic was writable in this cluster before it began to follow the source."""
+    is_diverged: bool = False
+    """Whether the topic was promoted after the source had lost some of the copied records."""
+
+    @property
+    def shared_ends(self) -> tuple[int, ...]:
+        """The offsets up to which the promoted topic is known to equal its source."""
+        return () if self.is_diverged else self.copied_ends
 
     @property
     def is_copying(self) -> bool:
@@ -223,5 +230,5 @@ class Role(msgspec.Struct, frozen=True):
     source_cluster_id: str = ""
     source_topic_id: str = ""
     generation: int = 0
-    copied_ends: tuple[int, ...] = ()
+    shared_ends: tuple[int, ...] = ()
     demoted_ends: tuple[int, ...] = ()

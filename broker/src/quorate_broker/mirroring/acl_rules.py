@@ -6,19 +6,20 @@ back each other's deleted ACLs. Read next: `cluster.topics.mirrored_topics`, whi
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
 from quorate_broker.cluster.image import Topic
 from quorate_broker.cluster.mirrors import Mirror
 from quorate_broker.mirroring import selection
+from quorate_broker.security.acl_index import AclIndex
 from quorate_broker.security.acls import Acl, problem_of
 from quorate_broker.security.principal import ResourceType
 
 
 def follow(
-    mirror: Mirror, source: Iterable[Acl], local: Container[Acl], topics: Sequence[Topic]
+    mirror: Mirror, source: Iterable[Acl], local: AclIndex, topics: Sequence[Topic]
 ) -> Mirror:
     """Return the mirror with the ACLs that it should have now."""
     copied, shared = set(mirror.copied_acls), set(mirror.shared_acls)

@@ -84,7 +84,7 @@ def _resume(state: TopicMirror, action: Action) -> TopicMirror | str:
         return replace(state.enter(State.MIRRORING), accepts_loss=action.force, promotion=0)
     if not state.demoted_ends:
         return "reverse it, so that it follows the source again"
-    if action.written_back and state.source_topic_id:
+    if action.written_back and state.state is State.DEMOTED and state.source_topic_id:
         return state.follow_again()
     return state.enter(State.DEMOTED)
 
@@ -106,7 +106,8 @@ def _force(state: TopicMirror) -> TopicMirror:
         return state
     if not state.is_copy:
         return replace(state.enter(State.PROMOTED), demoted_ends=())
-    sealing = state.enter(State.SEALING)
+    is_diverged = state.reason == Reason.SOURCE_TRUNCATED
+    sealing = replace(state.enter(State.SEALING), is_diverged=is_diverged)
     return replace(sealing, is_forced=True, promotion=0, generation=state.generation + 1)
 
 

@@ -83,9 +83,12 @@ class SourceGroups:
 
 async def identify(gateway: Gateway) -> tuple[str, bool]:
     """Return the cluster's id, and whether it is a Quorate cluster that can be demoted."""
-    cluster_id = (await gateway.metadata([])).cluster_id or ""
+    return (await gateway.metadata([])).cluster_id or "", await reports_roles(gateway)
+
+
+async def reports_roles(gateway: Gateway) -> bool:
     results = await _describe(gateway, _BROKER, [""], [ROLE_KEY])
-    return cluster_id, any(one.name == ROLE_KEY for result in results for one in result.configs)
+    return any(one.name == ROLE_KEY for result in results for one in result.configs)
 
 
 async def read_topics(

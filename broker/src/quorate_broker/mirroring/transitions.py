@@ -63,10 +63,13 @@ def review(topic: Topic, view: SourceView) -> TopicMirror:
         return _review_error(state, view.errors.get(topic.name, 0))
     if state.state is State.DEMOTED:
         return _review_demoted(topic, state, source)
+    is_followed = is_copied_from(source, topic) and source.role and source.role.is_copy
+    if state.state is State.PROMOTED and is_followed:
+        return state.enter(State.PROMOTED)  # the source can have no late writer any more
     if source.id != state.source_topic_id:
         message = f"the source's topic was created again, with the id {source.id}. {COPY_AGAIN}"
         return fail(state, Reason.SOURCE_RECREATED, message)
-    if is_copied_from(source, topic) and source.role and source.role.is_copy:
+    if is_followed:
         message = "each cluster mirrors the topic from the other: force a promotion in one of them"
         return fail(state, Reason.BOTH_DIRECTIONS, message)
     if not is_watched(state):
@@ -121,23 +124,21 @@ def _find_shared_ends(
     if role.state is not State.PROMOTED and not (is_newer and role.demoted_ends):
         return None
     if state.source_topic_id == source.id and role.generation < state.generation:
-        return state.copied_ends
-    return role.copied_ends if is_copied_from(source, topic) else ()
+        return state.shared_ends
+    return role.shared_ends if is_copied_from(source, topic) else ()
 
 
-def may_have_late_writer(state: TopicMirror, source: SourceTopic | None) -> bool:
-    """Whether the topic is promoted, and its source still accepts writes."""
-    return (
-        state.state is State.PROMOTED
-        and bool(state.copied_ends)
-        and source is not None
-        and source.id == state.source_topic_id
-        and (source.role is None or source.role.state is State.PROMOTED)
-    )
+def note_late_writer(
+    state: TopicMirror, source: SourceTopic, source_ends: tuple[int, ...]
+) -> TopicMirror:
+    """Report the records that the source has beyond the copy of a promoted topic.
 
-
-def note_late_writer(state: TopicMirror, source_ends: tuple[int, ...]) -> TopicMirror:
-    """The topic stays writable, because one forgotten producer must not stop all the others."""
+    The topic stays writable, because one forgotten producer must not stop all the others.
+    """
+    if state.state is not State.PROMOTED or not state.copied_ends:
+        return state
+    if source.role and source.role.state is not State.PROMOTED:
+        return state
     ends = itertools.zip_longest(source_ends, state.copied_ends, fillvalue=0)
     for index, (end, copied) in enumerate(ends):
         if end > copied and not state.reason:

@@ -107,6 +107,6 @@ def role_of(image: Image, topic: Topic | None) -> Role:
         mirror.source_cluster_id if mirror else "",
         state.source_topic_id,
         state.generation,
-        state.copied_ends,
+        state.shared_ends,
         state.demoted_ends,
     )

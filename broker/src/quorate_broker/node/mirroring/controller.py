@@ -70,8 +70,9 @@ class MirrorController:
             changed = self._changed
             try:
                 await work()
+                link.findings.warnings.pop(work.__name__, None)
             except SOURCE_ERRORS as error:
-                log.debug("Mirror %s tries again: %s", link.name, explain(error))
+                link.findings.warnings[work.__name__] = [f"a step is retried: {explain(error)}"]
             except Exception:  # an unexpected answer of the source must not stop this broker
                 log.exception("Mirror %s failed, and tries again", link.name)
                 await asyncio.sleep(SETTINGS_ROUND_S)
@@ -103,7 +104,11 @@ class MirrorController:
 
     async def review(self) -> bool:
         """Bring the topics and their states up to date. Return whether the source could be read."""
+        link = self.link
         async with self._reviewing:
+            # An older version of Quorate looks like Kafka until it is upgraded.
+            if not link.mirror.is_quorate and await source_view.reports_roles(link.source):
+                await link.local.store(link.name, [], replace(link.mirror, is_quorate=True))
             return await self._review()
 
     async def _review(self) -> bool:
@@ -155,9 +160,8 @@ class MirrorController:
         async with self._reviewing:
             if self._is_connected:
                 await acls.copy(link)
-                link.findings.warnings["settings"] = await topics.copy_settings(
-                    link, link.copying_topics()
-                )
+                warnings = await topics.copy_settings(link, link.copying_topics())
+                link.findings.warnings["settings"] = warnings
                 await self._stop_accepting_loss()
 
     async def _stop_accepting_loss(self) -> None:
@@ -189,15 +193,8 @@ class MirrorController:
             state, source = state_of(topic), view.topics.get(topic.name)
             if topic.name in ends and min(ends[topic.name], default=-1) >= 0:
                 link.findings.source_ends[state.source_topic_id] = ends[topic.name]
-            if transitions.may_have_late_writer(state, source):
+            if source and topic.name in ends:
                 changes.append(
-                    (topic, transitions.note_late_writer(state, ends.get(topic.name, ())))
+                    (topic, transitions.note_late_writer(state, source, ends[topic.name]))
                 )
-            elif (
-                state.reason == Reason.LATE_WRITER
-                and source
-                and source.role
-                and source.role.is_copy
-            ):
-                changes.append((topic, state.enter(State.PROMOTED)))
         await link.local.store(link.name, changes)

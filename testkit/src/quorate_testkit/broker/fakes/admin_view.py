@@ -26,7 +26,6 @@ from quorate_broker.admin.flanking.flanking_registry import (
 )
 from quorate_broker.admin.storage.backups import Backups, RetentionHold, no_restore
 from quorate_broker.admin.storage.tiered_storage import StoreStatus, Usage
-from quorate_broker.admin.topics.mirrors import Mirrors
 from quorate_broker.admin.view import (
     AppliedSettings,
     BrokerInfo,
@@ -47,7 +46,7 @@ from quorate_broker.cluster.membership.quorum_loss import Findings, GroupAssessm
 from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.mirroring.progress import Progress
-from quorate_broker.mirroring.shapes import SkippedTopic
+from quorate_broker.mirroring.shapes import Mirrors, SkippedTopic
 from quorate_broker.node.security.users import Users
 from quorate_testkit.broker.fakes.stub_node import StubNode
 
@@ -125,6 +124,7 @@ class FakeView:
     """Implements `admin.app.AdminView`."""
 
     version = "1.2.3"
+    serving = True
     balancing = BalancerStatus("ready", "on")
     busiest = ClusterTraffic()
     levellings = 0
