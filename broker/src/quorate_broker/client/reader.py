@@ -200,7 +200,7 @@ def _decode(
             if not batch.verify_crc(stored, header, at):
                 raise records.RecordError("its checksum is wrong")
             is_hidden = header.is_control or outcome == "aborted" or not header.count
-            decoded = [] if is_hidden else _decode_batch(partition, header, payload)
+            decoded = [] if is_hidden else decode_batch(partition, header, payload)
         except (compression.CompressionError, records.RecordError) as error:
             raise KafkaError(
                 ErrorCode.INVALID_RECORD,
@@ -211,7 +211,7 @@ def _decode(
         yield [one for one in decoded if one.offset >= first], header.next_offset
 
 
-def _decode_batch(
+def decode_batch(
     partition: Partition, header: batch.BatchHeader, payload: memoryview
 ) -> list[Fetched]:
     raw = b"".join(compression.decompressed(header.codec, payload, MAX_BATCH_BYTES))

@@ -1,0 +1,18 @@
+"""Appends the records that were written since a promotion to the old topics on Apache Kafka.
+
+Kafka assigns offsets itself, so each record is sent when Kafka's log ends at the record's offset.
+Committed records are written without transactions. Every other offset gets a transaction marker,
+which no consumer sees. Kafka therefore never has an open transaction, and its end offset is the
+only state: an interrupted run continues there. Read next: `copier`.
+"""
+
+PRODUCER_IDS = range(0x5157 << 48, 0x5158 << 48)
+"""No cluster allocates these ids, so they identify the batches of the way back."""
+
+
+class Stopped(Exception):
+    """A partition cannot be continued with equal offsets. The message says why."""
+
+    def __init__(self, offset: int, reason: str) -> None:
+        super().__init__(reason)
+        self.offset = offset
