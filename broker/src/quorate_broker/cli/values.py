@@ -60,6 +60,14 @@ def number(least: int, most: int = 2**31 - 1) -> Callable[[str], int]:
     return parse
 
 
+def bytes_per_second(text: str) -> int:
+    found = re.fullmatch(r"([0-9]{1,10}(?:\.[0-9]+)?) ?(?:([kKMG])(i?))?B?(?:/s)?", text)
+    if not found:
+        raise ArgumentTypeError(f"{text!r} is not a number of bytes such as 500000, 50MB or 1GiB")
+    unit: int = (1024 if found[3] else 1000) ** " KMG".index((found[2] or " ").upper())
+    return round(float(found[1]) * unit)
+
+
 def broker_ids(text: str) -> tuple[int, ...]:
     return tuple(number(1)(one.strip()) for one in text.split(","))
 

@@ -6,6 +6,7 @@ Commands are sequential, so the methods block, and the event loop runs only duri
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import os
 import random
 import time
@@ -34,6 +35,8 @@ BROKER_TIMEOUT_MS = 10_000
 """The `timeout_ms` field of requests. It is shorter than RESPONSE_S, so that the broker can report
 why a request timed out before the command stops waiting."""
 NOT_ALLOWED = "use other credentials, or ask an administrator for an ACL (`quorate acls create`)"
+IS_DIRECT = contextvars.ContextVar("is_direct", default=False)
+"""Whether the current task connects to another cluster, to which no port is forwarded."""
 _STOP_MEMBERS = "the group has members, so stop its consumers first"
 _ADVICE = {
     ErrorCode.TOPIC_AUTHORIZATION_FAILED: NOT_ALLOWED,
@@ -83,6 +86,8 @@ class _ForwardingLoop(asyncio.SelectorEventLoop):
     ) -> Any:
         if more.get("sock"):  # it is already connected, for example to the schema worker
             return await super().create_connection(protocol_factory, **more)
+        if IS_DIRECT.get():
+            return await super().create_connection(protocol_factory, host, port, **more)
         if more.get("ssl"):
             more.setdefault("server_hostname", host)
         local = await asyncio.to_thread(self._forward, Address(host, port))

@@ -7,6 +7,7 @@ from quorate_broker.cli.grammar import (
     consume,
     groups,
     local,
+    mirrors,
     produce,
     schemas,
     security,
@@ -24,6 +25,7 @@ COMMANDS = {
     **schemas.COMMANDS,
     **security.COMMANDS,
     **backups.COMMANDS,
+    **mirrors.COMMANDS,
     **store.COMMANDS,
     **local.COMMANDS,
 }
@@ -35,6 +37,7 @@ FAMILIES = {
     **schemas.FAMILIES,
     **security.FAMILIES,
     **backups.FAMILIES,
+    **mirrors.FAMILIES,
     **store.FAMILIES,
     **local.FAMILIES,
 }
@@ -50,6 +53,8 @@ ALIASES = {
     "processor": "processors",
     "profile": "profiles",
     "backups": "backup",
+    "mirrors": "mirror",
+    "mirror list": "mirror status",
     "config": "settings",
     "brokers drain": "brokers maintenance",
 }

@@ -1,0 +1,1 @@
+"""The subcommands of `quorate mirror`. Read next: `status`."""

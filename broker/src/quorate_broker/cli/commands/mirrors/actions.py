@@ -1,0 +1,82 @@
+"""`quorate mirror pause`, `resume` and `promote`."""
+
+from __future__ import annotations
+
+import time
+from argparse import Namespace
+
+from quorate_broker.cli import output
+from quorate_broker.cli.commands.mirrors import status
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.clock import SystemClock
+from quorate_broker.text import counted
+
+POLL_S = 0.1
+_IN_PROGRESS = {"promoted": ("promoting", "sealing"), "demoted": ("demoting",)}
+_LATER = {
+    "promoted": "The promotion continues. `quorate mirror pause` cancels it.",
+    "demoted": "The topics refuse writes. Run the command again to continue.",
+}
+
+
+def act(session: Session, chosen: Namespace, verb: str, **options: object) -> Json:
+    body = {"topics": status.topic_patterns(chosen.topic), **options}
+    mirror: Json = session.admin.call("POST", f"{status.path(chosen.name)}/{verb}", body)
+    return mirror
+
+
+def wait_for(session: Session, chosen: Namespace, mirror: Json, state: str) -> Json:
+    """Return the mirror's status once none of the chosen topics is on its way to the state."""
+    clock = SystemClock()
+    end_ms = clock.monotonic_ms() + chosen.timeout * 1000
+    with output.progress() as report:
+        while True:
+            topics = status.select(mirror, chosen.topic)
+            waiting = [one for one in topics if one["state"] in _IN_PROGRESS[state]]
+            if not waiting:
+                return mirror
+            first = next((one for one in waiting if one["message"]), waiting[0])
+            why = f"{first['name']}: {first['message'] or mirror['message'] or first['state']}"
+            text = f"for {counted(len(waiting), 'topic')} ({why})"
+            if clock.monotonic_ms() >= end_ms:
+                raise CommandError(f"waited {chosen.timeout} s {text}. {_LATER[state]}")
+            report(f"Waiting {text}")
+            time.sleep(POLL_S)
+            mirror = status.fetch(session, chosen.name)
+
+
+def show(chosen: Namespace, mirror: Json) -> None:
+    output.show(chosen, mirror, status.describe_topics(status.select(mirror, chosen.topic)))
+
+
+def pause(session: Session, chosen: Namespace) -> None:
+    show(chosen, act(session, chosen, "pause"))
+
+
+def resume(session: Session, chosen: Namespace) -> None:
+    if chosen.force:
+        output.confirm(chosen, "Continue without the records that the source has deleted?")
+    options = {"force": chosen.force, "written_back": chosen.written_back}
+    show(chosen, act(session, chosen, "resume", **options))
+
+
+def promote(session: Session, chosen: Namespace) -> None:
+    topics = status.select(status.fetch(session, chosen.name), chosen.topic)
+    if not topics:
+        raise CommandError(f"mirror {chosen.name} has no topics; see `quorate mirror status`")
+    effect = "give up what has not been copied" if chosen.force else "end the copy"
+    question = f"Promote {counted(len(topics), 'topic')}, and {effect}?"
+    output.confirm(chosen, question, list(status.describe_topics(topics)))
+    options = {"force": chosen.force, "allow_writable_source": chosen.allow_writable_source}
+    mirror = act(session, chosen, "promote", **options)
+    if not chosen.no_wait:
+        mirror = wait_for(session, chosen, mirror, "promoted")
+    show(chosen, mirror)
+    output.note(*(f"Warning: {one}" for one in mirror["warnings"]))
+    states = [one["state"] for one in status.select(mirror, chosen.topic)]
+    if count := sum(one not in ("promoted", *_IN_PROGRESS["promoted"]) for one in states):
+        raise CommandError(
+            f"{counted(count, 'topic')} could not be promoted: remove the cause and run "
+            "`quorate mirror resume`, or add --force"
+        )

@@ -1,0 +1,48 @@
+"""The connections of a subcommand that works on this cluster and on a mirror's source."""
+
+from __future__ import annotations
+
+import contextlib
+from argparse import Namespace
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from quorate_broker.cli.connection import source
+from quorate_broker.cli.connection.kafka import Kafka
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import Json
+from quorate_broker.client.gateway import Gateway
+from quorate_broker.cluster.mirrors import MirrorSpec
+from quorate_broker.migration import topic_pairs
+from quorate_broker.mirroring import selection
+from quorate_broker.mirroring.shapes import TopicStatus
+
+
+class BothClusters:
+    """The methods raise CommandError."""
+
+    def __init__(self, kafka: Kafka, gateway: Gateway, spec: MirrorSpec) -> None:
+        self.run, self.local, self.source = kafka.run, kafka.gateway, gateway
+        self._spec = spec
+
+    def selects_group(self, name: str) -> bool:
+        return selection.selects_group(self._spec, name)
+
+    def find(
+        self, topics: Sequence[Json]
+    ) -> tuple[dict[str, topic_pairs.TopicPair], dict[str, str]]:
+        """See `topic_pairs.find`."""
+        statuses = msgspec.convert(topics, list[TopicStatus])
+        return self.run(
+            "describe the topics", lambda: topic_pairs.find(self.source, self.local, statuses)
+        )
+
+
+@contextlib.contextmanager
+def connect(session: Session, chosen: Namespace, mirror: Json) -> Iterator[BothClusters]:
+    spec = msgspec.convert(
+        {**mirror["spec"], "source": source.describe(chosen, mirror)}, MirrorSpec
+    )
+    with source.connect(session.kafka, spec.source, mirror["source"]["cluster_id"]) as gateway:
+        yield BothClusters(session.kafka, gateway, spec)

@@ -1,0 +1,49 @@
+"""`quorate mirror check`."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Iterator
+
+import msgspec
+
+from quorate_broker.cli import output
+from quorate_broker.cli.commands.mirrors import definition, status
+from quorate_broker.cli.connection import source
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cluster.mirrors import MirrorSpec
+from quorate_broker.migration.check import Check, Report
+from quorate_broker.text import counted
+
+
+def run(session: Session, chosen: Namespace) -> None:
+    spec, kafka = (
+        MirrorSpec(source.describe(chosen), **definition.given_fields(chosen)),
+        session.kafka,
+    )
+    mirrored = {
+        one["name"]: mirror["source"]["cluster_id"]
+        for mirror in status.fetch_all(session)
+        for one in mirror["topics"]
+    }
+    with source.connect(kafka, spec.source) as gateway:
+        report = kafka.run("check the source", Check(gateway, kafka.gateway, spec, mirrored).run)
+    output.show(chosen, msgspec.to_builtins(report), _describe(report))
+    if count := sum(one.is_problem for one in report.findings):
+        raise output.CommandError(f"the check found {counted(count, 'problem')}")
+
+
+def _describe(report: Report) -> Iterator[str]:
+    stored, needed, free = (
+        "unknown" if one is None else output.size(one)
+        for one in (report.source_bytes, report.needed_bytes, report.free_bytes)
+    )
+    yield f"Source:       cluster {report.source_cluster_id}"
+    partitions = counted(report.partitions, "partition")
+    yield f"Selected:     {counted(report.topics, 'topic')}, {partitions}"
+    yield f"Size:         {stored}"
+    yield f"Disk needed:  {needed} (replication factor {report.replicas or 'unknown'})"
+    yield f"Disk free:    {free}"
+    for one in report.findings:
+        yield from ("", f"{'Problem' if one.is_problem else 'Note'}: {one.message}")
+        yield f"  {counted(len(one.names), one.kind)}: {status.shorten(one.names)}"

@@ -1,0 +1,63 @@
+"""`quorate mirror create`, `alter` and `delete`."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+import msgspec
+
+from quorate_broker.cli import output
+from quorate_broker.cli.commands.mirrors import status
+from quorate_broker.cli.connection import source
+from quorate_broker.cli.connection.session import Session
+from quorate_broker.cli.output import CommandError, Json
+from quorate_broker.text import counted
+
+
+def given_fields(chosen: Namespace) -> Json:
+    """Return the fields of a `MirrorSpec` that the command line sets, except for the source."""
+    fields = {
+        "topics": status.topic_patterns(chosen.topic),
+        "exclude_topics": status.topic_patterns(chosen.exclude_topic),
+        "groups": chosen.group,
+        "exclude_groups": chosen.exclude_group,
+        "exclude_principals": chosen.exclude_principal,
+        "acls": chosen.acls and chosen.acls == "yes",
+        "schemas": chosen.schemas and chosen.schemas == "yes",
+        "replication_factor": chosen.replicas,
+        "throttle_bytes_per_second": chosen.throttle,
+    }
+    return {name: value for name, value in fields.items() if value not in (None, [])}
+
+
+def create(session: Session, chosen: Namespace) -> None:
+    body = {"source": msgspec.to_builtins(source.describe(chosen)), **given_fields(chosen)}
+    if chosen.name in (one["name"] for one in status.fetch_all(session) if not one["is_deleted"]):
+        raise CommandError(f"mirror {chosen.name} exists; change it with `quorate mirror alter`")
+    mirror = session.admin.call("PUT", status.path(chosen.name), body)
+    line = f"Created mirror {chosen.name}. `quorate mirror status` shows its progress."
+    output.show(chosen, mirror, [line])
+
+
+def alter(session: Session, chosen: Namespace) -> None:
+    body = given_fields(chosen)
+    if chosen.source_config:
+        found = source.describe(chosen, status.fetch(session, chosen.name))
+        body["source"] = msgspec.to_builtins(found)
+    elif chosen.source:
+        body["source"] = {"bootstrap_servers": source.describe(chosen).bootstrap_servers}
+    if not body:
+        raise CommandError("give an option to change, such as --source-config or --throttle")
+    mirror = session.admin.call("PATCH", status.path(chosen.name), body)
+    output.show(chosen, mirror, [f"Changed mirror {chosen.name}."])
+
+
+def delete(session: Session, chosen: Namespace) -> None:
+    topics = status.fetch(session, chosen.name)["topics"]
+    read_only = [one["name"] for one in topics if one["state"] != "promoted"]
+    kept = f"{counted(len(read_only), 'topic')} will stay read-only until promoted or deleted."
+    notes = [kept] if read_only else []
+    output.confirm(chosen, f"Delete mirror {chosen.name} and its credentials?", notes)
+    session.admin.call("DELETE", status.path(chosen.name))
+    result = {"name": chosen.name, "read_only_topics": read_only}
+    output.show(chosen, result, [f"Deleted mirror {chosen.name}.", *notes])
