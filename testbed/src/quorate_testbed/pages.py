@@ -15,7 +15,7 @@ FOLDER = DOCS / "guides"
 GUIDES = (
     "install",
     "connect",
-    "move-from-kafka",
+    "mirror-maker",
     "external-access",
     "topics",
     "deleted-topics",
@@ -51,6 +51,9 @@ ON_THEIR_OWN = {
     "containers": "tests/packages/test_containers.py",
     "dashboard": "tests/broker/dashboard/test_in_browser.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",
+    "move-from-kafka": "tests/conformance/test_migration_guides.py",
+    "back-to-kafka": "tests/conformance/test_migration_guides.py",
+    "standby": "tests/broker/cli/test_mirror.py",
     "read-over-http": "tests/broker/proxy/reading/test_on_nodes.py",
     "processors": "tests/broker/dev/test_processors.py",
     "logs-and-webhooks": "tests/broker/processes/test_http_ingest.py",
