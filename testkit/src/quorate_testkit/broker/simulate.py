@@ -13,6 +13,7 @@ replay prints every event. Next: `simulation.run`.
 from __future__ import annotations
 
 import argparse
+import logging
 import multiprocessing
 import os
 import pathlib
@@ -109,6 +110,7 @@ def _run_chunk(chunk: tuple[str, list[int], int]) -> list[Outcome]:
 
 
 def _outcome_of(layer: str, seed: int, twice: int) -> Outcome:
+    logging.lastResort = logging.NullHandler()  # only a replay prints the brokers' warnings
     chosen = layers.LAYERS[layer]
     return chosen.run(seed, None) if seed % twice else run_twice(chosen, seed)
 
