@@ -47,6 +47,7 @@ def main() -> int:
         run(chosen[0], options.system[0], options.only)
         return 0
     kafka_jars.fetch()
+    kafka_jars.fetch(kafka_jars.CONNECT_POM)
     for suite in chosen:
         suite.bring(suite)
         for system in options.system:

@@ -73,7 +73,7 @@ def test_a_newer_api_versions_is_answered_in_v0_with_our_range() -> None:
     correlation_id, message = frames.decode_response(18, 0, answer)
     assert correlation_id == 12
     assert message.error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert [(k.api_key, k.min_version, k.max_version) for k in message.api_keys] == [(18, 0, 4)]
+    assert [(k.api_key, k.min_version, k.max_version) for k in message.api_keys] == [(18, 0, 5)]
 
 
 @pytest.mark.parametrize(("key", "version"), [(0, 2), (0, 14), (1, 3), (1, 19), (64, 0), (-1, 0)])
