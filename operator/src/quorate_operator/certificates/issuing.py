@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import datetime
+import functools
 import ipaddress
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
@@ -27,6 +28,7 @@ LIFETIME: Final = datetime.timedelta(days=365)
 """The lifetime of issued certificates. Some platforms reject lifetimes above 825 days."""
 CLOCK_SKEW: Final = datetime.timedelta(minutes=10)
 """The time by which certificates are backdated, because the clocks of nodes differ."""
+KEPT_KEYS: Final = 32
 MAX_COMMON_NAME: Final = 64
 """The maximum number of characters in a common name, according to RFC 5280."""
 _ESCAPED: Final = frozenset(',=<>#;"\\')
@@ -186,10 +188,16 @@ def write_key(key: PrivateKeyTypes) -> str:
     return key.private_bytes(pem, form, serialization.NoEncryption()).decode()
 
 
+@functools.lru_cache(maxsize=KEPT_KEYS)
+def parse_key(pem: str) -> PrivateKeyTypes:
+    """Parses a key without a password. The result is cached, because validating RSA is slow."""
+    return serialization.load_pem_private_key(pem.encode(), password=None)
+
+
 def _read_key(pem: str) -> ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey:
     """Parses an RSA or EC private key. Raises ValueError."""
     try:
-        key = serialization.load_pem_private_key(pem.encode(), password=None)
+        key = parse_key(pem)
     except TypeError:
         raise ValueError("the key has a password") from None
     if not isinstance(key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):

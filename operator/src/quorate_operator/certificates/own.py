@@ -10,7 +10,6 @@ from typing import Final
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 from cryptography.x509.oid import NameOID
@@ -92,7 +91,7 @@ def _read(pair: KeyPair, name: str) -> tuple[x509.Certificate, PrivateKeyTypes]:
     if not chain:
         raise UnusableError(f"{name}.crt has no valid PEM certificate")
     try:
-        key = serialization.load_pem_private_key(pair.key.encode(), password=None)
+        key = issuing.parse_key(pair.key)
     except TypeError:
         raise UnusableError(f"the key in {name}.key has a password") from None
     except (ValueError, UnsupportedAlgorithm):

@@ -83,6 +83,7 @@ TEMPLATES: Final = (
 """The templates, in the order in which their objects are applied. Objects that pods refer to come
 before the pods."""
 
+KEPT_MANIFESTS: Final = 64
 KEPT_RENDERINGS: Final = 16
 """The size of the render cache. The cache has one entry for each concurrent reconcile pass."""
 
@@ -125,10 +126,16 @@ def render(subject: Subject) -> tuple[Json, ...]:
     for name in TEMPLATES:
         template = _environment().get_template(f"{name}.yaml.j2")
         for more in _list_template_variables(name, subject):
-            manifest: Json = yaml.load(template.render(context | more), Loader=yaml.CSafeLoader)
+            manifest: Json = json.loads(_convert_to_json(template.render(context | more)))
             _complete(manifest, subject)
             manifests.append(_add_digest(manifest))
     return tuple(manifests)
+
+
+@functools.lru_cache(maxsize=KEPT_MANIFESTS)
+def _convert_to_json(text: str) -> str:
+    """Parsing YAML is slow, and most changes of a cluster leave most manifests as they are."""
+    return json.dumps(yaml.load(text, Loader=yaml.CSafeLoader))
 
 
 def claims(subject: Subject, held: Iterable[VolumeClaim]) -> tuple[Json, ...]:
