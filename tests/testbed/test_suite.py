@@ -158,6 +158,18 @@ def test_a_hung_test_fails_at_its_limit_and_is_reported_before_the_part_ends(
     assert printed.endswith("total: 1 passed, 1 failed; failed parts: some\n")
 
 
+def test_the_cpu_time_of_a_part_includes_the_programs_that_its_tests_start(
+    run: Run, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    program = [sys.executable, "-c", "import time\nwhile time.process_time() < 1: pass"]
+    source = f"import subprocess\ndef test_it(): subprocess.run({program})"
+    before = os.times()
+    (result,) = run(part_with(tmp_path, source))
+    assert result.cpu_s == pytest.approx(sum(os.times()[2:4]) - sum(before[2:4]), abs=0.2)
+    summary.show([result], 75, 120)
+    assert capsys.readouterr().out.count(f" {result.cpu_s:.0f} s") == 2
+
+
 def test_no_test_starts_after_the_time_is_up(run: Run, tmp_path: Path) -> None:
     source = "def test_first(): ...\ndef test_second(): assert False"
     (result,) = run(part_with(tmp_path, source, "--stop-after=0"))

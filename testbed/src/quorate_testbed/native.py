@@ -36,6 +36,7 @@ def cargo_variables() -> dict[str, str]:
     """Returns the environment variables that make cargo build in the cache, without Python."""
     return {
         "CARGO_TARGET_DIR": str(paths.cache() / "native" / "target"),
+        "CARGO_PROFILE_DEV_DEBUG": "false",  # debug information slows the build of the unit tests
         "PYO3_BUILD_EXTENSION_MODULE": "1",
         "PYO3_NO_PYTHON": "1",
     }

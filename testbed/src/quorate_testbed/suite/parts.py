@@ -43,10 +43,10 @@ WIDTHS = {Track.SERIAL: 1, Track.PROCESSES: 4, Track.BACKGROUND: 3, Track.ALONE:
 """How many parts of a track run at a time."""
 
 
-class Python(enum.Enum):
+class Python(enum.Flag):
     """What runs on the images' Python instead of this machine's."""
 
-    NOTHING = enum.auto()
+    NOTHING = 0
     BROKERS = enum.auto()
     TESTS = enum.auto()
 
@@ -131,6 +131,8 @@ def _area(name: str, tier: Tier, track: Track, *minutes: int) -> list[Part]:
     )
     python = Python.BROKERS if name in WITH_BROKERS else Python.NOTHING
     needs = NEEDS.get(name, (native.require,))
+    if tier is Tier.TEST and name in WITH_BROKERS:  # the clients' load is then cheaper
+        python |= Python.TESTS
     if tier is Tier.TEST:
         needs = tuple(
             need for need in needs if need not in (ISSUER, GATEWAY, SHIPPER, S3, browser.install)

@@ -20,8 +20,8 @@ from quorate_testbed import paths
 from quorate_testbed.suite import process_tree, tiers
 from quorate_testbed.suite.tiers import Tier
 
-ALLOCATIONS_PER_COLLECTION = 10_000
-"""The threshold of the garbage collector, which is the same as in a broker."""
+ALLOCATIONS_PER_COLLECTION = 50_000
+"""The threshold of the garbage collector. Most objects of a test are freed before it is reached."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -124,10 +124,12 @@ class Recorder:
         self._file = file
         self._outcome = "passed"
         self._started_s = time.monotonic()
+        self._cpu_s = 0.0
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         head = f"wall_s\tcpu_s\toutcome\ttest (of {len(session.items)})\n"
         self._file.write_text(head, encoding="utf-8")
+        self._cpu_s = process_tree.cpu_s()
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self) -> None:
@@ -135,9 +137,10 @@ class Recorder:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
-        started_s, cpu_s = time.monotonic(), process_tree.cpu_s()
+        started_s, cpu_s = time.monotonic(), self._cpu_s
         result = yield
-        wall_s, cpu_s = time.monotonic() - started_s, max(0, process_tree.cpu_s() - cpu_s)
+        self._cpu_s = process_tree.cpu_s()
+        wall_s, cpu_s = time.monotonic() - started_s, max(0, self._cpu_s - cpu_s)
         with self._file.open("a", encoding="utf-8") as file:
             file.write(f"{wall_s:.2f}\t{cpu_s:.2f}\t{self._outcome}\t{item.nodeid}\n")
         limit_s = self._config.getoption("--stop-after")

@@ -22,7 +22,7 @@ from typing import Any
 from quorate_testbed import debian, image_python, images, paths
 from quorate_testbed.progress import BedError
 from quorate_testbed.shell import CommandError
-from quorate_testbed.suite import report, summary
+from quorate_testbed.suite import process_tree, report, summary
 from quorate_testbed.suite.parts import MINUTES, WIDTHS, Need, Part, Python, Track
 from quorate_testbed.suite.shared_cluster import SharedCluster
 from quorate_testbed.suite.summary import Result, clock
@@ -98,6 +98,7 @@ class Runner:
         self._is_verbose = is_verbose
         self._started_s = time.monotonic()
         self._running: dict[str, Path] = {}
+        self._cpu_s: dict[str, float] = {}
         self._stopping = threading.Event()
         self._locks: dict[Need, threading.Lock] = {}
         self._unpacking = threading.Lock()
@@ -140,6 +141,7 @@ class Runner:
         log.write_text("")
         durations.unlink(missing_ok=True)
         self._running[part.label] = durations
+        self._cpu_s[part.label] = 0
         try:
             place = self._set_up(part)
             with contextlib.ExitStack() as stack:
@@ -151,7 +153,8 @@ class Runner:
                 print(f"The set-up failed: {error}", file=output)
             place, failed = Place(), ["set-up"]
         del self._running[part.label]
-        result = Result(part, tuple(failed), time.monotonic() - started_s, log, place.note)
+        took_s, cpu_s = time.monotonic() - started_s, self._cpu_s.pop(part.label)
+        result = Result(part, tuple(failed), took_s, log, place.note, cpu_s)
         state = f"FAILED ({', '.join(failed)}), see {log}," if failed else "passed"
         if failed and self._stopping.is_set():
             state = "was interrupted"
@@ -177,16 +180,18 @@ class Runner:
     def _set_up(self, part: Part) -> Place:
         for need in part.needs:
             self._provide(need)
+        place = Place()
         try:
-            if part.on_images_python is Python.TESTS:
-                return Place(self._provide_python(image_python.of_tests), note=ON_IMAGES_PYTHON)
-            if part.on_images_python is Python.BROKERS:
+            if Python.BROKERS in part.on_images_python:
                 python = self._provide_python(image_python.of_brokers)
                 variables = {"QUORATE_TEST_PYTHON": str(python)}
-                return Place(variables=variables, note=f"brokers {ON_IMAGES_PYTHON}")
+                place = Place(variables=variables, note=f"brokers {ON_IMAGES_PYTHON}")
+            if Python.TESTS in part.on_images_python:
+                scripts = self._provide_python(image_python.of_tests)
+                place = Place(scripts, place.variables, ON_IMAGES_PYTHON)
         except (BedError, CommandError) as error:
             return Place(note=f"NOT {ON_IMAGES_PYTHON}: {str(error).splitlines()[-1]}")
-        return Place()
+        return place
 
     def _provide_python(self, environment: Need) -> Path:
         """Sets up one environment at a time, since the first unpacks the shared interpreter."""
@@ -222,9 +227,10 @@ class Runner:
         if part.track is Track.BACKGROUND:
             _lower_priority(process.pid, NICENESS[part.tier])
         self._follow(part, process, log, start)
+        self._cpu_s[part.label] += process_tree.cpu_s(process.pid)
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)  # processes that a test has left running
-        return process.returncode
+        return process.wait()
 
     def _follow(self, part: Part, process: subprocess.Popen[bytes], log: Path, start: int) -> None:
         """Follows the output until the process exits. Forwards an interrupt, so it can clean up."""
@@ -234,7 +240,7 @@ class Runner:
             output.seek(start)
             while not has_ended:
                 time.sleep(POLL_S)
-                has_ended = process.poll() is not None
+                has_ended = _has_exited(process.pid)
                 if self._stopping.is_set() and not (is_interrupted or has_ended):
                     is_interrupted = True
                     os.killpg(process.pid, signal.SIGINT)
@@ -245,6 +251,11 @@ class Runner:
                     elif FAILURE.match(line) and line not in shown:
                         shown.add(line)
                         self._say(f"{part.label}: {line}")
+
+
+def _has_exited(pid: int) -> bool:
+    """Does not reap the process, so that its CPU time can still be read."""
+    return os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
 
 
 def _progress(durations: Path) -> str:

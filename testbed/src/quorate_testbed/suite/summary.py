@@ -29,6 +29,8 @@ class Result:
     took_s: float
     log: Path
     note: str = ""
+    cpu_s: float = 0
+    """The CPU time of the part's commands, without the set-up and without Kubernetes' processes."""
 
     def lines(self) -> list[str]:
         return self.log.read_text(encoding="utf-8", errors="replace").splitlines()
@@ -59,13 +61,14 @@ def show(results: Sequence[Result], took_s: float, budget_s: float) -> None:
     failed = [result for result in results if result.failed]
     for result in failed if len(results) > 1 else ():
         print(f"\n--- the end of {result.log}", *result.lines()[-SHOWN_LINES:], sep="\n")
-    table = Table("tier", "part", "result", "time", "budget", "note", box=None)
+    table = Table("tier", "part", "result", "time", "budget", "CPU", "note", box=None)
     for result in results:
         part = result.part
         state = "[red]FAILED[/]" if result.failed else "[green]passed[/]"
-        times = clock(result.took_s), clock(part.budget_s)
+        times = clock(result.took_s), clock(part.budget_s), f"{result.cpu_s:.0f} s"
         table.add_row(part.tier, part.label, state, *times, "; ".join(_notes(result)))
-    table.add_row("", "total", "", clock(took_s), clock(budget_s))
+    cpu_s = sum(result.cpu_s for result in results)
+    table.add_row("", "total", "", clock(took_s), clock(budget_s), f"{cpu_s:.0f} s")
     console.print()
     console.print(table)
     closing = [line for result in results if (line := result.closing())]
