@@ -3,7 +3,7 @@
 import dataclasses
 import itertools
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 import pytest
 
@@ -132,10 +132,10 @@ def test_trust_in_a_shorter_log_is_caught(
     assert any(is_violation(WHOLE.run(seed, None)) for seed in seeds)
 
 
-def is_caught(words: str, pinned: int) -> bool:
+def is_caught(words: str, pinned: int, others: Iterable[int] = range(MOST_SEEDS)) -> bool:
     """Whether a seed fails with these words. A change of the code may change what the pinned one
     meets; then others are tried."""
-    seeds = itertools.chain((pinned,), range(MOST_SEEDS))
+    seeds = itertools.chain((pinned,), others)
     return any(words in WHOLE.run(seed, None).error for seed in seeds)
 
 
@@ -200,7 +200,8 @@ def test_a_restored_topic_whose_open_replicas_announce_no_leader_is_caught(
         broker._replicas.leaders.restore(groups)
 
     monkeypatch.setattr(Broker, "_restore_leaders", restore_silently)
-    assert is_caught("does not name itself", 4)
+    restoring = (seed for seed in range(2 * MOST_SEEDS) if options.of_seed(seed).undelete)
+    assert is_caught("does not name itself", 4, restoring)
 
 
 def test_a_record_may_be_missing_in_a_recreated_topic_only_if_the_deleted_one_took_it() -> None:

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from quorate_testkit.broker.simulation.lending import LentWrite
 
 _SCRUB_BYTES = 1 << 20
+_MOST_OVERDUE_WAKES = 10_000
 
 
 class Process:
@@ -72,6 +73,7 @@ class Process:
         """The clients' batches that have arrived, but are not handled yet."""
         self._waiters: list[tuple[int, ProposeResult, Answer]] = []
         self._wake_us = -1
+        self._overdue_wakes = 0
         log.observer, log.appended = self._appended, {}
         log.seen = world.seen
         hard = hard_state(journal)
@@ -323,6 +325,9 @@ class Process:
             self._wake_us = -1
             self.replica.tick(self._host.clock.monotonic_ms())
             self.drive()
+            is_overdue = 0 <= self._wake_us <= self._world.scheduler.now_us
+            self._overdue_wakes = self._overdue_wakes + 1 if is_overdue else 0
+            must(self._overdue_wakes < _MOST_OVERDUE_WAKES, "G: a replica's timer is always due")
 
     # ---------------------------------------------------------------------------------------- disk
 
