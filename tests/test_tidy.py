@@ -6,6 +6,7 @@ has to be broken somewhere is broken here, by name and with a reason, not by a c
 
 import ast
 import functools
+import gc
 import graphlib
 import re
 import subprocess
@@ -21,6 +22,7 @@ FILE_LINES = 700
 VAGUE = re.compile(r"(^|_)(utils?|helpers?|misc|common)$")
 
 
+@functools.cache
 def tracked(suffix: str = "") -> list[Path]:
     """Files under version control, and those that are about to be."""
     command = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
@@ -33,6 +35,7 @@ def modules() -> list[Path]:
     return tracked(".py")
 
 
+@functools.cache
 def sources() -> list[Path]:
     """Python that is shipped: not tests."""
     return [file for file in modules() if "src" in folders(file)]
@@ -48,17 +51,24 @@ def folders(file: Path) -> tuple[str, ...]:
 
 @functools.cache
 def parsed(file: Path) -> ast.Module:
-    return ast.parse(file.read_text())
+    tree = ast.parse(file.read_text())
+    gc.freeze()  # the trees stay in the cache, so the garbage collector need not visit them
+    return tree
 
 
-def functions(file: Path) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
-    """Only statements are searched: expressions are most of a tree, and contain no `def`."""
+@functools.cache
+def statements(file: Path) -> list[ast.AST]:
+    """Skips expressions, which are most of a tree and contain no `def` or `import`."""
     nodes: list[ast.AST] = [parsed(file)]
     for node in nodes:
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            yield node
         for block in ("body", "orelse", "finalbody", "handlers", "cases"):
             nodes += getattr(node, block, ())
+    return nodes
+
+
+def functions(file: Path) -> list[ast.FunctionDef | ast.AsyncFunctionDef]:
+    kinds = ast.FunctionDef, ast.AsyncFunctionDef
+    return [node for node in statements(file) if isinstance(node, kinds)]
 
 
 def test_there_is_something_to_check() -> None:
@@ -132,7 +142,7 @@ def test_no_test_waits_by_sleeping() -> None:
     found = [
         f"{name(file)}:{call.lineno}"
         for file in (ROOT / "tests").rglob("*.py")
-        if "bench" not in folders(file)
+        if "bench" not in folders(file) and "sleep" in file.read_text()
         for call in sleeps(parsed(file), in_loop=False)
     ]
     assert found == [], "wait for what is meant, with a deadline (quorate_testkit.waiting)"
@@ -163,20 +173,16 @@ def test_no_source_is_dead() -> None:
     """Each module is imported by another, or is an entry: __init__, __main__, a script."""
     text = "\n".join(file.read_text() for file in modules())
     text += (ROOT / "Makefile").read_text()
-    dead = []
-    for file in sources():
-        if file.stem.startswith("__") or "scripts" in folders(file):
-            continue
-        parts = file.relative_to(ROOT).with_suffix("").parts
-        dotted = ".".join(parts[parts.index("src") + 1 :])
-        package, _, stem = dotted.rpartition(".")
-        used = (
-            rf"{re.escape(dotted)}\b",
-            rf"from {re.escape(package)} import [^\n]*\b{stem}\b",
-            rf"from {re.escape(package)} import \([^)]*\b{stem}\b",
-        )
-        if not any(re.search(pattern, text) for pattern in used):
-            dead.append(name(file))
+    used = set(re.findall(r"(?:pytest_quorate|quorate_)[\w.]+", text))
+    used |= {dotted.rsplit(".", cut)[0] for dotted in used for cut in range(dotted.count("."))}
+    for package, members in re.findall(r"from ([\w.]+) import (\([^)]*|.*)", text):
+        used |= {f"{package}.{member}" for member in re.findall(r"\w+", members)}
+    dead = [
+        name(file)
+        for file in sources()
+        if not (file.stem.startswith("__") or "scripts" in folders(file))
+        and module_name(file) not in used
+    ]
     assert dead == [], "delete it, or use it"
 
 
@@ -187,7 +193,7 @@ def module_name(file: Path) -> str:
 def imports(file: Path, known: set[str]) -> set[str]:
     """The known modules that a file imports, also inside functions or only for type checking."""
     found = set()
-    for node in ast.walk(parsed(file)):
+    for node in statements(file):
         if isinstance(node, ast.Import):
             found |= {alias.name for alias in node.names}
         elif isinstance(node, ast.ImportFrom) and node.module:

@@ -144,7 +144,7 @@ def test_imported_objects_are_excluded_from_garbage_collection(monkeypatch):
     try:
         main()
     finally:
-        gc.unfreeze()
+        gc.freeze()
     assert frozen[0] > 10_000
 
 

@@ -31,6 +31,10 @@ SIZES = LogSettings(
     segment_bytes=700, index_interval_bytes=200, preallocate_bytes=500, cache_bytes=0
 )
 SEEDS = (1, 2)
+BATCHES = [
+    batch.build([Record(b"k%d" % (number % 3), b"v" * 20)], timestamp_ms=1_000 + number)
+    for number in range(30)
+]
 
 
 @dataclass(frozen=True)
@@ -57,9 +61,7 @@ def signature(log: Log) -> Signature:
 def fill(bench: Bench) -> None:
     """Some ten small segments, all synced and in a checkpoint but for the last few entries."""
     bench.begin_term(1)
-    for number in range(30):
-        made = [Record(b"k%d" % (number % 3), b"v" * 20)]
-        data = batch.build(made, timestamp_ms=1_000 + number)
+    for number, data in enumerate(map(bytearray, BATCHES)):
         batch.stamp(data, bench.log.next_offset, 1)
         bench.log.append(data)
         if number == 10:

@@ -89,10 +89,14 @@ def test_offsets_of_every_length_are_followed(walk: Walker, count: int) -> None:
     assert walk([moved], count).in_order == (count == 1)
 
 
+@functools.cache
+def encode_empty_records(count: int) -> bytearray:
+    return records.encode([Record(None, None)] * count)
+
+
 def test_more_than_a_million_records_are_followed(walk: Walker) -> None:
     count = (1 << 20) + 3
-    payload = records.encode([Record(None, None)] * count)
-    assert walk([payload], count).in_order
+    assert walk([encode_empty_records(count)], count).in_order
 
 
 @pytest.mark.parametrize(

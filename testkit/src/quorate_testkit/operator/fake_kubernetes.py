@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import datetime
+import functools
 import json
 from collections.abc import AsyncIterator
 from typing import Any, Final
@@ -18,7 +20,8 @@ from aiohttp import web
 from kubernetes.aio import client
 
 from quorate_operator.clients.kube import METADATA, Conflict, KubeError
-from quorate_testkit.operator.objects import ObjectKey, Objects
+from quorate_testkit.operator import certificates
+from quorate_testkit.operator.objects import ObjectKey, Objects, copied
 
 Json = dict[str, Any]
 _IMMUTABLE: Final = {
@@ -57,7 +60,7 @@ class FakeKubernetes:
             site = web.TCPSite(runner, "127.0.0.1", 0)
             await site.start()
             port = runner.addresses[0][1]
-            yield client.Configuration(host=f"http://127.0.0.1:{port}")
+            yield client.Configuration(host=f"http://127.0.0.1:{port}", ca_cert_data=_unused_ca())
         finally:
             await runner.cleanup()
 
@@ -177,8 +180,20 @@ class FakeKubernetes:
 
 def _read(verb: str, raw: bytes) -> Json:
     """As Kubernetes does: the body of an apply is YAML, all others are JSON."""
-    found: Json = yaml.load(raw, Loader=yaml.CSafeLoader) if verb == "apply" else json.loads(raw)
+    found: Json = copied(_parse_yaml(raw)) if verb == "apply" else json.loads(raw)
     return found
+
+
+@functools.lru_cache(maxsize=256)
+def _parse_yaml(raw: bytes) -> Any:
+    """The result is cached, because most tests begin by applying the same objects."""
+    return yaml.load(raw, Loader=yaml.CSafeLoader)
+
+
+@functools.cache
+def _unused_ca() -> str:
+    """Without a CA of its own, each client would parse all public CAs, even for plain HTTP."""
+    return certificates.company_ca("unused", datetime.datetime.now(datetime.UTC)).certificate
 
 
 def _verb(request: web.Request) -> str:

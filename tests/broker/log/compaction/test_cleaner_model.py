@@ -23,6 +23,7 @@ from quorate_broker.wire import batch, compacted, compression
 from quorate_broker.wire.batch import Record
 from quorate_testkit.broker.fakes.simdisk import PowerCutError, SimDisk
 
+Entry = tuple[int, batch.BatchHeader, memoryview, list[Record]]
 PATH = "/data/g"
 KEYS = (*(b"k%d" % n for n in range(10)), b"a key of more than sixteen bytes")
 PRODUCERS = (3, 4)
@@ -282,16 +283,17 @@ class TwoReplicas:
         """What holds at any time."""
         assert self.leader.log.last_index + 1 == len(self.model.terms)
         for replica in (self.leader, self.follower):
-            self._nothing_moved_or_was_made_up(replica.log)
+            entries = _read_entries(replica.log)
+            self._nothing_moved_or_was_made_up(replica.log, entries)
             if replica.log.last_index == len(self.model.terms) - 1:
-                assert self._open(replica.log) == self.model.open.keys()
-                assert self._newest(replica.log) == self.model.newest()
+                assert self._open(entries) == self.model.open.keys()
+                assert self._newest(entries) == self.model.newest()
                 assert self._numbers(replica.log) == self.model.numbers
 
-    def _nothing_moved_or_was_made_up(self, log: Log) -> None:
+    def _nothing_moved_or_was_made_up(self, log: Log, entries: list[Entry]) -> None:
         model = self.model
         index = offset = 0
-        for first, header, data in log.walk(0, 400):
+        for first, header, data, records in entries:
             assert (first, header.base_offset) == (index, offset)
             assert batch.verify_crc(data, header)
             span = max(1, header.last_offset_delta + 1)
@@ -301,28 +303,28 @@ class TwoReplicas:
             else:
                 offset += span
             if not header.is_control:
-                for record in batch.records(data):
+                for record in records:
                     written = model.records[header.base_offset + record.offset_delta]
                     assert (record.key, record.value) == (written.key, written.value)
             index += span
         assert (index, offset) == (log.last_index + 1, log.next_offset)
 
-    def _open(self, log: Log) -> set[int]:
+    def _open(self, entries: list[Entry]) -> set[int]:
         """Producers with batches of a transaction behind their last marker."""
         found: set[int] = set()
-        for _, header, _ in log.walk(0, 400):
+        for _, header, _, _ in entries:
             if header.is_transactional and not header.is_internal:
                 (found.discard if header.is_control else found.add)(header.producer_id)
         return found
 
-    def _newest(self, log: Log) -> dict[bytes, bytes]:
+    def _newest(self, entries: list[Entry]) -> dict[bytes, bytes]:
         """As a consumer that reads committed records finds it, by the markers in the log alone."""
         pending: dict[int, list[tuple[int, Record]]] = {}
         seen: list[tuple[int, Record]] = []
-        for _, header, data in log.walk(0, 400):
+        for _, header, _, records in entries:
             if header.is_internal:
                 continue
-            found = [(header.base_offset + r.offset_delta, r) for r in batch.records(data)]
+            found = [(header.base_offset + r.offset_delta, r) for r in records]
             if header.is_control:
                 if found[0][1].key == b"\0\0\0\1":
                     seen += pending.get(header.producer_id, [])
@@ -347,6 +349,13 @@ class TwoReplicas:
     def close(self) -> None:
         for replica in (self.leader, self.follower):
             replica.log.close()
+
+
+def _read_entries(log: Log) -> list[Entry]:
+    return [
+        (index, header, data, [] if header.is_internal else list(batch.records(data)))
+        for index, header, data in log.walk(0, 400)
+    ]
 
 
 def _count_markers(log: Log) -> int:

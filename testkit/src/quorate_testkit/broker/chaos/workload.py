@@ -36,6 +36,8 @@ ASK_S = 5.0
 COMMIT_EVERY_S = 1.0
 ADMIN_EVERY_S = 2.0
 READ_S = 60.0
+SHORTEST_POLL_S = 0.001
+"""librdkafka rounds a shorter timeout down to zero, and returns immediately."""
 _IMPATIENT = {
     "socket.timeout.ms": 6000,
     "reconnect.backoff.max.ms": 1000,
@@ -355,7 +357,10 @@ class Writer:
         deadline = time.perf_counter() + seconds
         self._producer.poll(0)
         while (left := deadline - time.perf_counter()) > 0:
-            self._producer.poll(left)
+            if left < SHORTEST_POLL_S:
+                time.sleep(left)
+            else:
+                self._producer.poll(left)
 
     def close(self) -> None:
         self._producer.flush(READ_S / 2)

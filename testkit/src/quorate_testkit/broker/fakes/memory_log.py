@@ -31,6 +31,7 @@ class Entry:
     last_index: int
     header: BatchHeader
     buf: memoryview
+    internal: InternalEntry | None = None
 
     @property
     def term(self) -> int:
@@ -133,9 +134,7 @@ class MemoryLog:
         assert not self.remote.spans
 
     def _internals(self, kind: InternalKind) -> list[InternalEntry]:
-        internal = (entry for entry in self.entries if entry.header.is_internal)
-        parsed = [batch.parse_internal(entry.buf) for entry in internal]
-        return [entry for entry in parsed if entry.kind is kind]
+        return [one.internal for one in self.entries if one.internal and one.internal.kind is kind]
 
     def prefix(self) -> Prefix:
         return replace(self.base, membership=self.founding, start_offset=self.start_offset)
@@ -152,7 +151,9 @@ class MemoryLog:
         assert header.leader_epoch >= self.last_term
         first = self.last_index + 1
         records = 1 if header.is_internal else header.last_offset_delta + 1
-        self.entries.append(Entry(first, first + records - 1, header, memoryview(bytes(buf))))
+        stored = memoryview(bytes(buf))
+        internal = batch.parse_internal(stored) if header.is_internal else None
+        self.entries.append(Entry(first, first + records - 1, header, stored, internal))
         self.bytes_since_checkpoint += len(buf)
 
     def append_internal(self, kind: InternalKind, term: int, content: bytes, wall_ms: int) -> int:
@@ -192,10 +193,8 @@ class MemoryLog:
             self.entries.pop(0)
 
     def _membership_behind(self, entry: Entry) -> bytes:
-        if entry.header.is_internal:
-            parsed = batch.parse_internal(entry.buf)
-            if parsed.kind is InternalKind.MEMBERSHIP:
-                return parsed.content
+        if entry.internal and entry.internal.kind is InternalKind.MEMBERSHIP:
+            return entry.internal.content
         return self.founding
 
     def compact(self, first_index: int, last_index: int) -> None:
