@@ -25,7 +25,7 @@ plain_and_tls = pytest.mark.parametrize("has_tls", [False, True], ids=["plain", 
 def run(folder, test, *settings, has_tls=False, segment_bytes=1 << 20, **own):
     async def main():
         async with real_node.running(folder, *settings, has_tls=has_tls) as broker:
-            config = {"segment_bytes": str(segment_bytes), "retention_ms": "-1"}  # records are old
+            config = {"segment_bytes": str(segment_bytes)}
             topic = await broker.create_topic("t", PARTITIONS, **config, **own)
             producer = BusyProducer(broker, await broker.connect(), topic)
             await test(broker, producer, BusyConsumer(broker, await broker.connect(), topic))
@@ -333,7 +333,7 @@ def test_one_response_continues_across_a_change_of_the_leader_epoch(tmp_path):
     async def main():
         for count in (1, 2):
             async with real_node.running(tmp_path) as broker:
-                topic = await broker.create_topic("t", retention_ms="-1")
+                topic = await broker.create_topic("t")
                 client = await broker.connect()
                 await BusyProducer(broker, client, topic).produce()
                 response = await client.ask(fetch_request("t"), VERSION)

@@ -69,6 +69,7 @@ class Consumer:
         request = fetch_request("t", self.offset, max_wait_ms=max_wait_ms, max_bytes=1)
         request.isolation_level = self.isolation_level
         answer = (await self.client.ask(request, self.version)).responses[0].partitions[0]
+        assert answer.error_code == 0
         for _, header in batch.headers(answer.records):
             self.offset = header.next_offset
         return answer
