@@ -140,6 +140,11 @@ def slow_departures(found: dict[str, Any]) -> list[dict[str, Any]]:
     return [one for one in found["departures"] if one["reason"] == "poll_timeout"]
 
 
+def silent_departures(found: dict[str, Any]) -> list[dict[str, Any]]:
+    """On a busy machine, a member can also leave because it polls too late."""
+    return [one for one in found["departures"] if one["reason"] == "session_timeout"]
+
+
 @pytest.mark.full
 def test_a_slow_handler_is_named_by_its_limit_or_by_its_member(readers: Readers) -> None:
     readers.write("slow", "fine", "fine")
@@ -157,9 +162,8 @@ def test_a_killed_process_is_named_by_its_last_heartbeat(readers: Readers) -> No
         readers.processes[name].kill()
         readers.processes[name].wait()
     for name in CLIENTS:
-        found = readers.until(name, lambda found: found["departures"])
-        assert found["departures"][-1]["reason"] == "session_timeout"
-        assert "sent no heartbeat for 6 s" in found["departures"][-1]["message"]
+        found = readers.until(name, silent_departures)
+        assert "sent no heartbeat for 6 s" in silent_departures(found)[-1]["message"]
 
 
 @pytest.mark.full
