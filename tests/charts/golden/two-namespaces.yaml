@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 spec:
   podSelector:
     matchLabels:
@@ -52,9 +52,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 # The operator's pod spec requests the token explicitly.
 automountServiceAccountToken: false
 
@@ -69,9 +69,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   # A node's zone is the rack of its brokers. The operator lists all nodes to detect a lost node.
   - apiGroups: [""]
@@ -90,9 +90,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -111,9 +111,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   # The first replica creates the Lease. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [coordination.k8s.io]
@@ -134,9 +134,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   # The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
   # annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
@@ -253,9 +253,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   # The operator reads BrokerClusters, and watches them to reconcile each change. It patches only the one-time
   # annotations quorate.dev/unbind and quorate.dev/approved, and never the spec.
@@ -372,9 +372,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   # Secrets hold the certificates of clusters and the credentials of users. The operator watches them, so that a
   # changed password takes effect immediately. It deletes a user's old Secret when the Secret's name changes.
@@ -396,9 +396,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -415,9 +415,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -434,9 +434,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -453,9 +453,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -476,9 +476,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 spec:
   selector:
     app.kubernetes.io/name: quorate-operator
@@ -497,9 +497,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 spec:
   replicas: 1
   progressDeadlineSeconds: 120
@@ -592,8 +592,8 @@ metadata:
     app.kubernetes.io/instance: quorate-operator
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-operator-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-operator-0.4.0
     release: prometheus
 spec:
   selector:
