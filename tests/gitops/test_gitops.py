@@ -257,6 +257,7 @@ def test_the_script_for_argo_cd_is_the_same_in_its_file_and_in_the_config_map():
 DECLARED: dict[str, tuple[Problem | None, str, str]] = {
     "as specified": (None, "Healthy", "Current"),
     "is being changed": (Problem("Applying", "now", needs_user=False), "Progressing", "InProgress"),
+    "is mirrored": (Problem("Mirrored", "later", needs_user=False), "Suspended", "InProgress"),
     "has no cluster yet": (
         Problem("ClusterNotFound", "no cluster", needs_user=False),
         "Progressing",
@@ -294,10 +295,10 @@ def declare(kind: str, problem: Problem | None) -> Json:
     }
 
 
-@pytest.mark.parametrize("kind", [model.TOPIC_KIND, model.USER_KIND])
-def test_argo_cd_and_flux_show_the_health_of_topics_and_users(kind: str) -> None:
+@pytest.mark.parametrize("kind", [model.TOPIC_KIND, model.USER_KIND, model.MIRROR_KIND])
+def test_argo_cd_and_flux_show_the_health_of_topics_users_and_mirrors(kind: str) -> None:
     objects = [declare(kind, problem) for problem, _, _ in DECLARED.values()]
-    definition = {model.TOPIC_KIND: crds.TOPICS, model.USER_KIND: crds.USERS}[kind].definition()
+    definition = next(one for one in crds.RESOURCES.values() if one.kind == kind).definition()
     schema = definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     changed_since = declare(kind, None)
     changed_since["metadata"]["generation"] += 1
