@@ -245,3 +245,12 @@ print(*(one.rpartition(".")[2] for one in sys.modules if ".mirroring." in one))
 def test_a_broker_without_a_mirror_imports_only_the_types_and_the_loader() -> None:
     imported = subprocess.check_output([sys.executable, "-c", WITHOUT_MIRROR], text=True).split()
     assert set(imported) <= {"loader", "progress", "shapes"}
+
+
+@on_two_clusters(source=1, target=1)
+async def test_two_empty_registries_are_no_fault(source: Site, target: Site):
+    for site in (source, target):
+        await site.create("_schemas")
+    await Link(source, target).create()
+    (mirror,) = (await target.admin("GET", "/v1/mirrors"))["mirrors"]
+    assert [(one["name"], one["is_expected"]) for one in mirror["skipped"]] == [("_schemas", True)]

@@ -22,7 +22,7 @@ NO_SETTINGS = "its settings cannot be read: allow DescribeConfigs on the source'
 
 async def add_topics(link: Link) -> None:
     """Create the selected topics that are missing, and note why the others are skipped."""
-    await _adopt_empty_registry(link)
+    has_no_schemas = await _adopt_empty_registry(link)
     own = {one.name for one in link.topics()}
     new = {name: one for name, one in link.view.topics.items() if name not in own}
     problems = {
@@ -34,6 +34,11 @@ async def add_topics(link: Link) -> None:
     for name, source in new.items():
         if found := _find_obstacle(link, name, source, pending is not None):
             problems[name] = found
+    if has_no_schemas:
+        why = "both registries are empty, so the copy starts with the source's first schema"
+        problems[SCHEMAS_TOPIC] = SkippedTopic(
+            SCHEMAS_TOPIC, Reason.TOPIC_EXISTS, why, is_expected=True
+        )
     names = [name for name in new if name not in problems]
     settings = await source_view.read_settings(link.source, names)
     created, factor, defaults = [], link.mirror.spec.replication_factor, _read_defaults(link)
@@ -86,17 +91,21 @@ def _find_obstacle(
     return SkippedTopic(name, Reason.NOT_CREATED, problem) if problem else None
 
 
-async def _adopt_empty_registry(link: Link) -> None:
-    """The registry creates its topic at the first read, so that topic often exists already."""
+async def _adopt_empty_registry(link: Link) -> bool:
+    """The registry creates its topic at the first read, so that topic often exists already.
+
+    Return whether the adoption has to wait, because the source's registry is empty too.
+    """
     topic, source = link.local.image.topics.get(SCHEMAS_TOPIC), link.view.topics.get(SCHEMAS_TOPIC)
     if not (topic and source and link.mirror.adds_topics) or topic.mirror:
-        return
+        return False
     if transitions.is_copied_from(source, topic) or not await is_empty(link, topic):
-        return
+        return False
     # If both registries were empty, two clusters that mirror each other would both give theirs up.
     ends = await source_view.read_ends(link.source, {SCHEMAS_TOPIC: source})
     if any(end > 0 for end in ends[SCHEMAS_TOPIC]):
         await link.local.store(link.name, [(topic, actions.adopt(topic, link.name))])
+    return all(end == 0 for end in ends[SCHEMAS_TOPIC])
 
 
 async def is_empty(link: Link, topic: Topic) -> bool:
