@@ -122,6 +122,7 @@ def loaded(cluster, settings, codec, kind=Load, config=()):
         with contextlib.closing(kind(settings, codec)) as load:
             yield load
             load.check()
+        cluster.wait_ready()  # a broker may have just been restarted
         eventually(lambda: len(set(map(read_logs, cluster.nodes.values()))) == 1, "equal replicas")
     finally:
         cluster.stop()
