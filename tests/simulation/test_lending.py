@@ -14,7 +14,7 @@ from quorate_testkit.broker.simulation.lending import LendingProcess
 
 SEEDS = 170
 PINNED = {
-    lending_mutations.leader_lends_before_its_own_term_is_committed: (65,),
+    lending_mutations.leader_lends_before_its_own_term_is_committed: (48,),
     lending_mutations.no_recall_before_a_vote: (19,),
     lending_mutations.no_recall_before_a_campaign: (0, 2),
     lending_mutations.no_recall_before_a_new_term: (0, 4),

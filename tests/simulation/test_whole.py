@@ -135,7 +135,7 @@ def test_trust_in_a_shorter_log_is_caught(
 def is_caught(words: str, pinned: int, others: Iterable[int] = range(MOST_SEEDS)) -> bool:
     """Whether a seed fails with these words. A change of the code may change what the pinned one
     meets; then others are tried."""
-    seeds = itertools.chain((pinned,), others)
+    seeds = itertools.chain((pinned,), (seed for seed in others if seed != pinned))
     return any(words in WHOLE.run(seed, None).error for seed in seeds)
 
 
@@ -155,7 +155,7 @@ def test_an_abort_that_consumers_do_not_learn_of_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(TransactionTable, "aborted", lambda table, begin, end: [])
-    assert is_caught("K: b'txn", 9)
+    assert is_caught("K: b'txn", 0)
 
 
 @pytest.mark.quick
@@ -201,7 +201,7 @@ def test_a_restored_topic_whose_open_replicas_announce_no_leader_is_caught(
 
     monkeypatch.setattr(Broker, "_restore_leaders", restore_silently)
     restoring = (seed for seed in range(2 * MOST_SEEDS) if options.of_seed(seed).undelete)
-    assert is_caught("does not name itself", 4, restoring)
+    assert is_caught("does not name itself", 9, restoring)
 
 
 def test_a_record_may_be_missing_in_a_recreated_topic_only_if_the_deleted_one_took_it() -> None:
