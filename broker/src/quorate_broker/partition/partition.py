@@ -38,6 +38,7 @@ from quorate_broker.partition.ports import Ports
 from quorate_broker.partition.ports import Traffic as Traffic
 from quorate_broker.partition.replica import CorruptReplica, Replica
 from quorate_broker.partition.replica_state import ReplicaState
+from quorate_broker.partition.running_io import RunningIo
 from quorate_broker.partition.verifications import Verification, Verifications
 from quorate_broker.partition.waiters import AppendResult as AppendResult
 from quorate_broker.partition.waiters import Waiter, Waiters, as_write_error, make_answering_waiter
@@ -85,10 +86,8 @@ class Partition:
         self._verifications = Verifications()
         self._known_term = replica.state.term
         self._in_sync: frozenset[int] = frozenset()
-        self._io_in_progress = 0
+        self._io = RunningIo()
         self._awaits_lent_write = False
-        self._idle = asyncio.Event()
-        self._idle.set()
 
     # -- state
 
@@ -486,7 +485,7 @@ class Partition:
         """Waits until the partition has no I/O in progress. That covers writes to the log, writes
         of the term and vote, and `busy` blocks."""
         self.collect_loan_outputs()
-        await self._idle.wait()
+        await self._io.wait_until_idle()
 
     def lent_write_done(self, error: OSError | None) -> None:
         """Handles the end of a write by the native extension. The extension reports a write only if
@@ -498,11 +497,11 @@ class Partition:
     def busy(self) -> Iterator[None]:
         """Keeps the log's files open while the `with` block uses them. The block should end soon
         after `is_stopped` becomes true."""
-        self._io_started()
+        self._io.started()
         try:
             yield
         finally:
-            self._io_finished()
+            self._io.finished()
 
     # -- driving
 
@@ -565,7 +564,7 @@ class Partition:
             traffic.produced_records += outputs.produced_records
         if self._awaits_lent_write != (self.replica.state.writing_loan is not None):
             self._awaits_lent_write = not self._awaits_lent_write
-            (self._io_started if self._awaits_lent_write else self._io_finished)()
+            (self._io.started if self._awaits_lent_write else self._io.finished)()
 
     def _update_loan(self) -> None:
         if self.replica.state.wants_loan:
@@ -627,21 +626,21 @@ class Partition:
 
     def _put_hard_state(self, state: HardState) -> None:
         def done() -> None:
-            self._io_finished()
+            self._io.finished()
             self.feed(self.replica.hard_state_synced, state, self._ports.clock.monotonic_ms())
 
-        self._io_started()
+        self._io.started()
         self._ports.put_hard_state(self.group, state, done)
 
     def _run_job(self, job: Job) -> None:
         def done(error: OSError | None) -> None:
-            self._io_finished()
+            self._io.finished()
             if error is None:
                 self.feed(self._job_done, job)
             else:
                 self.fail(error)
 
-        self._io_started()
+        self._io.started()
         self._ports.run_job(job, done)
 
     def _job_done(self, job: Job) -> None:
@@ -657,15 +656,6 @@ class Partition:
             self.kick()
 
         self._ports.run_job(cold, done)
-
-    def _io_started(self) -> None:
-        self._io_in_progress += 1
-        self._idle.clear()
-
-    def _io_finished(self) -> None:
-        self._io_in_progress -= 1
-        if not self._io_in_progress:
-            self._idle.set()
 
     # -- failures
 
