@@ -133,7 +133,7 @@ def note_late_writer(
 ) -> TopicMirror:
     """Report the records that the source has beyond the copy of a promoted topic.
 
-    The topic stays writable, because one forgotten producer must not stop all the others.
+    The topic stays writable, because one overlooked producer must not stop all the others.
     """
     if state.state is not State.PROMOTED or not state.copied_ends:
         return state
