@@ -68,7 +68,8 @@ jobs:
             for archive in "dist/$image-$version"-*.oci.tar; do
               buildah manifest add "$image" "oci-archive:$archive"
             done
-            buildah manifest push --all --rm "$image" "docker://$REGISTRY/$image:$version"
+            # Podman 4 reads a health check only from images in Docker's format.
+            buildah manifest push --all --format v2s2 --rm "$image" "docker://$REGISTRY/$image:$version"
           done
           for chart in dist/*.tgz; do
             helm push "$chart" "oci://$REGISTRY/charts"

@@ -14,7 +14,7 @@ services:
       - 127.0.0.1:9644:9644 # dashboard and Admin API
     volumes:
       - data:/var/lib/quorate
-    # Images in the OCI format do not keep the Dockerfile's health check.
+    # By default, podman builds images without the Dockerfile's health check.
     healthcheck:
       test: [CMD, python3, -m, quorate_broker.cli.ready]
       interval: 5s

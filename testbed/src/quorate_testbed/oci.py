@@ -67,6 +67,23 @@ class Layout:
                 return Image(self.directory, reference, entry, blobs)
         raise BedError(f"no image {reference} in {self.directory}")
 
+    def add_to_config(self, reference: str, fields: Json) -> None:
+        """Add fields to the settings with which containers of this image start."""
+        image = self.find(reference)
+
+        def store(content: Json) -> Json:
+            data = json.dumps(content).encode()
+            image.blob(_digest(data)).write_bytes(data)
+            return {"digest": _digest(data), "size": len(data)}
+
+        manifest, config = (json.loads(image.blob(one).read_text()) for one in image.blobs[:2])
+        config["config"] |= fields
+        manifest["config"] |= store(config)
+        index: Json = json.loads((self.directory / "index.json").read_text())
+        index["manifests"][index["manifests"].index(image.manifest)] |= store(manifest)
+        (self.directory / "index.json").write_text(json.dumps(index))
+        self.prune()
+
     def prune(self) -> None:
         """Remove what no name leads to any more: manifests of older builds, and their blobs."""
         index: Json = json.loads((self.directory / "index.json").read_text())

@@ -4,7 +4,11 @@ The wheel of the native extension comes from a stage of the broker's Dockerfile,
 the image have the same library, and it is compiled once.
 """
 
+import json
+import re
 import shutil
+import tarfile
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -30,7 +34,7 @@ class Builder:
         """Write an OCI archive in which the image has the name `reference`."""
         image = self.build_image(name)
         with step(file.name):
-            base.buildah("push", "-q", image, f"oci-archive:{file}:{reference}")
+            export(image, paths.REPOSITORY / name / "Dockerfile", reference, file)
 
     def write_native_wheel(self, folder: Path) -> Path:
         image = self._build("broker", "wheel", "--target=wheel")
@@ -60,3 +64,28 @@ class Builder:
                 paths.REPOSITORY,
             )
         return image
+
+
+def export(image: str, dockerfile: Path, reference: str, file: Path) -> None:
+    """Write an image as an OCI archive, with the health check of its Dockerfile.
+
+    The OCI format reserves Docker's field `Healthcheck`, but buildah does not write that field.
+    """
+    with tempfile.TemporaryDirectory() as folder:
+        base.buildah("push", "-q", image, f"oci:{folder}:{reference}")
+        if check := read_health_check(dockerfile):
+            oci.Layout(Path(folder)).add_to_config(reference, {"Healthcheck": check})
+        with tarfile.open(file, "w") as archive:
+            for path in sorted(Path(folder).iterdir()):
+                archive.add(path, path.name)
+
+
+def read_health_check(dockerfile: Path) -> oci.Json | None:
+    """Return HEALTHCHECK as an image stores it. Its options must be durations in seconds."""
+    found = re.search(r"(?m)^HEALTHCHECK (.*?)CMD (.+)$", dockerfile.read_text())
+    if found is None:
+        return None
+    fields = {"--interval": "Interval", "--timeout": "Timeout", "--start-period": "StartPeriod"}
+    options = (option.split("=") for option in found[1].split())
+    nanoseconds = {fields[name]: int(value.removesuffix("s")) * 10**9 for name, value in options}
+    return {"Test": ["CMD", *json.loads(found[2])], **nanoseconds}
