@@ -47,9 +47,11 @@ EXIT_MISTAKES = 1
 _STDERR = 2
 EXIT_CONFIG = 2
 MAX_NODES = 99
+CONTAINER_DATA = "/var/lib/quorate"
+# Clients may resolve `localhost` to ::1, where a port that is published on 127.0.0.1 is closed.
 CONTAINER_DEFAULTS = (
-    *("--nodes=1", "--host=0.0.0.0", "--advertise=localhost", "--internal-port=19092"),
-    "--data=/var/lib/quorate",
+    *("--nodes=1", "--host=0.0.0.0", "--advertise=127.0.0.1", "--internal-port=19092"),
+    *(f"--data={CONTAINER_DATA}", "--set=http.host.check.always=true"),
 )
 
 Add = Callable[..., object]
@@ -172,6 +174,12 @@ def dev(chosen: argparse.Namespace) -> NoReturn:
     """
     from quorate_broker import dev as development
 
+    # Arguments after the image's name replace its whole command, including --container.
+    if chosen.data is None and _is_working_directory(CONTAINER_DATA):
+        development.supervisor.report(
+            f"the data is temporary, and is not stored in {CONTAINER_DATA}. In a container, add "
+            "--container to keep the data and to serve the published ports"
+        )
     # Clusters that run side by side have their own ports, and must not compete for this one.
     has_usual_ports = (
         chosen.proxy_port == development.Options().proxy_port and not chosen.registry_port
@@ -215,6 +223,13 @@ def processor(chosen: argparse.Namespace) -> NoReturn:
     logging_setup.Logs().begin(config.Settings())
     asyncio.run(supervisor.run(options, SystemClock()))
     sys.exit()
+
+
+def _is_working_directory(path: str) -> bool:
+    try:
+        return os.path.samefile(path, os.curdir)
+    except OSError:
+        return False
 
 
 def _name_of_machine(host: str) -> str:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import errno
+import os
+import pathlib
 import subprocess
 import sys
 
 import pytest
 
+from quorate_broker import dev
 from quorate_broker.__main__ import EXIT_CONFIG, main
 
 
@@ -26,6 +30,44 @@ def test_an_invalid_argument_has_a_message(
         main(arguments)
     assert ended.value.code == EXIT_CONFIG
     assert sentence in capsys.readouterr().err
+
+
+def options_of_dev(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> dev.Options:
+    started: list[dev.Options] = []
+    monkeypatch.setattr(dev, "main", started.append)
+    with pytest.raises(SystemExit):
+        main(["dev", "--internal-host=shop", *arguments])
+    return started[0]
+
+
+def test_a_container_advertises_ipv4_and_checks_browsers(monkeypatch: pytest.MonkeyPatch) -> None:
+    options = options_of_dev(monkeypatch, "--container", "--set=num.partitions=2")
+    assert options.advertise == "127.0.0.1"
+    assert options.overrides == ("http.host.check.always=true", "num.partitions=2")
+
+
+def test_dev_warns_if_it_does_not_use_the_images_volume(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: pathlib.Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("quorate_broker.__main__.CONTAINER_DATA", str(tmp_path))
+    options_of_dev(monkeypatch)
+    monkeypatch.chdir(tmp_path)
+    options_of_dev(monkeypatch, "--container")
+    assert capsys.readouterr().err == ""
+    options_of_dev(monkeypatch)
+    assert "add --container" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("number", [errno.EACCES, errno.EROFS])
+def test_dev_names_the_user_that_cannot_write_its_data(
+    number: int, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def refuse(_: pathlib.Path) -> None:
+        raise OSError(number, os.strerror(number))
+
+    monkeypatch.setattr(dev.directory, "lock", refuse)
+    assert dev.main(dev.Options(data=pathlib.Path("/volume"))) == 1
+    assert f"let user {os.getuid()} write to /volume" in capsys.readouterr().err
 
 
 def test_a_node_starts_without_a_library_for_command_lines() -> None:

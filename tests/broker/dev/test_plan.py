@@ -94,3 +94,24 @@ def test_clients_get_the_name_that_is_advertised() -> None:
     assert plan.check_hosts(plan.Options(advertise="here:x")) == [
         "--advertise: must be host:port, not 'here:x'"
     ]
+
+
+@pytest.mark.parametrize("text", ["PLAINTEXT://shop:9092", "a:9092,b:9093", "a,b", "[::0]:9092"])
+def test_an_advertised_address_that_no_client_can_use_is_refused(text: str) -> None:
+    (problem,) = plan.check_hosts(plan.Options(advertise=text))
+    assert problem.startswith("--advertise: ")
+
+
+def test_the_internal_host_has_no_port() -> None:
+    (problem,) = plan.check_hosts(plan.Options(internal_port=1, internal_host="shop:19092"))
+    assert "--internal-port" in problem
+    for host in ("shop_quorate_1", "::1"):
+        assert plan.check_hosts(plan.Options(internal_port=1, internal_host=host)) == []
+
+
+def test_a_service_link_of_kubernetes_is_not_a_setting(tmp_path: pathlib.Path) -> None:
+    nodes = plan.nodes(plan.Options(nodes=1), tmp_path)
+    plan.write(nodes)
+    plan.check(nodes, (), {"QUORATE_ADMIN_PORT": "tcp://192.0.2.1:9644"})
+    with pytest.raises(config.ConfigError, match="use --admin-port"):
+        plan.check(nodes, (), {"QUORATE_ADMIN_PORT": "9644"})

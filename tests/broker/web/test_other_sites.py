@@ -34,3 +34,14 @@ def test_only_a_browser_on_loopback_needs_a_known_name(
     transport = httpx.ASGITransport(RebindingGuard(Response(), lambda: settings, error_response))
     request = httpx.Request("POST", f"http://{local_address}/topics/a", headers=headers)
     assert asyncio.run(transport.handle_async_request(request)).status_code == status
+
+
+@pytest.mark.parametrize(
+    ("headers", "status"),
+    [(BROWSER, 403), (BROWSER | {"host": "localhost:8082"}, 200), ({"host": "shop.test"}, 200)],
+)
+def test_the_check_can_cover_a_containers_address(headers: dict[str, str], status: int) -> None:
+    settings = config.Settings(http_host_check_always=True)
+    transport = httpx.ASGITransport(RebindingGuard(Response(), lambda: settings, error_response))
+    request = httpx.Request("POST", "http://192.0.2.1/topics/a", headers=headers)
+    assert asyncio.run(transport.handle_async_request(request)).status_code == status

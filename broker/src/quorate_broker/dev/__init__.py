@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import errno
 import os
 import pathlib
 import shutil
@@ -54,7 +55,10 @@ def _run_locked(options: Options, base: pathlib.Path) -> int:
     except directory.InUseError as error:
         sys.stderr.write(f"quorate-broker: {error}\n")
     except OSError as error:
-        sys.stderr.write(f"quorate-broker: {error.filename or base}: {error.strerror}\n")
+        problem = f"{error.filename or base}: {error.strerror}"
+        if error.errno in (errno.EACCES, errno.EROFS):
+            problem += f"; let user {os.getuid()} write to {base}, or change it with --data"
+        sys.stderr.write(f"quorate-broker: {problem}\n")
     return 1
 
 

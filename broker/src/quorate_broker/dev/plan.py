@@ -9,11 +9,13 @@ DIR/node-2/quorate.toml` starts that node by hand.
 from __future__ import annotations
 
 import dataclasses
+import ipaddress
 import json
 import pathlib
 from collections.abc import Mapping, Sequence
 
 from quorate_broker import config
+from quorate_broker.config.loading.load import SERVICE_LINK_VALUE
 from quorate_broker.processors import options as processor_options
 
 HOST = "127.0.0.1"
@@ -157,15 +159,28 @@ def registry_port(options: Options, index: int) -> int:
 
 def check_hosts(options: Options) -> list[str]:
     """An error message for each invalid host."""
+    if "://" in options.advertise:  # the syntax of Kafka's advertised.listeners
+        return [f"--advertise: must be host or host:port, not {options.advertise!r}"]
     try:
         host = advertised(options, 0).host
     except ValueError as error:
         return [f"--advertise: {error}"]
-    if host in LOOPBACKS:
+    if not _is_connectable(host):
         return [f"--advertise: clients cannot connect to {host}; give a name or an address"]
-    if options.internal_port and options.internal_host in LOOPBACKS:
-        return [f"--internal-host: clients cannot connect to {options.internal_host}; give a name"]
+    if options.internal_port and not _is_connectable(options.internal_host):
+        return [
+            f"--internal-host: clients cannot connect to {options.internal_host}; give a name or "
+            "an address, and set the port with --internal-port"
+        ]
     return []
+
+
+def _is_connectable(host: str) -> bool:
+    """Return False for a wildcard, and for a URL, a list or `host:port` in place of a host."""
+    try:
+        return not ipaddress.ip_address(host.strip("[]")).is_unspecified
+    except ValueError:
+        return not set(host) & set(":/, ")
 
 
 def processors(options: Options, directory: pathlib.Path) -> list[processor_options.Options]:
@@ -211,7 +226,7 @@ def check(planned: Sequence[Node], overrides: Sequence[str], environ: Mapping[st
     problems = [
         f"{variable}: {name}: is set by dev itself; use {FIXED[name]}"
         for variable, name in variables.items()
-        if variable in environ
+        if variable in environ and not SERVICE_LINK_VALUE.fullmatch(environ[variable])
     ]
     free = []
     for override in overrides:

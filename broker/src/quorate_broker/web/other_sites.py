@@ -28,7 +28,9 @@ class RebindingGuard:
     """Middleware that refuses a browser's request to a loopback address under an unknown name.
 
     This protects a node on the browser's machine, and a port that `kubectl port-forward` forwards.
-    Other addresses are not checked, because a web application may use the name of an Ingress.
+    Other addresses are checked only with `http.host.check.always`, because a web application may
+    use the name of an Ingress. A container needs that setting: connections to its published ports
+    arrive on its own address.
     """
 
     def __init__(
@@ -42,7 +44,10 @@ class RebindingGuard:
         self._error_response = error_response
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        problem = self._find_problem(Headers(scope=scope)) if _is_to_loopback(scope) else None
+        is_checked = scope["type"] != "lifespan" and (
+            _is_to_loopback(scope) or self._settings().http_host_check_always
+        )
+        problem = self._find_problem(Headers(scope=scope)) if is_checked else None
         app = self._error_response(403, problem) if problem else self._app
         await app(scope, receive, send)
 

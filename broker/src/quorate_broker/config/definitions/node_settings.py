@@ -166,6 +166,13 @@ class NodeSettings:
     )
     admin_host: str = string("admin.host", "0.0.0.0", "Bind address of the Admin API")
     admin_port: int = port("admin.port", 9644, "Port of the Admin API")
+    http_host_check_always: bool = row(
+        "http.host.check.always",
+        Kind.BOOLEAN,
+        False,
+        "Whether all HTTP ports refuse browsers that use an unknown host name on every address, "
+        "and not only on loopback. This protects a container's published ports from DNS rebinding",
+    )
     metrics_host: str = string("metrics.host", "0.0.0.0", "Bind address of the metrics listener")
     metrics_port: int = row(
         "metrics.port",
