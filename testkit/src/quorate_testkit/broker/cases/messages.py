@@ -12,7 +12,8 @@ from quorate_broker.wire import schema
 T = TypeVar("T")
 
 _NUMBERS = {"int8": 7, "int16": 15, "uint16": 16, "int32": 31, "uint32": 32, "int64": 63}
-_ERROR_CODES = [code.value for code in ErrorCode]
+_ERROR_CODES = [code.value for code in ErrorCode if code < ErrorCode.GROUP_DELETION_FAILED]
+"""kio, which reads these messages in a test, rejects the codes that Kafka 4.4 added."""
 _LETTERS = "aZ09-_.é漢"
 
 
