@@ -11,7 +11,7 @@ import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.errors import KafkaError
 
-from quorate_testkit.broker.processes import Cluster, eventually
+from quorate_testkit.broker.processes import READY_S, Cluster, eventually
 
 pytestmark = pytest.mark.process
 
@@ -24,14 +24,19 @@ UNSURE = -1
 class Load:
     """Writes 0, 1, 2 … with acks=all, and records the offset of each acknowledged one."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, timeout_s: float = 40) -> None:
+        """The producer gives up a record that has found no leader within `timeout_s`."""
         self._cluster = cluster
+        self._timeout_ms = int(1000 * timeout_s)
         self.acked: dict[int, int] = {}
 
     async def while_(self, act: Callable[[], None]) -> None:
         """Write `BEFORE` values, `act` in a thread, write `AFTER` more behind its end."""
         producer = AIOKafkaProducer(
-            bootstrap_servers=self._cluster.bootstrap, enable_idempotence=True, acks="all"
+            bootstrap_servers=self._cluster.bootstrap,
+            enable_idempotence=True,
+            acks="all",
+            request_timeout_ms=self._timeout_ms,
         )
         await producer.start()
         try:
@@ -77,7 +82,7 @@ async def read_all(cluster: Cluster) -> list[tuple[int, int]]:
 
 def run(main: Awaitable[None]) -> None:
     async def bounded() -> None:
-        async with asyncio.timeout(120):
+        async with asyncio.timeout(2 * READY_S):
             await main
 
     asyncio.run(bounded())
@@ -137,7 +142,7 @@ def test_the_leader_of_the_cluster_is_followed_by_another_in_a_higher_term(three
 def test_all_brokers_killed_at_once_come_back_with_every_acknowledged_record(
     three: Cluster,
 ) -> None:
-    load = Load(three)
+    load = Load(three, timeout_s=READY_S)
 
     def kill_all_and_start_again() -> None:
         for node_id in three.brokers:
