@@ -76,7 +76,7 @@ class Workload:
         return time.perf_counter() - self._began
 
     def create_topics(self, replicas: int) -> None:
-        admin = confluent_kafka.admin.AdminClient(self.config())
+        admin = confluent_kafka.admin.AdminClient(self.config(socket_timeout_ms=60_000))
         new = [NewTopic(topic, self.load.topic_partitions, replicas) for topic in self.load.topics]
         for created in admin.create_topics(new, operation_timeout=30).values():
             created.result(60)
