@@ -69,12 +69,13 @@ def test_topics_move_to_quorate_and_back(kafka, quorate, tmp_path):
     pathlib.Path("records").write_text("one\ntwo\n")
     grant(*TO_READ)
     quorate(f"topics create orders --partitions 2 -c min.insync.replicas=1 {on_kafka}")
+    quorate(f"topics create _schemas -c cleanup.policy=compact {on_kafka}")
     quorate(f"topics create payments {on_kafka}")
-    with processes.cluster(tmp_path / "quorate", 1) as cluster:
+    with processes.cluster(tmp_path / "quorate", 1, settings=["registry.enable=true"]) as cluster:
         quorate.save_profile("test", cluster)
         quorate(f"produce orders records {on_kafka}")
         report = type_line(check)
-        assert "2 topics, 3 partitions" in report
+        assert "3 topics, 4 partitions" in report
         assert "min.insync.replicas is not copied" in report
         assert "2 users: billing, mirror" in report
         assert "unknown" not in report
@@ -87,6 +88,8 @@ def test_topics_move_to_quorate_and_back(kafka, quorate, tmp_path):
             type_line(line)
 
         grant(*TO_GO_BACK)
+        pathlib.Path("order.avsc").write_text('{"type": "string"}')
+        quorate("schemas register orders-value order.avsc")
         for topic in ("orders", "payments"):
             quorate(f"produce {topic} records")
         quorate("topics trim payments --before 1 --yes")
@@ -95,7 +98,7 @@ def test_topics_move_to_quorate_and_back(kafka, quorate, tmp_path):
         type_line(f"{prepare} --skip-deleted")
         for line in (prepare, *back, delete):
             type_line(line)
-        migration.wait_until_equal(kafka.bootstrap, cluster.bootstrap, "orders", "payments")
+        migration.wait_until_equal(kafka.bootstrap, cluster.bootstrap, "orders", "_schemas")
         assert "change-me" not in cluster.log(1)
 
 

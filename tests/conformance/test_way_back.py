@@ -10,7 +10,10 @@ import confluent_kafka
 import pytest
 from confluent_kafka import TopicPartition, admin
 
-from quorate_broker.client.gateway import Gateway
+from quorate_broker.cli.connection.kafka import Kafka
+from quorate_broker.cli.connection.target import Login, Target
+from quorate_broker.client import address, offsets
+from quorate_broker.client.gateway import Gateway, Partition
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.migration.way_back import appender
 from quorate_broker.wire.messages.produce import ProduceRequest
@@ -79,6 +82,11 @@ class Side:
         with self.consumer() as one:
             (found,) = one.committed([TopicPartition(self.name, 0)], PATIENCE_S)
         return found.offset, found.metadata
+
+    def share_group(self, operation, *more):
+        target = Target(address.parse_list(self.bootstrap), None, Login())
+        with contextlib.closing(Kafka(target, PATIENCE_S)) as kafka:
+            return kafka.run("use the group", lambda: operation(kafka.gateway, self.name, *more))
 
 
 class Trip:
@@ -189,6 +197,7 @@ def test_transactions_new_partitions_and_group_offsets_return_at_their_offsets(t
     assert trip.local.committed()[0] == 20
 
 
+@pytest.mark.full
 def test_a_deleted_key_stays_deleted_although_compaction_has_removed_its_tombstone(trip):
     trip.move_in(cleanup_policy="compact")
     eager = "segment.ms=100", "delete.retention.ms=0", "min.cleanable.dirty.ratio=0"
@@ -305,6 +314,20 @@ def test_the_command_continues_after_each_obstacle_has_been_removed(trip):
     trip("reverse --yes")
     assert trip.kafka.read()[3:] == trip.local.read()
     assert trip.kafka.committed()[0] == 5
+
+
+@pytest.mark.full
+def test_a_share_group_continues_at_its_start_offset(trip, request):
+    trip.move_in()
+    trip.local.write("done", "waiting")
+    starts = {Partition(trip.name, 0): 4}
+    trip.local.share_group(offsets.set_share_starts, starts)
+    if request.node.callspec.params["kafka"] == "3":
+        assert "Kafka has no share groups" in trip("reverse --yes", 1)
+        assert trip.state == "promoted"
+    else:
+        trip("reverse --yes")
+        assert trip.kafka.share_group(offsets.share_starts) == starts
 
 
 @pytest.mark.full

@@ -10,7 +10,12 @@ from typing import NamedTuple
 
 from quorate_broker.client.gateway import Gateway, Partition, Positions, TopicIds, by_topic, check
 from quorate_broker.errors import ErrorCode
-from quorate_broker.wire.messages import list_offsets, offset_commit, offset_fetch
+from quorate_broker.wire.messages import (
+    list_offsets,
+    offset_commit,
+    offset_fetch,
+    share_group_offsets,
+)
 
 LATEST, EARLIEST = -1, -2
 NOT_A_MEMBER = (
@@ -140,5 +145,50 @@ async def commit(
             name = topic.name or names[topic.topic_id]
             for one in topic.partitions:
                 check(one.error_code, f"topic {name} in group {group}")
+
+    await gateway.retry(attempt)
+
+
+async def share_starts(gateway: Gateway, group: str) -> Positions:
+    """Return the start offsets of a share group."""
+    wanted = share_group_offsets.DescribedGroup(group_id=group, topics=None)
+    request = share_group_offsets.DescribeShareGroupOffsetsRequest(groups=[wanted])
+
+    async def attempt() -> Positions:
+        (described,) = (await gateway.ask(await gateway.coordinator(group), request)).groups
+        check(described.error_code, f"group {group}")
+        found = {}
+        for topic in described.topics:
+            for one in topic.partitions:
+                check(one.error_code, f"topic {topic.topic_name} in group {group}")
+                if one.start_offset >= 0:
+                    found[Partition(topic.topic_name, one.partition_index)] = one.start_offset
+        return found
+
+    return await gateway.retry(attempt)
+
+
+async def set_share_starts(gateway: Gateway, group: str, starts: Positions) -> None:
+    """Set the start offsets of a share group that has no members."""
+    topics = [
+        share_group_offsets.AlteredTopic(
+            topic_name=name,
+            partitions=[
+                share_group_offsets.AlteredPartition(
+                    partition_index=one.number, start_offset=starts[one]
+                )
+                for one in listed
+            ],
+        )
+        for name, listed in by_topic(starts).items()
+    ]
+    request = share_group_offsets.AlterShareGroupOffsetsRequest(group_id=group, topics=topics)
+
+    async def attempt() -> None:
+        response = await gateway.ask(await gateway.coordinator(group), request)
+        check(response.error_code, f"group {group}")
+        for topic in response.responses:
+            for one in topic.partitions:
+                check(one.error_code, f"topic {topic.topic_name} in group {group}")
 
     await gateway.retry(attempt)

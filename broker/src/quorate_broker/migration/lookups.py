@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Any, NamedTuple
 
 from quorate_broker.client.gateway import ANY_BROKER, Gateway, Partition, check
-from quorate_broker.client.offsets import Committed
+from quorate_broker.client.offsets import Committed, share_starts
 from quorate_broker.wire.messages import describe_configs, list_groups, offset_fetch
 
 TOPIC_RESOURCE = 2
@@ -28,6 +28,7 @@ class Settings(NamedTuple):
 class Group(NamedTuple):
     has_members: bool
     offsets: dict[Partition, Committed]
+    is_share: bool = False
 
 
 async def call(
@@ -95,16 +96,20 @@ async def groups(
     selects: Callable[[str], bool],
     require_stable: bool = False,
 ) -> dict[str, Group]:
-    """Return the selected consumer groups, with their offsets in these topics.
+    """Return the selected groups, with their offsets in these topics.
 
     With `require_stable`, wait for the open transactions of the groups that have no members.
     """
     found = {}
     for one in await list_all_groups(gateway):
-        if one.protocol_type in ("", "consumer", "streams") and selects(one.group_id):
-            is_empty = one.group_state in ("Empty", "Dead")
-            committed = await _committed(gateway, one.group_id, topics, require_stable and is_empty)
-            found[one.group_id] = Group(not is_empty, committed)
+        name, is_empty = one.group_id, one.group_state in ("Empty", "Dead")
+        if selects(name) and one.protocol_type == "share":
+            starts = (await share_starts(gateway, name)).items()
+            committed = {at: Committed(start, "") for at, start in starts if at.topic in topics}
+            found[name] = Group(not is_empty, committed, is_share=True)
+        elif selects(name):
+            committed = await _committed(gateway, name, topics, require_stable and is_empty)
+            found[name] = Group(not is_empty, committed)
     return found
 
 

@@ -14,7 +14,7 @@ from quorate_broker.cli.connection.kafka import Kafka, check
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
 from quorate_broker.client.gateway import Partition
-from quorate_broker.client.offsets import Committer, commit
+from quorate_broker.client.offsets import Committer, commit, set_share_starts
 from quorate_broker.errors import ErrorCode
 from quorate_broker.text import counted
 from quorate_broker.wire import codec, frames
@@ -219,7 +219,7 @@ def reset(session: Session, chosen: Namespace) -> None:
     else:
         subject = f"{amount} of {'group' if group else 'the new group'} {name}"
         output.confirm(chosen, f"Set {subject}?", lines)
-        (_commit_shared if kind == "share" else _commit)(kafka, name, new)
+        _commit(kafka, name, new, kind == "share")
         lines = [*(lines if chosen.yes else []), f"Set {subject}."]
     output.show(chosen, {"name": name, "applied": not chosen.dry_run, "partitions": rows}, lines)
 
@@ -234,31 +234,13 @@ def _plan(kafka: Kafka, chosen: Namespace, topic: str, old: dict[int, int]) -> d
     return offsets.clamp(kafka, topic, {index: old[index] + chosen.shift for index in ends}, ends)
 
 
-def _commit(kafka: Kafka, name: str, new: Offsets) -> None:
+def _commit(kafka: Kafka, name: str, new: Offsets, is_share: bool) -> None:
     positions = {Partition(topic, index): at for topic in new for index, at in new[topic].items()}
     what = f"set all offsets of group {name!r}"
-    kafka.run(what, lambda: commit(kafka.gateway, Committer(name), positions))
-
-
-def _commit_shared(kafka: Kafka, name: str, new: Offsets) -> None:
-    topics = [
-        share_group_offsets.AlteredTopic(
-            topic_name=topic,
-            partitions=[
-                share_group_offsets.AlteredPartition(partition_index=index, start_offset=offset)
-                for index, offset in new[topic].items()
-            ],
-        )
-        for topic in new
-    ]
-    request = share_group_offsets.AlterShareGroupOffsetsRequest(group_id=name, topics=topics)
-    kafka.call(
-        f"set all offsets of group {name!r}",
-        request,
-        0,
-        lambda response: [response, *_partitions(response.responses)],
-        name,
-    )
+    if is_share:
+        kafka.run(what, lambda: set_share_starts(kafka.gateway, name, positions))
+    else:
+        kafka.run(what, lambda: commit(kafka.gateway, Committer(name), positions))
 
 
 def delete(session: Session, chosen: Namespace) -> None:

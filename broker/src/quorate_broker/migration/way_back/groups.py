@@ -1,4 +1,4 @@
-"""Commits the offsets of this cluster's consumer groups on Kafka."""
+"""Commits the offsets of this cluster's consumer groups and share groups on Kafka."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from quorate_broker.client import offsets
-from quorate_broker.client.gateway import Gateway, Partition
+from quorate_broker.client.gateway import Gateway
+from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.migration import lookups
 from quorate_broker.migration.topic_pairs import TopicPair
 
@@ -14,7 +15,7 @@ from quorate_broker.migration.topic_pairs import TopicPair
 class Plan(NamedTuple):
     """The offsets to commit for each group, and the reasons why they cannot be committed yet."""
 
-    commits: dict[str, dict[Partition, offsets.Committed]]
+    commits: dict[str, lookups.Group]
     obstacles: list[str]
 
 
@@ -33,12 +34,22 @@ async def plan(
             if _replaces(new, old.offsets.get(one), topics[one.topic].promoted_at(one.number))
         }
         if group.has_members and group.offsets:
-            found.obstacles.append(f"group {name} has members on this cluster")
+            found.obstacles.append(f"group {name} has members on this cluster: stop them")
         elif old.has_members and changed:
-            found.obstacles.append(f"group {name} has members on Kafka")
+            found.obstacles.append(f"group {name} has members on Kafka: stop them")
+        elif changed and group.is_share and not await _has_share_groups(kafka, name):
+            found.obstacles.append(f"Kafka has no share groups: upgrade it, or delete group {name}")
         elif changed:
-            found.commits[name] = changed
+            found.commits[name] = group._replace(offsets=changed)
     return found
+
+
+async def _has_share_groups(kafka: Gateway, name: str) -> bool:
+    try:
+        await offsets.share_starts(kafka, name)
+    except KafkaError as error:
+        return error.code is not ErrorCode.UNSUPPORTED_VERSION
+    return True
 
 
 def _replaces(new: offsets.Committed, old: offsets.Committed | None, promoted_at: int) -> bool:
@@ -48,10 +59,10 @@ def _replaces(new: offsets.Committed, old: offsets.Committed | None, promoted_at
 
 async def commit(kafka: Gateway, planned: Plan) -> None:
     """Raises KafkaError."""
-    for group, committed in planned.commits.items():
-        await offsets.commit(
-            kafka,
-            offsets.Committer(group),
-            {one: value.offset for one, value in committed.items()},
-            metadata={one: value.metadata for one, value in committed.items()},
-        )
+    for name, group in planned.commits.items():
+        positions = {one: value.offset for one, value in group.offsets.items()}
+        metadata = {one: value.metadata for one, value in group.offsets.items()}
+        if group.is_share:
+            await offsets.set_share_starts(kafka, name, positions)
+        else:
+            await offsets.commit(kafka, offsets.Committer(name), positions, metadata=metadata)

@@ -15,7 +15,7 @@ from quorate_broker.text import counted
 def run(session: Session, chosen: Namespace) -> None:
     mirror = status.fetch(session, chosen.name)
     listed = status.select(mirror, chosen.topic, ("skipped", "topics"))
-    selected = [one for one in listed if not one.get("is_expected")]
+    selected = [one for one in listed if "state" in one or one["reason"] != "both-directions"]
     if not selected:
         raise output.CommandError(f"mirror {chosen.name} has no topics to compare")
     with both_clusters.connect(session, chosen, mirror) as both, output.progress() as report:

@@ -105,7 +105,7 @@ def _plan_groups(both: BothClusters, topics: Mapping[str, TopicPair]) -> groups.
     plan = both.run(
         "read the groups", lambda: groups.plan(both.source, both.local, topics, both.selects_group)
     )
-    _refuse("stop the consumers, and run the command again", plan.obstacles)
+    _refuse("cannot move the groups yet", plan.obstacles)
     return plan
 
 
