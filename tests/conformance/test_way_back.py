@@ -354,6 +354,9 @@ def test_leaders_are_killed_on_both_sides(jars, quorate, tmp_path, monkeypatch):
         return await send()
 
     with processes.cluster(tmp_path / "quorate", 3) as local, contextlib.ExitStack() as stack:
+        for node in nodes:  # a broker exits if it waits too long for the others
+            node.settings["initial.broker.registration.timeout.ms"] = 600_000
+            node.format()
         for node in nodes:
             stack.callback(node.kill)
             node.start()
