@@ -11,7 +11,8 @@
     compare.py --kind applications [--system NAME] [--load NAME] [--seconds N]
                                       commits, transactions, racks, share groups and more
     compare.py --kind costs [--load NAME]    what TLS, partitions, tiered storage and more cost
-    compare.py --publish FILE         add results of one of these three kinds to the page
+    compare.py --kind mirroring [--load NAME]    lag, promotion, and a copy beside MirrorMaker 2
+    compare.py --publish FILE         add results of one of these four kinds to the page
 
 An interrupted run goes on where it was if it is started again on the same commit. Read next:
 `comparison/cases.py`.
@@ -71,8 +72,9 @@ def options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument(
         "--kind", choices=(*cases.FULL.kinds, *page.FILES), help="these figures alone"
     )
+    of_sections = (name for section in page.SECTIONS.values() for name in section.cases)
     parser.add_argument(
-        "--load", choices=(*loads.LOADS, *bulk.CASES, *costs.CASES), nargs="+", action="extend"
+        "--load", choices=(*loads.LOADS, *bulk.CASES, *of_sections), nargs="+", action="extend"
     )
     parser.add_argument("--seconds", type=int, help="of each round of a load")
     parser.add_argument(
@@ -111,12 +113,13 @@ def check_kind(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> N
 
 
 def check_costs(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> None:
-    is_costs = chosen.kind == cases.COSTS
-    if any((name in costs.CASES) != is_costs for name in chosen.load or ()):
-        parser.error(f"--kind costs, and no other kind, has the loads {', '.join(costs.CASES)}")
+    for kind, section in page.SECTIONS.items():
+        if any((name in section.cases) != (chosen.kind == kind) for name in chosen.load or ()):
+            names = ", ".join(section.cases)
+            parser.error(f"--kind {kind}, and no other kind, has the loads {names}")
     for name in ("pure_python", "base", "system", "client", "brokers", "seconds", "megabytes"):
-        if is_costs and getattr(chosen, name):
-            parser.error(f"--kind costs does not take --{name.replace('_', '-')}")
+        if chosen.kind in page.SECTIONS and getattr(chosen, name):
+            parser.error(f"--kind {chosen.kind} does not take --{name.replace('_', '-')}")
 
 
 def check_versions(parser: argparse.ArgumentParser, chosen: argparse.Namespace) -> None:
@@ -312,17 +315,21 @@ def measure_restarts(chosen: argparse.Namespace, file: pathlib.Path | None) -> R
     return found
 
 
-def measure_costs(chosen: argparse.Namespace, file: pathlib.Path | None) -> Results:
+def measure_costs(chosen: argparse.Namespace, kind: str, file: pathlib.Path | None) -> Results:
+    section = page.SECTIONS[kind]
+    if kind == cases.MIRRORING:
+        debian.install(debian.JAVA)
+        debian.install(debian.C_COMPILER)
     if not chosen.quick:
         use_python_of_image()
     rounds = chosen.rounds or (1 if chosen.quick else costs.ROUNDS)
-    scope = Scope(rounds, kinds=(cases.COSTS,), are_loads_tiny=chosen.quick)
-    versions = dict.fromkeys(chosen.load or costs.CASES, repository.commit())
+    scope = Scope(rounds, kinds=(kind,), are_loads_tiny=chosen.quick)
+    versions = dict.fromkeys(chosen.load or section.cases, repository.commit())
     header = Header(versions, scope, describe_machine())
     file = file or default_file(header)
     found = results.open_or_create(file, header)
     print(f"results: {file}, with {len(found.samples)} measurements so far", flush=True)
-    costs.measure_all(found, file)
+    costs.measure_all(section, found, file)
     print(page.costs_section(found))
     return found
 
@@ -344,7 +351,8 @@ def compare(chosen: argparse.Namespace) -> None:
     if is_whole and not chosen.page and cases.JAVA in found.header.scope.clients:
         page.publish(measure_applications(chosen, applications.SCOPE, None), chosen.docs)
         page.publish(measure_restarts(chosen, None), chosen.docs)
-        page.publish(measure_costs(chosen, None), chosen.docs)
+        for kind in page.SECTIONS:
+            page.publish(measure_costs(chosen, kind, None), chosen.docs)
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -357,8 +365,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
                 print(f"written: {page.publish(results.load(file), chosen.docs)}")
         elif chosen.kind == cases.APPLICATIONS:
             measure_applications(chosen, scope_of(chosen), chosen.results)
-        elif chosen.kind == cases.COSTS:
-            measure_costs(chosen, chosen.results)
+        elif chosen.kind in page.SECTIONS:
+            measure_costs(chosen, chosen.kind, chosen.results)
         elif chosen.kind == cases.RESTARTS:
             measure_restarts(chosen, chosen.results)
         else:

@@ -1,4 +1,4 @@
-"""The cases of `make bench` that measure Quorate alone: their tables, and one small run of each."""
+"""The cases of `make bench` for costs and mirroring: their tables, and one small run of each."""
 
 import subprocess
 import sys
@@ -33,9 +33,10 @@ def test_the_page_mixes_no_machines_and_takes_no_quick_run():
         series.merge(None, measured("idle", "a", 1, is_quick=True))
 
 
-def test_the_page_shows_the_published_results_of_every_case():
-    found = page.published(compare.DOCS, COSTS)
-    assert {sample.system for sample in found.samples} == set(series.CASES)
+@pytest.mark.parametrize("kind", page.SECTIONS)
+def test_the_page_shows_the_published_results_of_every_case(kind):
+    found = page.published(compare.DOCS, kind)
+    assert {sample.system for sample in found.samples} == set(page.SECTIONS[kind].cases)
     assert page.costs_section(found) in (compare.DOCS / page.PAGE).read_text()
 
 
@@ -51,9 +52,11 @@ def test_options_of_another_kind_are_refused(line, capsys):
 @pytest.mark.full
 @pytest.mark.process
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", series.CASES)
-def test_the_quick_form_of_a_case_fills_its_table(name, tmp_path):
+@pytest.mark.parametrize(
+    ("kind", "name"), [(kind, name) for kind, one in page.SECTIONS.items() for name in one.cases]
+)
+def test_the_quick_form_of_a_case_fills_its_table(kind, name, tmp_path):
     file = tmp_path / "results.json"
-    options = ["--kind", COSTS, "--quick", "--load", name, "--results", file]
+    options = ["--kind", kind, "--quick", "--load", name, "--results", file]
     subprocess.run([sys.executable, compare.__file__, *options], check=True)
     assert series.table(results.load(file), name)

@@ -8,10 +8,11 @@ from collections.abc import Mapping, Sequence
 
 from comparison import charts, results, svg
 from comparison.applications import tables
-from comparison.cases import APPLICATIONS, COSTS, JAVA, LIBRDKAFKA, PARTITIONS, RESTARTS
+from comparison.cases import APPLICATIONS, COSTS, JAVA, LIBRDKAFKA, MIRRORING, PARTITIONS, RESTARTS
 from comparison.charts import Chart
 from comparison.costs import series as costs
 from comparison.everyday import loads
+from comparison.mirroring import series as mirroring
 from comparison.restarts import report
 from comparison.results import Results, Spread
 
@@ -62,8 +63,15 @@ NOTES = {
     "failover": "The leader of a partition is killed with SIGKILL while a producer writes at a"
     " steady rate. The brokers and the client (librdkafka) use their default settings.",
 }
-FILES = {APPLICATIONS: tables.FILE, RESTARTS: report.FILE, COSTS: costs.FILE}
+FILES = {
+    APPLICATIONS: tables.FILE,
+    RESTARTS: report.FILE,
+    COSTS: costs.FILE,
+    MIRRORING: mirroring.FILE,
+}
 """The results files of the kinds that can be published alone."""
+SECTIONS = {MIRRORING: mirroring.SECTION, COSTS: costs.SECTION}
+"""The kinds that have one table for each case."""
 WIDTH = 120
 END = "<!-- make bench rewrites everything above this line and keeps everything below it. -->"
 """Separates the generated part of the page from the instructions below it."""
@@ -139,9 +147,10 @@ def costs_section(found: Results) -> str:
     def fill(paragraph: str) -> str:
         return textwrap.fill(" ".join(paragraph.split()), WIDTH, break_on_hyphens=False)
 
-    introduction = costs.INTRODUCTION.format(machine=found.header.machine, folder=FOLDER)
-    parts = ["## What features cost", "", fill(introduction), ""]
-    for name, case in costs.CASES.items():
+    section = SECTIONS[found.header.scope.kinds[0]]
+    introduction = section.introduction.format(machine=found.header.machine, folder=FOLDER)
+    parts = [f"## {section.title}", "", fill(introduction), ""]
+    for name, case in section.cases.items():
         if rows := costs.table(found, name):
             columns = list(dict.fromkeys(column for row in rows.values() for column in row))
             chart = Chart(name, case.title, f"`--load {name}`", tuple(rows.items()))
@@ -158,8 +167,8 @@ def published(folder: pathlib.Path, kind: str) -> Results | None:
 def published_page(found: Results, folder: pathlib.Path) -> str:
     """Returns the page of these results, and of the other kinds that `folder` has results of."""
     compared = page(found, published(folder, RESTARTS), published(folder, APPLICATIONS))
-    alone = published(folder, COSTS)
-    return f"{compared}\n{costs_section(alone)}" if alone else compared
+    alone = filter(None, (published(folder, kind) for kind in SECTIONS))
+    return "\n".join([compared, *map(costs_section, alone)])
 
 
 def publish(new: Results, folder: pathlib.Path) -> pathlib.Path:
@@ -167,7 +176,7 @@ def publish(new: Results, folder: pathlib.Path) -> pathlib.Path:
     kinds = {case.kind for case in new.cases()}
     if len(kinds) != 1 or (kind := kinds.pop()) not in FILES:
         raise ValueError(f"--publish takes only results of {' or '.join(FILES)}; use --page")
-    merge = costs.merge if kind == COSTS else report.merge
+    merge = costs.merge if kind in SECTIONS else report.merge
     results.save(folder / FOLDER / FILES[kind], merge(published(folder, kind), new))
     return _write_text(results.load(folder / FOLDER / "results.json"), folder)
 

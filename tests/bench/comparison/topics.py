@@ -41,7 +41,7 @@ class Topics:
             self.wait_in_sync(name, partitions)
             # If a Kafka leader is not ready, it may reject a producer's first batch and accept the
             # second. It then rejects every retry of the first batch.
-            has_leaders = functools.partial(self._has_leaders, name, partitions)
+            has_leaders = functools.partial(self.count_records, name, partitions)
             eventually(has_leaders, f"leaders of {name} at {self._bootstrap}", PATIENCE_S)
 
     def delete(self, name: str) -> None:
@@ -76,12 +76,15 @@ class Topics:
 
         eventually(is_in_sync, f"every replica of {name} in sync", PATIENCE_S)
 
-    def _has_leaders(self, name: str, partitions: int) -> bool:
+    def count_records(self, name: str, partitions: int) -> int | None:
+        """Returns the sum of the end offsets, or None if a leader does not respond."""
         self._partitions(name)  # the client would otherwise keep asking a former leader
         latest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
         wanted = {TopicPartition(name, one): latest for one in range(partitions)}
         results = self._admin.list_offsets(wanted, request_timeout=5).values()
-        return not any(result.exception() for result in results)
+        if any(result.exception() for result in results):
+            return None
+        return sum(result.result().offset for result in results)
 
     def _has_brokers(self) -> bool:
         try:

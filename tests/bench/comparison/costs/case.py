@@ -48,3 +48,12 @@ class CostCase:
     title: str
     description: str
     measure: Callable[[Run], Rows]
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Section:
+    """The cases of one `--kind`, by the names that `--load` takes."""
+
+    title: str
+    introduction: str
+    cases: Mapping[str, CostCase]

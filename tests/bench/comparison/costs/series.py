@@ -12,9 +12,9 @@ import pathlib
 import tempfile
 
 from comparison import results
-from comparison.cases import COSTS, Case
+from comparison.cases import Case
 from comparison.costs import capacity, data_path, http_proxy, operator, recovery, registry, tiering
-from comparison.costs.case import Run
+from comparison.costs.case import Run, Section
 from comparison.results import Results, Sample, Spread
 
 FILE = "costs.json"
@@ -36,9 +36,10 @@ INTRODUCTION = """`make bench ARGUMENTS="--kind costs"` measures Quorate alone, 
 ({machine}) that also runs the clients. Add `--load NAME` to run one case, and use `--publish FILE`
 to put its results on this page. The rounds are short, so compare only figures from the same table.
 The [results file]({folder}/costs.json) contains every measurement."""
+SECTION = Section("What features cost", INTRODUCTION, CASES)
 
 
-def measure_all(found: Results, file: pathlib.Path) -> None:
+def measure_all(section: Section, found: Results, file: pathlib.Path) -> None:
     """Runs the cases that have no results yet, and saves the file after each case."""
     scope = found.header.scope
     for name in found.header.versions:
@@ -47,10 +48,10 @@ def measure_all(found: Results, file: pathlib.Path) -> None:
         rounds: collections.Counter[str] = collections.Counter()
         with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
             run = Run(pathlib.Path(folder), scope.rounds, scope.are_loads_tiny)
-            for label, values in CASES[name].measure(run):
+            for label, values in section.cases[name].measure(run):
                 rounds[label] += 1
                 found.samples.append(
-                    Sample(rounds[label], name, Case(COSTS, 0, load=label), values)
+                    Sample(rounds[label], name, Case(scope.kinds[0], 0, load=label), values)
                 )
         results.save(file, found)
 

@@ -44,7 +44,7 @@ class LoadHarness:
         system.start()
         self._topics = Topics(system.bootstrap, brokers)
         self._numbers = itertools.count(1)
-        self._names: list[str] = []
+        self.names: list[str] = []
         self._shape: tuple[int, int, Mapping[str, str]] = (0, 0, {})
 
     def create_topics(self, load: Load) -> None:
@@ -54,11 +54,11 @@ class LoadHarness:
             settings.pop("write.caching", None)  # Kafka always caches writes
         if self._shape == (load.topics, load.partitions, settings):
             return
-        for name in self._names:
+        for name in self.names:
             self._topics.delete(name)
         prefix = f"load-{next(self._numbers)}"
-        self._names = [f"{prefix}-{number}" for number in range(load.topics)]
-        self._topics.create_all(self._names, load.partitions, settings)
+        self.names = [f"{prefix}-{number}" for number in range(load.topics)]
+        self._topics.create_all(self.names, load.partitions, settings)
         self._shape = (load.topics, load.partitions, settings)
 
     @contextlib.contextmanager
@@ -73,7 +73,7 @@ class LoadHarness:
             program.run(
                 "open",
                 settings=str(self._write_settings(load, client)),
-                topics=",".join(self._names),
+                topics=",".join(self.names),
                 partitions=load.partitions,
                 producers=load.producers,
                 members=load.members,
@@ -112,7 +112,7 @@ class LoadHarness:
             if load.fault == loads.DEAD_BROKER:
                 self.system.start(self.brokers)
         if load.fault:
-            for name in self._names:
+            for name in self.names:
                 self._topics.wait_in_sync(name, load.partitions)
 
     def _write_settings(self, load: Load, client: str) -> pathlib.Path:
