@@ -108,6 +108,12 @@ class Site(TopicClient):
         """The metadata of the first broker that serves clients."""
         return next(m.node.context.image for m in self.machines if m.node and m.is_serving)
 
+    @property
+    def controller(self) -> int:
+        """The node id of a broker that leads the metadata, or 0."""
+        leading = (m for m in self.machines if m.parts and m.parts.controller.partition.is_leader)
+        return next((one.node_id for one in leading), 0)
+
     def replicas(self, topic: str, partition: int = 0) -> dict[int, Partition]:
         """The open replicas by node id. Use `call` to change them."""
         found = {}

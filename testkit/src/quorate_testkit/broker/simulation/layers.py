@@ -14,6 +14,7 @@ from quorate_testkit.broker.simulation import batch
 from quorate_testkit.broker.simulation.backups import interference, mistake_run
 from quorate_testkit.broker.simulation.backups.run import BackupSimulation
 from quorate_testkit.broker.simulation.batch import Layer, Outcome, attempt
+from quorate_testkit.broker.simulation.mirroring.run import MirroringSimulation
 from quorate_testkit.broker.simulation.mistakes import mistakes, site
 from quorate_testkit.broker.simulation.mistakes.run import MistakesSimulation
 from quorate_testkit.broker.simulation.registry.run import RegistrySimulation
@@ -115,6 +116,11 @@ def run_mistakes(seed: int, write_line: LineWriter | None = None) -> Outcome:
     return _run_without_collector(seed, lambda: MistakesSimulation(seed, write_line))
 
 
+def run_mirroring(seed: int, write_line: LineWriter | None = None) -> Outcome:
+    """Runs one seed of two clusters that mirror each other."""
+    return _run_without_collector(seed, lambda: MirroringSimulation(seed, write_line))
+
+
 def _run_without_collector(seed: int, make: Callable[[], batch.Run]) -> Outcome:
     gc.disable()  # a collection at a random moment would make runs differ
     gc.freeze()  # the final collection then visits only this run's objects, unused by then
@@ -179,6 +185,21 @@ TIERING = Layer(
     },
 )
 MISTAKES = Layer(run_mistakes, {20: [one.__name__ for one in mistakes.ALL], 200: site.LIES})
+MIRRORING = Layer(
+    run_mirroring,
+    {
+        20: (
+            "swapped",
+            "clusters cut off",
+            "leader killed in a promotion",
+            "batch acknowledged by both clusters",
+            "compacted before the copy",
+            "records deleted",
+            "transaction aborted",
+        ),
+        60: faults.MACHINE_KINDS,
+    },
+)
 LAYERS = {
     "core": batch.CORE,
     "caching": batch.CACHING,
@@ -192,4 +213,5 @@ LAYERS = {
     "registry": REGISTRY,
     "tiering": TIERING,
     "mistakes": MISTAKES,
+    "mirroring": MIRRORING,
 }

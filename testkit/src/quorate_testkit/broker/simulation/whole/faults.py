@@ -13,7 +13,7 @@ from quorate_testkit.broker.simulation.whole.cluster import Cluster
 from quorate_testkit.broker.simulation.whole.machine import CLIENTS, RESERVE_BYTES, Machine
 from quorate_testkit.broker.simulation.whole.versions import NEWER, OLDER, Version
 
-KINDS = (
+MACHINE_KINDS = (
     "crash",
     "kill",
     "stop",
@@ -27,6 +27,9 @@ KINDS = (
     "slow_disk",
     "full_disk",
     "clock_jump",
+)
+KINDS = (
+    *MACHINE_KINDS,
     "admin",
     "trim",
     "wipe",
@@ -66,31 +69,18 @@ class Run(Protocol):
         """Lets a client delete a topic and restore it."""
 
 
-class Faults:
-    """The faults of a run."""
+class MachineFaults:
+    """The faults of processes, disks, clocks and links that destroy no synced data."""
 
-    def __init__(self, cluster: Cluster, machines: list[Machine], run: Run) -> None:
+    kinds: tuple[str, ...] = MACHINE_KINDS
+
+    def __init__(self, cluster: Cluster, machines: list[Machine]) -> None:
         self._cluster = cluster
         self._machines = machines
-        self._run = run
         self._is_over = False
-        self._bad: Machine | None = None
-        """The only machine whose data may be corrupted, so that a majority has intact copies. With
-        two brokers, the other broker has them, provided that no broker joins and the corrupt data
-        is not read at startup (fault atlas)."""
-        self._may_rot = False
-        self._weights = [getattr(cluster.options, kind) for kind in _ALL_KINDS]
-        self._next_damage_us = 0
+        self._weights = [getattr(cluster.options, kind) for kind in self.kinds]
 
     def begin(self) -> None:
-        options, count = self._cluster.options, len(self._machines)
-        may_rot = options.rot and (count >= 3 or (count == 2 and not options.joins))
-        self._may_rot = bool(may_rot)
-        if may_rot or options.damage or (options.misread and count >= 3):
-            self._bad = self._any()
-            self._bad.lies = count >= 3
-        if options.damage:  # later, other faults often leave no moment with all replicas in sync
-            self._after(1_000_000, self._damage)
         self._next()
         self._keep_alive()
 
@@ -105,7 +95,7 @@ class Faults:
         if self._is_over:
             return
         if any(self._weights):
-            kind = self._cluster.dice.choices(_ALL_KINDS, self._weights)[0]
+            kind = self._cluster.dice.choices(self.kinds, self._weights)[0]
             self._cluster.seen[kind] += 1
             self._cluster.trace(kind)
             getattr(self, f"_{kind}")()
@@ -130,8 +120,6 @@ class Faults:
             machine.slow_until_us = 0
             machine.make_room()
             machine.doom = None
-            if machine.is_older:
-                self._restart_as(machine, NEWER)
 
     # -------------------------------------------------------------------------------- machines
 
@@ -164,6 +152,94 @@ class Faults:
         duration_us = min(left_us, self._cluster.dice.choice((300_000, 2_000_000, 5_000_000)))
         machine.paused_until_us = self._cluster.scheduler.now_us + max(0, duration_us)
         machine.pauses_only_python = machine.is_native and self._cluster.dice.random() < 0.5
+
+    def _slow_disk(self) -> None:
+        now_us = self._cluster.scheduler.now_us
+        self._any().slow_until_us = now_us + self._cluster.dice.randint(500_000, 5_000_000)
+
+    def _full_disk(self) -> None:
+        """Fills the disk as another program would, and frees the space later."""
+        machine = self._any()
+        machine.disk.fill()
+        delay_us = self._cluster.dice.choice((500_000, 3_000_000))
+        self._after(delay_us, machine.make_room)
+
+    def _clock_jump(self) -> None:
+        dice = self._cluster.dice
+        self._any().clock.wrong_ms = dice.choice((-1, 1)) * dice.choice((3_600_000, 1_000))
+
+    # ----------------------------------------------------------------------------------- links
+
+    def _partition(self) -> None:
+        addresses = self._shuffled()
+        cut = self._cluster.dice.randint(1, max(1, len(addresses) - 1))
+        self._block(addresses[:cut], addresses[cut:], both=True)
+
+    def _one_way(self) -> None:
+        addresses = self._shuffled()
+        self._block(addresses[:1], addresses[1:], both=False)
+
+    def _bridge(self) -> None:
+        """Blocks links so that A reaches B and B reaches C, but A does not reach C."""
+        addresses = self._shuffled()
+        middle = len(addresses) // 2
+        self._block(addresses[:middle], addresses[middle + 1 :], both=True)
+
+    def _cut_clients(self) -> None:
+        """Cuts the clients off from one broker, which the other brokers still reach."""
+        self._block([CLIENTS], [self._any().address], both=True)
+
+    def _cut_connections(self) -> None:
+        one = self._any().address
+        for other in self._machines:
+            self._cluster.fabric.reset_some(one, other.address)
+
+    def _shuffled(self) -> list[str]:
+        addresses = [machine.address for machine in self._machines]
+        self._cluster.dice.shuffle(addresses)
+        return addresses
+
+    def _block(self, some: list[str], others: list[str], both: bool, duration_us: int = 0) -> None:
+        links = {(a, b) for a in some for b in others}
+        if both:
+            links |= {(b, a) for a, b in links}
+        blocked = self._cluster.fabric.blocked
+        blocked.update(links)
+        delay_us = duration_us or self._cluster.dice.choice((500_000, 2_000_000, 5_000_000))
+        self._after(delay_us, lambda: blocked.difference_update(links))
+
+
+class Faults(MachineFaults):
+    """Adds lost data, changes of the version, and the actions of administrators."""
+
+    kinds = _ALL_KINDS
+
+    def __init__(self, cluster: Cluster, machines: list[Machine], run: Run) -> None:
+        super().__init__(cluster, machines)
+        self._run = run
+        self._bad: Machine | None = None
+        """The only machine whose data may be corrupted, so that a majority has intact copies. With
+        two brokers, the other broker has them, provided that no broker joins and the corrupt data
+        is not read at startup (fault atlas)."""
+        self._may_rot = False
+        self._next_damage_us = 0
+
+    def begin(self) -> None:
+        options, count = self._cluster.options, len(self._machines)
+        may_rot = options.rot and (count >= 3 or (count == 2 and not options.joins))
+        self._may_rot = bool(may_rot)
+        if may_rot or options.damage or (options.misread and count >= 3):
+            self._bad = self._any()
+            self._bad.lies = count >= 3
+        if options.damage:  # later, other faults often leave no moment with all replicas in sync
+            self._after(1_000_000, self._damage)
+        super().begin()
+
+    def heal(self) -> None:
+        super().heal()
+        for machine in self._machines:
+            if machine.is_older:
+                self._restart_as(machine, NEWER)
 
     def _wipe(self) -> None:
         """Erases a disk, if every partition has intact copies on a majority (fault atlas)."""
@@ -258,26 +334,11 @@ class Faults:
         self._cluster.trace(f"{machine.node_id} is {what}")
         machine.stop()
 
-    def _slow_disk(self) -> None:
-        now_us = self._cluster.scheduler.now_us
-        self._any().slow_until_us = now_us + self._cluster.dice.randint(500_000, 5_000_000)
-
-    def _full_disk(self) -> None:
-        """Fills the disk as another program would, and frees the space later."""
-        machine = self._any()
-        machine.disk.fill()
-        delay_us = self._cluster.dice.choice((500_000, 3_000_000))
-        self._after(delay_us, machine.make_room)
-
     def _short_disk(self) -> None:
         """Almost fills a disk, so that the broker deletes old records while that lasts."""
         machine = self._any()
         machine.disk.fill(SCARCE_RESERVES * RESERVE_BYTES - self._cluster.dice.randint(1, 4_000))
         self._after(self._cluster.dice.choice((500_000, 3_000_000)), machine.make_room)
-
-    def _clock_jump(self) -> None:
-        dice = self._cluster.dice
-        self._any().clock.wrong_ms = dice.choice((-1, 1)) * dice.choice((3_600_000, 1_000))
 
     def _admin(self) -> None:
         self._run.meddle()
@@ -291,32 +352,6 @@ class Faults:
     def _undelete(self) -> None:
         self._run.undelete()
 
-    # ----------------------------------------------------------------------------------- links
-
-    def _partition(self) -> None:
-        addresses = self._shuffled()
-        cut = self._cluster.dice.randint(1, max(1, len(addresses) - 1))
-        self._block(addresses[:cut], addresses[cut:], both=True)
-
-    def _one_way(self) -> None:
-        addresses = self._shuffled()
-        self._block(addresses[:1], addresses[1:], both=False)
-
-    def _bridge(self) -> None:
-        """Blocks links so that A reaches B and B reaches C, but A does not reach C."""
-        addresses = self._shuffled()
-        middle = len(addresses) // 2
-        self._block(addresses[:middle], addresses[middle + 1 :], both=True)
-
-    def _cut_clients(self) -> None:
-        """Cuts the clients off from one broker, which the other brokers still reach."""
-        self._block([CLIENTS], [self._any().address], both=True)
-
-    def _cut_connections(self) -> None:
-        one = self._any().address
-        for other in self._machines:
-            self._cluster.fabric.reset_some(one, other.address)
-
     def _isolate(self, machines: list[Machine], duration_us: int) -> None:
         some = [each.address for each in machines]
         others = [each.address for each in self._machines if each not in machines]
@@ -324,17 +359,3 @@ class Faults:
         for one in some:
             for other in others:
                 self._cluster.fabric.reset_some(one, other)
-
-    def _shuffled(self) -> list[str]:
-        addresses = [machine.address for machine in self._machines]
-        self._cluster.dice.shuffle(addresses)
-        return addresses
-
-    def _block(self, some: list[str], others: list[str], both: bool, duration_us: int = 0) -> None:
-        links = {(a, b) for a in some for b in others}
-        if both:
-            links |= {(b, a) for a, b in links}
-        blocked = self._cluster.fabric.blocked
-        blocked.update(links)
-        delay_us = duration_us or self._cluster.dice.choice((500_000, 2_000_000, 5_000_000))
-        self._after(delay_us, lambda: blocked.difference_update(links))

@@ -110,6 +110,9 @@ class Ledger:
                 name, number = _split(_transaction(value))
                 last[name] = max(last[name], number)
         must(last == offsets, f"K: the last transactions are {last}, and the offsets {offsets}")
+        self.judge_values(found)
+
+    def judge_values(self, found: dict[int, list[bytes]]) -> None:
         for transaction, fate in self._fates.items():
             read = [
                 (partition, value)

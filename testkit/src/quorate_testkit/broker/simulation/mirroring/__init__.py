@@ -1,0 +1,1 @@
+"""Two clusters that mirror each other and swap roles under faults. Start with `run`."""

@@ -1,0 +1,38 @@
+"""Each function removes one safety rule of mirroring."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import pytest
+
+from quorate_broker.api.topics import mirrored
+from quorate_broker.cluster import producer_ids
+from quorate_broker.mirroring import transitions
+from quorate_broker.node.mirroring.group_offsets import GroupCopier
+from quorate_broker.node.mirroring.promoter import Promoter
+
+
+def promotion_does_not_wait(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Promoter, "_find_obstacle", lambda *_: "")
+
+
+def groups_are_not_copied_last(patch: pytest.MonkeyPatch) -> None:
+    copy = GroupCopier.copy
+
+    async def only_in_rounds(copier: GroupCopier, stable: Collection[str] = ()) -> str:
+        return "" if stable else await copy(copier)
+
+    patch.setattr(GroupCopier, "copy", only_in_rounds)
+
+
+def clusters_share_producer_ids(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(producer_ids, "SPREAD", 1)
+
+
+def source_epochs_are_unknown(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(mirrored, "end_of_source_epoch", lambda *_: None)
+
+
+def terms_ignore_source_epochs(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(transitions, "MAX_TERM_FLOOR", 0)
