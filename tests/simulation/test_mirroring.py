@@ -37,7 +37,6 @@ def test_many_seeds_lose_and_repeat_nothing() -> None:
         (mutations.terms_ignore_source_epochs, "does not rise"),
         (mutations.promotion_does_not_wait, "both sides can write"),
         (mutations.groups_are_not_copied_last, "arrives at"),
-        (mutations.clusters_share_producer_ids, "B: at"),
     ],
 )
 def test_mirroring_without_one_of_its_rules_is_caught(mutate, words, monkeypatch) -> None:

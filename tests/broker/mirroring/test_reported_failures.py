@@ -83,7 +83,7 @@ async def test_a_group_arrives_at_exactly_its_offset(source: Site, target: Site)
 
 @on_two_clusters(source=3)
 async def test_group_offsets_follow_although_a_source_broker_was_down(source: Site, target: Site):
-    """They were never copied again."""
+    """Group offsets were never copied again."""
     await fill(source, 100)
     await source.commit("g", "t", 10)
     await mirror(source, target)
@@ -134,7 +134,7 @@ async def test_an_earlier_swap_neither_blocks_nor_permits_the_next(source: Site,
 
 @on_two_clusters()
 async def test_no_producer_is_taken_for_a_copied_one(source: Site, target: Site):
-    """Its acknowledged writes were dropped as duplicates."""
+    """A new producer's acknowledged writes were dropped as duplicates."""
     early = await Producer.start(target.gateway)
     await source.create("t")
     for value in (b"a", b"b"):

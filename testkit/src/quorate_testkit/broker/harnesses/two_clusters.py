@@ -10,6 +10,7 @@ violates an invariant of Raft. Read next: `virtual_site`.
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
 import functools
 import inspect
@@ -93,7 +94,7 @@ class World:
                 await site.start()
             return await story()
 
-        task = self._loop.start(main())
+        task: asyncio.Task[T] = self._loop.start(main())
         try:
             while not task.done():
                 self.scheduler.after(_STEP_US, lambda: None)

@@ -143,7 +143,7 @@ class Site(TopicClient):
         async def run() -> T:
             return await work(node)
 
-        task = loop.start(run())
+        task: asyncio.Task[T] = loop.start(run())
         task.add_done_callback(lambda _: done.set_result(task.cancelled() or task.exception()))
         while not task.done():
             if loop.is_closed():

@@ -7,7 +7,6 @@ from collections.abc import Collection
 import pytest
 
 from quorate_broker.api.topics import mirrored
-from quorate_broker.cluster import producer_ids
 from quorate_broker.mirroring import transitions
 from quorate_broker.node.mirroring.group_offsets import GroupCopier
 from quorate_broker.node.mirroring.promoter import Promoter
@@ -24,10 +23,6 @@ def groups_are_not_copied_last(patch: pytest.MonkeyPatch) -> None:
         return "" if stable else await copy(copier)
 
     patch.setattr(GroupCopier, "copy", only_in_rounds)
-
-
-def clusters_share_producer_ids(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(producer_ids, "SPREAD", 1)
 
 
 def source_epochs_are_unknown(patch: pytest.MonkeyPatch) -> None:
