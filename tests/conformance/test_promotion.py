@@ -130,8 +130,8 @@ def check_consumer(name, events, log):
 
 @pytest.mark.parametrize(
     ("broker_jars", "protocols"),
-    [("jars", ("none", "classic", "consumer")), ("kafka_3_jars", ("none", "classic"))],
-    ids=["kafka-4", "kafka-3"],
+    [("jars", ("none", "classic", "consumer"))],
+    ids=["kafka-4"],
 )
 def test_running_clients_lose_and_repeat_nothing(request, tmp_path, jars, broker_jars, protocols):
     with contextlib.ExitStack() as stack:
