@@ -84,7 +84,7 @@ class Topics:
         results = self._admin.list_offsets(wanted, request_timeout=5).values()
         if any(result.exception() for result in results):
             return None
-        return sum(result.result().offset for result in results)
+        return sum(int(result.result().offset) for result in results)
 
     def _has_brokers(self) -> bool:
         try:
