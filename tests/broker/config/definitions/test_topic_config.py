@@ -59,8 +59,8 @@ def test_no_other_package_looks_up_a_topic_setting_by_its_name() -> None:
         source = file.read_text()
         if package in file.parents or not any(f'"{name}"' in source for name in ROWS):
             continue
-        if file.name == "topic_rules.py":  # a client, which reads a DescribeConfigs response
-            continue
+        if file.name == "topic_rules.py" or file.parent.name == "migration":
+            continue  # clients, which read DescribeConfigs responses
         for node in ast.walk(ast.parse(source)):
             match node:
                 case (
