@@ -2,6 +2,10 @@
 
 The clients reach Kafka through forwarded ports. At the switch, these ports close with requests in
 flight, the topic is promoted, and the bootstrap address begins to lead to Quorate.
+
+That is enough for Java. librdkafka 2.16 cancels its new bootstrap for good if it handles a Metadata
+response just after its last connection has closed, so the brokers' addresses then lead to Quorate
+too. The recovery strategy `none` makes librdkafka depend on these addresses in every run.
 """
 
 import collections
@@ -71,9 +75,10 @@ class Applications:
 
         eventually(check, f"the offsets {ends}", PATIENCE_S, every_s=0.5, retried=(LookupError,))
 
-    def wait_for_progress(self):
+    def wait_for_progress(self, library=""):
         ends = self.ends()
-        self.wait_for(self.producers + self.consumers, {p: ends.get(p, 0) + 20 for p in PARTITIONS})
+        clients = [one for one in self.producers + self.consumers if one.startswith(library)]
+        self.wait_for(clients, {p: ends.get(p, 0) + 20 for p in PARTITIONS})
 
     def finish(self):
         for process in self._processes:
@@ -129,11 +134,17 @@ def check_consumer(name, events, log):
 
 
 @pytest.mark.parametrize(
-    ("broker_jars", "protocols"),
-    [("jars", ("none", "classic", "consumer"))],
-    ids=["kafka-4"],
+    ("broker_jars", "protocols", "recovery"),
+    [
+        ("jars", ("none", "classic", "consumer"), "rebootstrap"),
+        ("kafka_3_jars", ("none", "classic"), "none"),
+    ],
+    ids=["kafka-4", "kafka-3"],
 )
-def test_running_clients_lose_and_repeat_nothing(request, tmp_path, jars, broker_jars, protocols):
+def test_running_clients_lose_and_repeat_nothing(
+    request, monkeypatch, tmp_path, jars, broker_jars, protocols, recovery
+):
+    monkeypatch.setenv("RECOVERY_STRATEGY", recovery)
     with contextlib.ExitStack() as stack:
         nodes, ports = start_kafka(stack, tmp_path / "kafka", request.getfixturevalue(broker_jars))
         kafka = ",".join(node.bootstrap for node in nodes)
@@ -158,7 +169,11 @@ def test_running_clients_lose_and_repeat_nothing(request, tmp_path, jars, broker
         quorate.kill(quorate.wait_leader())
         mirror.reach("promoted", TOPIC)
         copied = read_all(quorate.bootstrap, TOPIC, "read_committed")
-        ports[0].lead_to(int(quorate.bootstrap_of(quorate.running[0]).rpartition(":")[2]))
+        target = int(quorate.bootstrap_of(quorate.running[0]).rpartition(":")[2])
+        ports[0].lead_to(target)
+        applications.wait_for_progress("java")
+        for port in ports[1:]:
+            port.lead_to(target)
         applications.wait_for_progress()
         applications.finish()
 

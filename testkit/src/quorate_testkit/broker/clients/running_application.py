@@ -5,6 +5,7 @@
 There is one consumer for each group protocol; `none` has no group. The producer ends when the
 standard input is closed. Each event is a line `CLIENT acked|read|committed PARTITION OFFSET
 [VALUE]`, `CLIENT failed REASON` or `CLIENT done COUNT`. `RunningApplication.java` does the same.
+The variable `RECOVERY_STRATEGY` sets `metadata.recovery.strategy` for librdkafka's clients.
 """
 
 from __future__ import annotations
@@ -26,6 +27,11 @@ def say(client: str, *words: object) -> None:
     os.write(1, f"librdkafka-{client} {' '.join(map(str, words))}\n".encode())
 
 
+def connection(bootstrap: str) -> dict[str, Any]:
+    strategy = os.environ.get("RECOVERY_STRATEGY", "rebootstrap")
+    return {"bootstrap.servers": bootstrap, "metadata.recovery.strategy": strategy}
+
+
 def produce(bootstrap: str, topic: str) -> None:
     def delivered(error: object, record: Any) -> None:
         if error is not None:
@@ -33,7 +39,7 @@ def produce(bootstrap: str, topic: str) -> None:
         else:
             say("producer", "acked", record.partition(), record.offset(), record.value().decode())
 
-    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
+    producer = Producer({**connection(bootstrap), "enable.idempotence": True})
     count = 0
     while not select.select([sys.stdin], [], [], INTERVAL_S)[0]:
         value = b"librdkafka-%d" % count
@@ -45,7 +51,7 @@ def produce(bootstrap: str, topic: str) -> None:
 
 
 def consume(bootstrap: str, topic: str, protocol: str) -> None:
-    settings: dict[str, Any] = {"bootstrap.servers": bootstrap, "auto.offset.reset": "earliest"}
+    settings = {**connection(bootstrap), "auto.offset.reset": "earliest"}
     settings |= {"group.id": f"librdkafka-{protocol}", "enable.auto.commit": False}
     if protocol == "none":
         consumer = Consumer(settings)
