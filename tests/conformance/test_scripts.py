@@ -31,9 +31,7 @@ SHARE_DIFFERENCES = {
     # After all members have left a group, Kafka may deliver fewer records in one fetch.
     19: ("ok, 30-33x2 36-37x2", "ok, 30-33x2"),
     55: ("ok, 3-3x2 6-25x2", "ok, 3-3x2"),
-    60: ("ok, 4-5x4", "ok, 4-4x4"),
     74: ("ok, 14-15x2 18-18x1", "ok, 14-15x2"),
-    98: ("ok, 2-3x4", "ok, 2-2x4"),
     109: ("ok, 45-45x3 48-48x3 50-51x3", "ok, 45-45x3"),
     117: ("ok, 27-29x1", "ok, 27-27x1"),
     # Kafka fails after the group was reset to an offset inside an aborted transaction.
