@@ -1,8 +1,8 @@
 """Gives each cluster its own range of producer ids.
 
 A mirrored partition knows the producers of its source. If a producer of this cluster had one of
-their ids, the partition would take its batches for duplicates, and would acknowledge them without
-storing them. Kafka counts from 0, so each Quorate cluster counts from a distant number.
+their ids, the partition would take its batches for duplicates, or find them out of order.
+Kafka counts from 0, so each Quorate cluster counts from a distant number.
 """
 
 from __future__ import annotations
@@ -16,11 +16,18 @@ FIRST_DISTANT = 1 << 50
 SPREAD = 1 << 52
 """All ids stay below 2^53, so that every JSON parser reads them exactly."""
 RESTORE_SPREAD = 1 << 44
+WAY_BACK_IDS = range(0x5157 << 48, 0x5158 << 48)
+"""No cluster allocates these ids, so they identify the batches that were written back to Kafka."""
 
 
 def lowest(image: Image) -> int:
     """Return the lowest id that a broker may still give to a producer."""
     return FIRST_DISTANT if image.feature_level >= records.MIRRORING else 0
+
+
+def may_be_shared(image: Image, producer_id: int) -> bool:
+    """Whether a producer from the source of a mirror may have the same id."""
+    return image.has_mirrored and 0 <= producer_id < FIRST_DISTANT
 
 
 def next_block(image: Image) -> int:

@@ -9,7 +9,7 @@ import asyncio
 import heapq
 import itertools
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.log.disk import FULL
@@ -26,6 +26,8 @@ class AppendResult:
     """The log start offset at the time of the append."""
     log_append_time_ms: int = -1
     """The broker's timestamp if the topic uses LogAppendTime, and otherwise -1."""
+    is_duplicate: bool = field(default=False, compare=False)
+    """Whether nothing was appended, because an earlier batch has the same sequence numbers."""
 
 
 @dataclass(slots=True)

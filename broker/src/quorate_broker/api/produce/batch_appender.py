@@ -20,8 +20,10 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Protocol
 
+from quorate_broker.api.produce import duplicates
 from quorate_broker.api.topics import lookup, mirrored
 from quorate_broker.bounded_map import BoundedMap
+from quorate_broker.cluster import producer_ids
 from quorate_broker.cluster.topics.append_rules import AppendRules, append_rules
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.partition import admission
@@ -106,8 +108,7 @@ class ValidatingAppender:
             raise
         place = (topic.id, index)
         if admitted is not None and place not in self._queues:
-            batch, header = admitted
-            return view.append(memoryview(batch), header, acks, timeout_ms)
+            return self._append(context, view, admitted, acks, timeout_ms)
         try:
             self._check_waiting(len(own))
         except KafkaError:
@@ -171,7 +172,7 @@ class ValidatingAppender:
             if waiting.future.done():  # cancelled by the caller
                 continue
             try:
-                appended = _append(context.partition(*place), waiting)
+                appended = self._append_waiting(context, context.partition(*place), waiting)
             except Exception as error:  # noqa: BLE001 - the future passes the error to the caller
                 waiting.future.set_exception(error)
             else:
@@ -179,17 +180,32 @@ class ValidatingAppender:
         if not queue:
             del self._queues[place]
 
+    def _append_waiting(
+        self, context: PartitionContext, view: PartitionView | None, waiting: _Waiting
+    ) -> asyncio.Future[AppendResult]:
+        """Append a batch that was validated in a thread; its replica may be gone by now."""
+        if view is None:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        try:
+            admitted = waiting.admitted.result()
+        except KafkaError as error:
+            _note_refusal(view, error)
+            raise
+        return self._append(context, view, admitted, waiting.acks, waiting.timeout_ms)
 
-def _append(view: PartitionView | None, waiting: _Waiting) -> asyncio.Future[AppendResult]:
-    """Append a batch that was validated in a thread; its replica may be gone by now."""
-    if view is None:
-        raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    try:
-        batch, header = waiting.admitted.result()
-    except KafkaError as error:
-        _note_refusal(view, error)
-        raise
-    return view.append(memoryview(batch), header, waiting.acks, waiting.timeout_ms)
+    def _append(
+        self,
+        context: PartitionContext,
+        view: PartitionView,
+        admitted: Admitted,
+        acks: int,
+        timeout_ms: int,
+    ) -> asyncio.Future[AppendResult]:
+        batch, header = admitted
+        appended = view.append(memoryview(batch), header, acks, timeout_ms)
+        if producer_ids.may_be_shared(context.image, header.producer_id):
+            return duplicates.confirm(view, admitted, appended, self._run_in_thread)
+        return appended
 
 
 def _note_refusal(view: PartitionView, error: KafkaError) -> None:

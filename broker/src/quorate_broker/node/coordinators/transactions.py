@@ -120,9 +120,7 @@ class TransactionCoordinators:
         return make
 
     def _is_shared_id(self, producer_id: int) -> bool:
-        return (
-            producer_id < producer_ids.FIRST_DISTANT and self._parts.controller.image.has_mirrored
-        )
+        return producer_ids.may_be_shared(self._parts.controller.image, producer_id)
 
     def _count_timeout(self) -> None:
         self._timed_out += 1
