@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from quorate_broker.client.gateway import Partition
+from quorate_broker.cluster.producer_ids import WAY_BACK_IDS
 from quorate_broker.migration.comparison import Pair
 from quorate_broker.migration.partition_log import Bounds, PartitionLog
-from quorate_broker.migration.way_back import PRODUCER_IDS
 from quorate_broker.wire import batch, compacted, transaction_marker
 from quorate_broker.wire.messages import fetch
 from quorate_broker.wire.records import Record
@@ -78,9 +78,9 @@ def test_the_first_difference_is_named_however_records_are_batched(second, expec
 
 def test_only_the_way_back_may_omit_an_aborted_record():
     aborted = [at(0, "a1", producer=ABORTED)]
-    assert compare([marker(PRODUCER_IDS[0])], aborted) == "equal"
+    assert compare([marker(WAY_BACK_IDS[0])], aborted) == "equal"
     assert compare([marker(8)], aborted).startswith("0: only this cluster")
-    assert compare([marker(PRODUCER_IDS[0])], [at(0, "a1")]).startswith("0: only this cluster")
+    assert compare([marker(WAY_BACK_IDS[0])], [at(0, "a1")]).startswith("0: only this cluster")
 
 
 def test_compaction_on_one_side_is_no_difference():

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import logging
+from unittest.mock import AsyncMock
 
 from quorate_broker.backup import reading
 from quorate_broker.cluster.image import Image
+from quorate_broker.mirroring import source_view
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.harnesses.mirror_link import Link
 from quorate_testkit.broker.harnesses.two_clusters import World, on_two_clusters
@@ -200,6 +202,23 @@ async def test_a_source_that_has_lost_records_stops_the_copy(source: Site, targe
     back = await Link(target, source).create()
     await back.act("reverse")
     await back.reach("t", "failed", "diverged")  # although both logs have the same length
+
+
+@on_two_clusters()
+async def test_a_way_back_that_did_not_finish_is_not_followed(
+    source: Site, target: Site, monkeypatch
+):
+    monkeypatch.setattr(source_view, "reports_roles", AsyncMock(return_value=False))  # like Kafka
+    link = await mirror(source, target)
+    await link.promote("t")
+    await target.write("t", b"only here")
+    await link.act("reverse")
+    await link.reach("t", "demoted")
+    await source.write("t", b"only there")
+    await source.write("t", b"later")
+    await link.act("resume", written_back=True)
+    await link.reach("t", "failed", "source-truncated")
+    assert [one.value for one in await target.read("t")] == [b"a", b"b", b"only here"]
 
 
 def test_a_backup_has_the_mirrored_topic_but_no_credential() -> None:

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate_broker.client.reader import Fetched
+from quorate_broker.cluster.producer_ids import WAY_BACK_IDS
 from quorate_broker.migration.partition_log import Batch, Latest, PartitionLog
-from quorate_broker.migration.way_back import PRODUCER_IDS
 
 
 class Difference(NamedTuple):
@@ -40,7 +40,7 @@ class _Cursor:
     def decode(self) -> None:
         if self.batch is not None:
             header = self.batch.header
-            if header.is_control and header.producer_id in PRODUCER_IDS:
+            if header.is_control and header.producer_id in WAY_BACK_IDS:
                 self.last_filler = header.base_offset
             self.records += self._log.decode(self.batch, self._wanted)
             self.is_aborted, self.batch = self.batch.is_aborted, None

@@ -23,7 +23,9 @@ from quorate_testkit.broker.harnesses.partition_harness import ALONE, PartitionH
 
 DAY_MS = 86_400_000
 FLOOR, EPOCH = 1_000_000, 7
-RULES = Rules(compacts=True, delete_retention_ms=DAY_MS, accepts_loss=False, start_delay_ms=0)
+RULES = Rules(
+    may_end_with_hole=True, delete_retention_ms=DAY_MS, accepts_loss=False, start_delay_ms=0
+)
 
 
 class Leader(PartitionHarness):
@@ -222,7 +224,7 @@ async def test_a_hole_after_a_long_interruption_may_hide_tombstones(leader):
 @on_leader
 async def test_only_a_compacted_log_can_end_with_a_hole(leader, compacts, end):
     await leader.take(records(0))
-    leader.copy.rules, leader.copy.source_end = RULES._replace(compacts=compacts), 4
+    leader.copy.rules, leader.copy.source_end = RULES._replace(may_end_with_hole=compacts), 4
     leader.copy.skip_empty_tail()
     assert leader.copy.end == 1
     leader.clock.now_ms += EMPTY_TAIL_MS

@@ -6,9 +6,6 @@ which no consumer sees. Kafka therefore never has an open transaction, and its e
 only state: an interrupted run continues there. Read next: `copier`.
 """
 
-PRODUCER_IDS = range(0x5157 << 48, 0x5158 << 48)
-"""No cluster allocates these ids, so they identify the batches of the way back."""
-
 
 class Stopped(Exception):
     """A partition cannot be continued with equal offsets. The message says why."""

@@ -14,9 +14,10 @@ from collections.abc import Sequence
 
 from quorate_broker.client import offsets, producer
 from quorate_broker.client.gateway import Partition, check
+from quorate_broker.cluster.producer_ids import WAY_BACK_IDS
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.migration.partition_log import PartitionLog
-from quorate_broker.migration.way_back import PRODUCER_IDS, Stopped
+from quorate_broker.migration.way_back import Stopped
 from quorate_broker.migration.way_back.lock import Lock
 from quorate_broker.wire.messages import list_offsets, write_txn_markers
 from quorate_broker.wire.records import Record
@@ -33,7 +34,7 @@ class Appender:
     def __init__(self, log: PartitionLog, lock: Lock, source: random.Random) -> None:
         self._log, self._lock, self._source = log, lock, source
         self._gateway = log.gateway
-        self._marker_id = source.choice(PRODUCER_IDS)
+        self._marker_id = source.choice(WAY_BACK_IDS)
         self._producers: dict[int, producer.Producer] = {}
         self._is_uncertain = False
         self.end = -1
@@ -52,7 +53,7 @@ class Appender:
             )
 
         if codec not in self._producers:
-            identity = self._source.choice(PRODUCER_IDS), 0
+            identity = self._source.choice(WAY_BACK_IDS), 0
             self._producers[codec] = producer.Producer(self._gateway, identity, codec)
         await self._prepare()
         await self._producers[codec].write({self._log.partition: records}, refuse)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from quorate_broker.client import producer
 from quorate_broker.client.reader import Fetched
+from quorate_broker.cluster.producer_ids import WAY_BACK_IDS
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.migration.comparison import Pair
 from quorate_broker.migration.partition_log import Bounds
-from quorate_broker.migration.way_back import PRODUCER_IDS, Stopped
+from quorate_broker.migration.way_back import Stopped
 from quorate_broker.migration.way_back.appender import Appender
 from quorate_broker.wire.records import Record
 
@@ -57,7 +58,7 @@ class Copier:
 
     async def _find_foreign(self, first: int) -> int | None:
         async for header, _, _ in self._pair.source.batches(range(first, self.end), False):
-            if header.count and not header.is_control and header.producer_id not in PRODUCER_IDS:
+            if header.count and not header.is_control and header.producer_id not in WAY_BACK_IDS:
                 return header.base_offset
         return None
 

@@ -62,6 +62,8 @@ class Fetcher:
         self._recent: dict[Target, int] = {}
         self._earlier: dict[Target, int] = {}
         """The end offsets that the current and the previous window have reached."""
+        self._doubtful: set[Target] = set()
+        """The targets that seem to end with a hole. The next fetch asks only for these."""
 
     def _list_mine(self) -> list[Target]:
         return [one for one in self.targets if one.leader_id == self._node_id and one.is_active]
@@ -74,7 +76,9 @@ class Fetcher:
                 if unverified := [one for one in mine if not one.is_verified]:
                     await self._verify(unverified)
                 else:
-                    await self._fetch({one.key: one for one in mine if one.may_append})
+                    ready = [one for one in mine if one.may_append]
+                    doubtful = [one for one in ready if one in self._doubtful]
+                    await self._fetch({one.key: one for one in doubtful or ready})
             except (KafkaError, AuthenticationFailed) as error:
                 for one in self._list_mine():
                     one.interrupt(describe(error))
@@ -135,6 +139,7 @@ class Fetcher:
                 size += taken
                 served[targets[key]] = targets[key].copy.end
         self._throttle.count(size, self._clock.monotonic_ms())
+        self._doubtful.clear()
         had_room = 2 * size < limit and not response.throttle_time_ms
         for key, one in targets.items():
             if not (one.is_following and self._is_at(one, wanted[key].leader_epoch)):
@@ -143,7 +148,8 @@ class Fetcher:
             is_unserved = one.copy.end < one.copy.source_end and one not in served
             if is_unserved and had_room and one.may_append:
                 with one.guarded():
-                    one.copy.skip_empty_tail()
+                    if one.copy.skip_empty_tail(is_response_empty=not size):
+                        self._doubtful.add(one)
                 one.partition.kick_loan()
         await self._pace(served, size)
 

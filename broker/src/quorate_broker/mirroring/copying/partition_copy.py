@@ -12,6 +12,7 @@ from collections.abc import Iterable
 
 from quorate_broker.clock import Clock
 from quorate_broker.cluster.mirrors import Reason
+from quorate_broker.cluster.producer_ids import WAY_BACK_IDS
 from quorate_broker.mirroring.copying import batches
 from quorate_broker.mirroring.copying.batches import CannotCopy
 from quorate_broker.mirroring.copying.rules import Rules
@@ -77,7 +78,7 @@ class PartitionCopy:
         if 0 <= end < self.end or 0 <= epoch < self.source_epoch:
             raise self.truncated(f"has lost or replaced its records from offset {end} on")
         self.source_start, self._empty_since_ms = start, None
-        self._last_batch = last if start < self.end and self.source_epoch >= 0 else None
+        self._last_batch = last if start < self.end else None
         self._check_start()
 
     def truncated(self, finding: str) -> CannotCopy:
@@ -117,10 +118,12 @@ class PartitionCopy:
                 self._append(header, data)
 
     def _compare(self, last: BatchHeader | None, theirs: BatchHeader) -> None:
+        # The way back to Kafka puts this cluster's own records into new batches.
+        is_written_back = self.source_epoch < 0 and theirs.producer_id in WAY_BACK_IDS
         if theirs.next_offset < self.end:
             self._last_batch = last
         elif (theirs.count and theirs.next_offset > self.end) or (
-            last is not None and not batches.may_be_same(last, theirs)
+            last is not None and not is_written_back and not batches.may_be_same(last, theirs)
         ):
             raise self.truncated(f"has another batch at offset {theirs.base_offset}")
 
@@ -171,13 +174,17 @@ class PartitionCopy:
             self._log.append(data, batch.parse_header(data))
             self.end += 1
 
-    def skip_empty_tail(self) -> None:
-        """Handle a response that had room, but no batch, although the source ends later."""
+    def skip_empty_tail(self, is_response_empty: bool = True) -> bool:
+        """Handle a response without a batch of this partition, although the source ends later.
+
+        Only the first batch of a response may exceed the size limits (KIP-74), so the records of
+        other partitions can hide a batch. Return whether to fetch again without those partitions.
+        """
         now_ms, is_first = self._clock.monotonic_ms(), not self.end
         if self._empty_since_ms is None:
             self._empty_since_ms = now_ms
-        is_hole = self.rules.compacts and now_ms - self._empty_since_ms >= EMPTY_TAIL_MS
-        if is_hole or self.source_start == self.source_end:
+        is_hole = self.rules.may_end_with_hole and now_ms - self._empty_since_ms >= EMPTY_TAIL_MS
+        if (is_hole and is_response_empty) or self.source_start == self.source_end:
             if not is_first:
                 self._check_start()
                 self._check_tombstones()
@@ -186,6 +193,8 @@ class PartitionCopy:
             self._last_batch = self._empty_since_ms = None
             if is_first:
                 self._log.delete_before(self.source_start)
+            return False
+        return is_hole
 
     # -- time
 

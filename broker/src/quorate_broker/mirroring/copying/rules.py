@@ -11,7 +11,7 @@ _HOUR_MS = 3_600_000
 
 
 class Rules(NamedTuple):
-    compacts: bool
+    may_end_with_hole: bool
     delete_retention_ms: int
     accepts_loss: bool
     start_delay_ms: int

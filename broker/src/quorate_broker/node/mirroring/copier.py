@@ -153,6 +153,8 @@ class Copier:
         self, topic: Topic, source_id: uuid.UUID, led: dict[int, Partition]
     ) -> list[Target]:
         current, targets = rules.of_topic(topic, self._parts.settings), []
+        if topic.mirror and self._parts.controller.image.mirrors[topic.mirror.name].is_quorate:
+            current = current._replace(may_end_with_hole=False)  # it has a batch for each offset
         for index, partition in led.items():
             key, target = Key(topic.name, source_id, index), self._targets.get((topic.id, index))
             if (

@@ -1,0 +1,52 @@
+"""When a response without records shows that compaction has removed the end of a log."""
+
+from unittest.mock import AsyncMock
+
+import pytest
+
+from quorate_broker.api.fetch import fetch
+from quorate_broker.mirroring import source_view
+from quorate_broker.mirroring.copying import partition_copy, throttle
+from quorate_testkit.broker.harnesses.mirror_link import Link
+from quorate_testkit.broker.harnesses.two_clusters import on_two_clusters
+from quorate_testkit.broker.harnesses.virtual_site import Site, advance
+
+
+async def copy_beside_a_busy_topic(source: Site, target: Site, patch, is_quorate: bool) -> Link:
+    patch.setattr(source_view, "reports_roles", AsyncMock(return_value=is_quorate))
+    patch.setattr(partition_copy, "EMPTY_TAIL_MS", 100)
+    patch.setattr(throttle, "RESPONSE_BYTES", 4_000)
+    await source.create("busy", 12)
+    await source.create("t", cleanup_policy="compact")
+    link = await Link(source, target).create()
+    await link.catch_up("t")
+    for number in range(60):
+        await source.write_once("busy", b"small", 11)
+        await advance(0.02)
+        if number % 20 == 5:
+            await source.write("t", bytes(5_000), key=b"%d" % number)
+    return link
+
+
+@on_two_clusters(settings=["max.incremental.fetch.session.cache.slots=0"])
+async def test_a_large_batch_that_waits_for_its_turn_is_no_hole(
+    source: Site, target: Site, monkeypatch
+):
+    link = await copy_beside_a_busy_topic(source, target, monkeypatch, is_quorate=False)
+    await link.catch_up("t")
+
+
+@pytest.mark.parametrize(("is_quorate", "end"), [(False, 3), (True, 0)])
+@on_two_clusters()
+async def test_only_a_kafka_log_can_end_with_a_hole(
+    source: Site, target: Site, monkeypatch, is_quorate, end
+):
+    read = fetch._ResponseBuilder._read
+
+    def withhold(builder, topic, *rest):
+        return ((), []) if topic.name == "t" else read(builder, topic, *rest)
+
+    monkeypatch.setattr(fetch._ResponseBuilder, "_read", withhold)
+    link = await copy_beside_a_busy_topic(source, target, monkeypatch, is_quorate)
+    assert len(await target.bounds("t")) == end
+    await link.catch_up("busy", 12)
