@@ -52,6 +52,14 @@ class RestoredGroups:
             case (ShareGroupMetadataKey() as group, _):
                 self._share_groups[group.group_id] = batch.Record(record.key, record.value)
 
+    def lower(self, ends: Mapping[tuple[uuid.UUID, int], int]) -> None:
+        """Lower the offsets that are above these ends of partitions. A mirror copies offsets before
+        their records, and a group must not skip the records that are written after the restore."""
+        for key, value in self.offsets.items():
+            end = ends.get((value.topic_id, key.partition), value.offset)
+            if end < value.offset:
+                self.offsets[key] = dataclasses.replace(value, offset=end)
+
     def batches(
         self, topics: Mapping[uuid.UUID, str], leader_epoch: int, wall_ms: int
     ) -> Iterator[bytearray]:

@@ -7,6 +7,7 @@ no I/O. Read next: `restored_groups`.
 
 from __future__ import annotations
 
+import uuid
 from collections.abc import Collection
 
 import msgspec
@@ -67,6 +68,18 @@ def _end_copy(
     copied = tuple(ends.get((topic.topic_id, index), 0) for index in range(len(topic.partitions)))
     mirror = msgspec.structs.replace(topic.mirror, copied_ends=copied)
     return msgspec.structs.replace(topic, mirror=mirror)
+
+
+def list_mirrored_ends(
+    state: snapshot.State, contents: Contents
+) -> dict[tuple[uuid.UUID, int], int]:
+    """Return where the backup ends in each partition that a mirror has copied."""
+    mirrored = {topic.topic_id for topic in state.topics if topic.mirror}
+    return {
+        (uuid.UUID(one.topic_id), one.index): one.end_offset
+        for one in contents.partitions
+        if one.topic_id in mirrored
+    }
 
 
 def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot.State:

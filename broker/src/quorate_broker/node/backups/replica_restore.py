@@ -85,7 +85,12 @@ class ReplicaRestorer:
                 start, remote = uploaded.next_offset, uploaded
         await self._build(replica, fill)
 
-    async def restore_groups(self, replica: Replica, topics: Mapping[uuid.UUID, str]) -> None:
+    async def restore_groups(
+        self,
+        replica: Replica,
+        topics: Mapping[uuid.UUID, str],
+        mirrored_ends: Mapping[tuple[uuid.UUID, int], int],
+    ) -> None:
         def write(builder: LogBuilder) -> None:
             builder.begin(0, 0)
             epoch = replica.contents.leader_epoch
@@ -93,6 +98,7 @@ class ReplicaRestorer:
 
         groups = RestoredGroups()
         await self._download(replica, 0, groups.replay)
+        groups.lower(mirrored_ends)
         await self._build(replica, lambda builder: self._disks.call(lambda: write(builder)))
 
     async def restore_snapshot(self, replica: Replica, content: bytes) -> None:

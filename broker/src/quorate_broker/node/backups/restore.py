@@ -79,6 +79,7 @@ class Restorer:
         self._restored: dict[str, int] = {}
         """The restored bytes of each Raft group."""
         self._topics: dict[uuid.UUID, str] = {}
+        self._mirrored_ends: dict[tuple[uuid.UUID, int], int] = {}
 
     @functools.cached_property
     def _store(self) -> ObjectStore:
@@ -193,6 +194,7 @@ class Restorer:
         ports = replica_restore.Ports(self._fetch, lambda: self._own_store, self._count)
         restorer = ReplicaRestorer(self._resources, ports, plan.wall_ms)
         self._topics = {uuid.UUID(topic.topic_id): topic.name for topic in state.topics}
+        self._mirrored_ends = restored_metadata.list_mirrored_ends(state, contents)
         replicas = [one for one in self._list_replicas(state, contents, plan) if me in one.voters]
         total = sum(one.contents.size for one in replicas)
         self._status.update({"state": "downloading", "total_bytes": total})
@@ -260,7 +262,9 @@ class Restorer:
         for replica in left:
             restore = functools.partial(restorer.restore_records, replica)
             if self._topics[replica.topic_id] == OFFSETS_TOPIC:
-                restore = functools.partial(restorer.restore_groups, replica, self._topics)
+                restore = functools.partial(
+                    restorer.restore_groups, replica, self._topics, self._mirrored_ends
+                )
             if not self._is_complete(replica.group):
                 await self._retry(restore)
             self._count(replica, replica.contents.size)
