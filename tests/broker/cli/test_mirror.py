@@ -12,6 +12,7 @@ from quorate_broker.cluster.mirrors import Source
 from quorate_testbed import pages
 from quorate_testkit.broker import processes
 from quorate_testkit.broker.kafka.migration import Mirror
+from quorate_testkit.waiting import eventually
 
 pytestmark = pytest.mark.process
 
@@ -109,3 +110,17 @@ def test_a_mirror_is_checked_created_changed_promoted_and_deleted(quorate, sites
     assert "Compared 4 offsets" in quorate("mirror compare east")
     quorate("mirror delete east --yes")
     assert quorate("consume orders --until-end").split() == ["one", "two"] * 2
+
+
+def test_no_command_reports_success_for_topics_that_it_leaves_out(quorate, sites):
+    for name in ("east", "west"):
+        quorate(f"--profile {name} topics create taken --partitions 1")
+    quorate("--profile east mirror create west --source-config west.properties")
+    assert "no topic was made read-only" in quorate("--profile east mirror reverse west --yes", 1)
+    quorate("profiles use west")
+    quorate("mirror create east --source-config east.properties")
+    Mirror(sites[1], sites[0].bootstrap, "east").reach("mirroring", "orders")
+    eventually(lambda: quorate.json("mirror status east")["skipped"] or None, "a skipped topic")
+    assert "has not copied taken" in quorate("mirror promote east --yes", 1)
+    quorate("mirror promote east --force --yes")
+    assert "never copied: taken" in quorate.printed

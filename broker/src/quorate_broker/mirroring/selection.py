@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import fnmatch
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from quorate_broker.cluster.mirrors import MirrorSpec, is_local_setting
 from quorate_broker.cluster.topics.topic_names import SCHEMAS_TOPIC
@@ -25,8 +25,19 @@ INHERITED_SETTINGS = (
 another default, the promoted topic would delete or refuse records that the source keeps."""
 
 
-def matches(patterns: Iterable[str], name: str) -> bool:
-    return any(fnmatch.fnmatchcase(name, one.replace("[", "[[]")) for one in patterns)
+def matches(patterns: Sequence[str], name: str) -> bool:
+    return name in patterns or any(
+        fnmatch.fnmatchcase(name, one.replace("[", "[[]")) for one in patterns
+    )
+
+
+def list_unmatched(kind: str, patterns: Iterable[str], names: Collection[str]) -> list[str]:
+    """Warn of patterns that select nothing, such as the regular expressions of MirrorMaker."""
+    return [
+        f"{one!r} selects no {kind} of the source: check it, and use only * and ? as wildcards"
+        for one in patterns
+        if one != "*" and one not in names and not any(matches([one], name) for name in names)
+    ]
 
 
 def selects_topic(spec: MirrorSpec, name: str) -> bool:
@@ -35,8 +46,9 @@ def selects_topic(spec: MirrorSpec, name: str) -> bool:
         return False
     if name == SCHEMAS_TOPIC:
         return spec.schemas
-    is_hidden = name.startswith("_")
-    return matches((one for one in spec.topics if one.startswith("_") or not is_hidden), name)
+    if name.startswith("_"):
+        return matches([one for one in spec.topics if one.startswith("_")], name)
+    return matches(spec.topics, name)
 
 
 def selects_group(spec: MirrorSpec, group_id: str) -> bool:

@@ -131,6 +131,7 @@ class MirrorController:
         await link.local.store(link.name, [(t, transitions.review(t, link.view)) for t in known])
         await topics.add_topics(link)
         await topics.add_partitions(link)
+        topics.check_selection(link)
         return True
 
     async def _note_failure(self, error: Exception) -> None:

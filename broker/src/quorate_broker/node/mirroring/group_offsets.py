@@ -47,9 +47,12 @@ class GroupCopier:
         link, spec = self._link, self._link.mirror.spec
         topics = link.topics(State.MIRRORING, State.PROMOTING, State.PROMOTED)
         if not (topics and spec.groups):
+            link.findings.warnings.pop("group patterns", None)
             return [], []
         selects, before = functools.partial(selection.selects_group, spec), link.view
         found = await source_view.read_groups(link.source, before.brokers, selects, stable)
+        unmatched = selection.list_unmatched("group", spec.groups, found.offsets)
+        link.findings.warnings["group patterns"] = [] if found.problems else unmatched
         if not (found.offsets or stable):
             return found.problems, []
         # Offsets are read by topic name, and the name may belong to another topic by now.

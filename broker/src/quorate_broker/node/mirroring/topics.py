@@ -65,6 +65,19 @@ async def add_topics(link: Link) -> None:
     link.findings.skipped = [problems[name] for name in sorted(problems)]
 
 
+def check_selection(link: Link) -> None:
+    """Warn where the patterns do not have the effect that their author probably expects."""
+    spec, names = link.mirror.spec, {*link.view.topics, *link.view.errors}
+    link.findings.warnings["topic patterns"] = [
+        *selection.list_unmatched("topic", spec.topics, names),
+        *(
+            f"topic {one.name} is still copied, but no longer selected: pause, promote or delete it"
+            for one in link.copying_topics()
+            if not selection.selects_topic(spec, one.name)
+        ),
+    ]
+
+
 def _find_promotion_of_all(link: Link) -> TopicMirror | None:
     """While a promotion of all topics waits, the source's new topics join it."""
     states = map(state_of, link.topics(State.PROMOTING))
@@ -83,6 +96,8 @@ def _find_obstacle(
             why = "the source has promoted its copy: reverse the topic here"
             return SkippedTopic(name, Reason.BOTH_DIRECTIONS, why)
         why = "the topic exists here: delete it, or reverse it if it is empty"
+        if topic.mirror and not topic.is_writable:
+            why = f"the topic belongs to the mirror {topic.mirror.name}: exclude it from this one"
         return SkippedTopic(name, Reason.TOPIC_EXISTS, why)
     if not (link.mirror.adds_topics or is_promoting):
         why = "the whole mirror was paused or promoted: resume it"

@@ -62,9 +62,20 @@ def resume(session: Session, chosen: Namespace) -> None:
 
 
 def promote(session: Session, chosen: Namespace) -> None:
-    topics = status.select(status.fetch(session, chosen.name), chosen.topic)
+    mirror = status.fetch(session, chosen.name)
+    topics, left_out = (
+        status.select(mirror, chosen.topic),
+        status.list_left_out(mirror, chosen.topic),
+    )
     if not topics:
         raise CommandError(f"mirror {chosen.name} has no topics; see `quorate mirror status`")
+    if left_out and not chosen.force:
+        raise CommandError(
+            f"the mirror has not copied {status.shorten(left_out)}: remove the cause that "
+            "`quorate mirror status` shows, or name the other topics with --topic"
+        )
+    if left_out:
+        output.note(f"Warning: these topics were never copied: {status.shorten(left_out)}")
     effect = "give up what has not been copied" if chosen.force else "end the copy"
     question = f"Promote {counted(len(topics), 'topic')}, and {effect}?"
     output.confirm(chosen, question, list(status.describe_topics(topics)))

@@ -37,6 +37,9 @@ def create(session: Session, chosen: Namespace) -> None:
     mirror = session.admin.call("PUT", status.path(chosen.name), body)
     line = f"Created mirror {chosen.name}. `quorate mirror status` shows its progress."
     output.show(chosen, mirror, [line])
+    output.note(*(f"Warning: {one}" for one in mirror["warnings"]))
+    if left_out := status.list_left_out(mirror):
+        output.note(f"Warning: these topics are not copied: {status.shorten(left_out)}")
 
 
 def alter(session: Session, chosen: Namespace) -> None:

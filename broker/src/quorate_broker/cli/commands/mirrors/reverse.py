@@ -51,6 +51,11 @@ def _demote(session: Session, chosen: Namespace) -> None:
         raise CommandError("--prepare, --skip-deleted and --exclude-topic apply only to Kafka")
     output.confirm(chosen, f"Refuse writes here, and follow the source of mirror {chosen.name}?")
     mirror = actions.act(session, chosen, "reverse")
+    if not mirror["topics"]:
+        raise CommandError(
+            f"no topic was made read-only, because the source of mirror {chosen.name} copies none "
+            "from this cluster; see `quorate mirror status` on both clusters"
+        )
     actions.show(chosen, actions.wait_for(session, chosen, mirror, "demoted"))
     if not chosen.topic:
         _note_other_topics(session, mirror)

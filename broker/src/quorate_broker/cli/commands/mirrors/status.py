@@ -54,6 +54,13 @@ def select(mirror: Json, given: Sequence[str], kinds: Sequence[str] = ("topics",
     return [topics[name] for name in sorted(names)]
 
 
+def list_left_out(mirror: Json, given: Sequence[str] = ()) -> list[str]:
+    """Return the topics that the mirror should copy but cannot, among those that --topic names."""
+    names = [one["name"] for one in mirror["skipped"] if not one["is_expected"]]
+    patterns = topic_patterns(given) or ["*"]
+    return [name for name in names if any(fnmatch.fnmatchcase(name, one) for one in patterns)]
+
+
 def show(session: Session, chosen: Namespace) -> None:
     if chosen.name:
         mirror = fetch(session, chosen.name, chosen.partitions)
