@@ -220,6 +220,15 @@ async def test_a_hole_after_a_long_interruption_may_hide_tombstones(leader):
     assert leader.offsets() == [0, 2, 3]
 
 
+@on_leader
+async def test_a_first_copy_has_to_finish_before_tombstones_expire(leader):
+    leader.copy.rules = RULES._replace(delete_retention_ms=1_000)
+    await leader.take(records(0), records(2))
+    leader.clock.now_ms += 1_001
+    with pytest.raises(CannotCopy, match="raise the setting at the source"):
+        await leader.take(records(4))
+
+
 @pytest.mark.parametrize(("compacts", "end"), [(True, 4), (False, 1)])
 @on_leader
 async def test_only_a_compacted_log_can_end_with_a_hole(leader, compacts, end):

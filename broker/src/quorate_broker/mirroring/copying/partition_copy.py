@@ -21,8 +21,6 @@ from quorate_broker.partition.replica import Replica
 from quorate_broker.wire import batch, transaction_marker
 from quorate_broker.wire.batch import BatchHeader
 
-FIRST_COPY_MS = 300_000
-"""The time that a first copy may take, however short `delete.retention.ms` is."""
 LEAST_MARK_INTERVAL_MS = 5_000
 EMPTY_TAIL_MS = 30_000
 """If a compacted source returns no batch below its end for this long, the offsets are a hole."""
@@ -102,7 +100,8 @@ class PartitionCopy:
                 Reason.RECORDS_MISSED,
                 f"the source has compacted its log after offset {self.end}, and the copy is up to "
                 f"{behind_ms} ms behind, which exceeds delete.retention.ms "
-                f"({self.rules.delete_retention_ms}). Tombstones may be missing. {_ACCEPT}",
+                f"({self.rules.delete_retention_ms}). Tombstones may be missing. {_ACCEPT}. "
+                "A new copy has to finish within that time, so raise the setting at the source",
             )
 
     # -- appending
@@ -147,8 +146,7 @@ class PartitionCopy:
             self._log.delete_before(min(self.source_start, self.end))
 
     def _begin(self) -> None:
-        extra_ms = max(0, FIRST_COPY_MS - self.rules.delete_retention_ms)
-        self._complete_ms = self._clock.wall_ms() + extra_ms
+        self._complete_ms = self._clock.wall_ms()
         self._log.change_mark(complete_ms=self._complete_ms)
 
     def _note_epoch(self, epoch: int) -> None:
