@@ -140,6 +140,7 @@ class Fetcher:
                 served[targets[key]] = targets[key].copy.end
         self._throttle.count(size, self._clock.monotonic_ms())
         self._doubtful.clear()
+        is_response_empty = not any(answer.records for answer in answers.values())
         had_room = 2 * size < limit and not response.throttle_time_ms
         for key, one in targets.items():
             if not (one.is_following and self._is_at(one, wanted[key].leader_epoch)):
@@ -148,7 +149,7 @@ class Fetcher:
             is_unserved = one.copy.end < one.copy.source_end and one not in served
             if is_unserved and had_room and one.may_append:
                 with one.guarded():
-                    if one.copy.skip_empty_tail(is_response_empty=not size):
+                    if one.copy.skip_empty_tail(is_response_empty):
                         self._doubtful.add(one)
                 one.partition.kick_loan()
         await self._pace(served, size)
