@@ -47,6 +47,9 @@ IndexedMark = tuple[int, Mark]
 NO_MARK: IndexedMark = -1, Mark()
 
 
+_DECODER = msgspec.msgpack.Decoder(Mark)
+
+
 class Marks:
     """The last settled mark of a log, and the later ones, which a truncation may remove."""
 
@@ -60,7 +63,7 @@ class Marks:
     def record(self, index: int, content: bytes) -> None:
         """Applies an appended entry, unless a snapshot has covered it already."""
         if index > self.index:
-            self._keep((*self._unsettled, (index, msgspec.msgpack.decode(content, type=Mark))))
+            self._keep((*self._unsettled, (index, _DECODER.decode(content))))
 
     def rollback(self, index: int) -> None:
         self._keep(tuple(one for one in self._unsettled if one[0] <= index))
