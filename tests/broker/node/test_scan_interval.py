@@ -27,6 +27,7 @@ from quorate_broker.node.security.authorization import Authorization
 from quorate_broker.node.security.security_status import SecurityState
 from quorate_broker.node.view import NodeView
 from quorate_broker.partition.replica_state import NO_LEADER
+from quorate_testkit.broker.fakes.scheduler import ImmediateScheduler
 
 ONE, OTHER = Member(1, "a"), Member(2, "b")
 TOPIC = uuid.UUID(int=7)
@@ -89,7 +90,9 @@ def test_memberships_of_a_thousand_partitions_are_reconciled_less_than_twice_a_s
         raise asyncio.CancelledError
 
     monkeypatch.setattr(asyncio, "sleep", once)
-    membership_reconciler = MembershipReconciler(parts_of(1_000), cast(Any, None))
+    parts = parts_of(1_000)
+    parts.replica_manager.scheduler = ImmediateScheduler()
+    membership_reconciler = MembershipReconciler(parts, cast(Any, None))
     membership_reconciler.trigger()
     with contextlib.suppress(asyncio.CancelledError):
         asyncio.run(membership_reconciler.run())

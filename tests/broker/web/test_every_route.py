@@ -47,7 +47,7 @@ def test_every_path_says_what_it_allows(name: str) -> None:
                     allowed = set(options.headers["allow"].split(", "))
                     assert options.status_code == 204
                     assert allowed >= methods | {"OPTIONS"}, spelled
-                    refused = await client.patch(url)
+                    refused = await client.request("TRACE" if "PATCH" in methods else "PATCH", url)
                     assert refused.status_code == 405
                     assert refused.headers["allow"] == options.headers["allow"]
                     assert refused.json().keys() == shape

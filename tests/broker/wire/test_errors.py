@@ -8,7 +8,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 
 
 def test_the_table_has_no_gap() -> None:
-    assert [code.value for code in ErrorCode] == list(range(-1, 134))
+    assert [code.value for code in ErrorCode] == list(range(-1, 137))
 
 
 @pytest.mark.parametrize(
