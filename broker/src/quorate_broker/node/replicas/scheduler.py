@@ -20,7 +20,7 @@ from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.state import Role
 
-MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 192, 16, 16
+MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 384, 16, 16
 TRANSFER_REST, BALANCING_REST = 0.5, 2
 ACTIVE_MS = 120_000
 """A partition with an append in this time probably has clients."""
