@@ -36,7 +36,8 @@ class Verdict(NamedTuple):
 async def compare_records(
     source: Gateway, topics: Mapping[str, TopicPair], last: int, report: Callable[[str], None]
 ) -> list[Verdict]:
-    """Compare the `last` offsets of each partition, or all for 0. Raises KafkaError."""
+    """Compare the records at the newest `last` offsets of each partition. If `last` is 0, compare
+    all records. Raises KafkaError."""
     theirs = [one for topic in topics.values() for one in topic.partitions(topic.source.count)]
     ours = [one for topic in topics.values() for one in topic.partitions(topic.local.count)]
     ends: Positions = await offsets.find(source, theirs, offsets.LATEST)

@@ -8,7 +8,7 @@ only state: an interrupted run continues there. Read next: `copier`.
 
 
 class Stopped(Exception):
-    """A partition cannot be continued with equal offsets. The message says why."""
+    """A partition's records cannot be written back to Kafka at the same offsets."""
 
     def __init__(self, offset: int, reason: str) -> None:
         super().__init__(reason)

@@ -7,7 +7,7 @@ _RESPONSES_PER_SECOND = 4
 
 
 class Throttle:
-    """Counts the fetched bytes as a debt, which time pays off."""
+    """Delays the next fetch until the bytes fetched so far are within `bytes_per_second`."""
 
     def __init__(self) -> None:
         self.bytes_per_second = 0
