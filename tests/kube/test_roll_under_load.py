@@ -27,6 +27,10 @@ LOAD = timeline.load_of(int(os.environ.get("QUORATE_ROLL_PARTITIONS", "1000")))
 ROLLED_S, NORMAL_S = 900, 180
 ASK_EVERY = 5
 NATIVE_SHARE = 0.9
+CPU = "250m"
+"""The CPU request in examples/production.yaml. Clients request the same, because a busy machine
+divides its CPU time by requests, and a pod without one gets almost none."""
+RESOURCES = {"requests": {"cpu": CPU}}
 CREATE_TOPICS = """
 import sys
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -52,7 +56,7 @@ def released(kubectl: kube.Kubectl, api: Api, tmp_path: pathlib.Path) -> BrokerC
     """Three brokers of the latest release, with the load's topics."""
     extra_images.load_broker_of(repository.RELEASED, kubectl.cluster, tmp_path / "broker")
     brokers = BrokerCluster(kubectl, api, "wide")
-    brokers.apply(version=repository.RELEASED, storage={"size": "4Gi"})
+    brokers.apply(version=repository.RELEASED, resources=RESOURCES, storage={"size": "4Gi"})
     brokers.client.start()
     brokers.settle()
     eventually(brokers.reached, deadline_s=120, what="the brokers are reached from a pod")
@@ -70,7 +74,7 @@ def clients(released: BrokerCluster, tmp_path: pathlib.Path) -> Iterator[LoadPro
     jars = [*folder.glob("kafka-clients-*.jar"), *folder.glob("slf4j-*.jar")]
     sources = list(load_programs.HERE.rglob("*.java"))
     extra_images.load_java(sources, jars, kubectl.cluster, tmp_path / "java")
-    pod = kube.ClientPod(kubectl, "java", extra_images.JAVA)
+    pod = kube.ClientPod(kubectl, "java", extra_images.JAVA, cpu=CPU)
     pod.start()
     pod.run("tee", "client.properties", stdin=f"bootstrap.servers={released.bootstrap}\n")
     command = [str(binaries.tool("kubectl")), f"--kubeconfig={kubectl.cluster.kubeconfig_path}"]
@@ -92,7 +96,7 @@ def runs(brokers: BrokerCluster, tag: str) -> bool:
 def roll(brokers: BrokerCluster, clients: LoadProgram, tag: str) -> dict[str, float]:
     """Rolls to an image, and returns the benchmark's figures once the cluster is normal again."""
     line, began_s = Timeline(Progress(**clients.run("progress"))), time.monotonic()
-    brokers.apply(version=tag)
+    brokers.apply(version=tag, resources=RESOURCES)
     while not line.is_over(NORMAL_S):
         time.sleep(1)
         now_s = time.monotonic() - began_s

@@ -274,6 +274,8 @@ class Survey:
     to report these ids."""
     awaiting_dns: tuple[int, ...] = ()
     """The ids of live brokers whose DNS records are missing or outdated."""
+    awaiting_leadership: tuple[int, ...] = ()
+    """The ids of restarted brokers to which many partition leaderships have yet to return."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -189,6 +189,8 @@ class ClientPod:
     """The Secrets to mount under /bindings, as the Service Binding specification defines."""
     hosts: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The host names of each address, as in /etc/hosts."""
+    cpu: str = "20m"
+    """The pod's CPU request."""
 
     def start(self, node: str | None = None) -> None:
         """Creates the pod, on `node` if one is given, and waits until it is ready."""
@@ -231,7 +233,7 @@ def _client(pod: ClientPod, node: str | None) -> Json:
         "image": pod.image,
         "volumeMounts": [{"name": one, "mountPath": f"/bindings/{one}"} for one in pod.secrets],
         "imagePullPolicy": "IfNotPresent",
-        "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
+        "resources": {"requests": {"cpu": pod.cpu, "memory": "64Mi"}},
         "securityContext": {
             "allowPrivilegeEscalation": False,
             "capabilities": {"drop": ["ALL"]},

@@ -38,6 +38,7 @@ def test_health_overview_has_all_the_fields_a_supervisor_reads() -> None:
         "all_nodes": [1, 2, 3],
         "nodes_down": [],
         "nodes_awaiting_dns": [],
+        "nodes_awaiting_leadership": [],
         "departed": [],
         "nodes_in_recovery_mode": [],
         "leaderless_partitions": [],

@@ -27,7 +27,7 @@ def test_only_the_broker_above_the_limit_is_named_and_the_cluster_stays_healthy(
 
     monkeypatch.setattr(replica_limit, "MAX_REPLICAS", 4)
     overview, node_id = virtual_time.run(scenario())
-    found = shapes.health_overview(overview, [])
+    found = shapes.health_overview(overview, [], [])
     (warning,) = found["too_many_replicas"]
     assert found["is_healthy"]
     assert warning["message"].startswith(f"Broker {node_id} has 5 partition replicas.")

@@ -62,13 +62,15 @@ async def asking(**answers: tuple[int, Any]) -> AsyncIterator[tuple[FakeBroker, 
         yield broker, HttpAdmin(brokers)
 
 
-def test_a_survey_lists_the_brokers_whose_dns_records_are_outdated():
+def test_a_survey_lists_the_brokers_that_wait_for_dns_or_for_their_leaderships():
     path = "GET /v1/cluster/health_overview"
     status, health = ANSWERS[path]
 
     async def story():
-        async with asking(**{path: (status, health | {"nodes_awaiting_dns": [3]})}) as (_, admin):
-            assert (await admin.survey(HOST)).awaiting_dns == (3,)
+        waiting = {"nodes_awaiting_dns": [3], "nodes_awaiting_leadership": [2]}
+        async with asking(**{path: (status, health | waiting)}) as (_, admin):
+            found = await admin.survey(HOST)
+            assert (found.awaiting_dns, found.awaiting_leadership) == ((3,), (2,))
 
     asyncio.run(story())
 

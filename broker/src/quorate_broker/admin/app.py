@@ -85,6 +85,10 @@ class StatusView(metrics.View, Protocol):
         """Return the live brokers whose DNS records are missing or outdated."""
         ...
 
+    def nodes_awaiting_leadership(self) -> list[int]:
+        """Return the restarted brokers to which many leaderships have yet to return."""
+        ...
+
 
 class AdminView(
     StatusView,
@@ -219,7 +223,10 @@ class _Handlers:
         return self._document
 
     async def health_overview(self, request: Request) -> responses.HealthOverview:
-        return shapes.health_overview(self._view.overview(), self._view.nodes_awaiting_dns())
+        view = self._view
+        return shapes.health_overview(
+            view.overview(), view.nodes_awaiting_dns(), view.nodes_awaiting_leadership()
+        )
 
     async def failure_points(self, request: Request) -> list[responses.FailurePoint]:
         return shapes.failure_points(self._view.overview())

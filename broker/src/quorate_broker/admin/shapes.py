@@ -58,7 +58,9 @@ def nodes_down(overview: Overview) -> list[int]:
     return [member.node_id for member in overview.members if not member.is_alive]
 
 
-def health_overview(overview: Overview, awaiting_dns: list[int]) -> responses.HealthOverview:
+def health_overview(
+    overview: Overview, awaiting_dns: list[int], awaiting_leadership: list[int]
+) -> responses.HealthOverview:
     """Return the response to GET /v1/cluster/health_overview."""
     reasons = unhealthy_reasons(overview)
     leaderless = overview.unavailable_partitions
@@ -70,6 +72,7 @@ def health_overview(overview: Overview, awaiting_dns: list[int]) -> responses.He
         "all_nodes": [member.node_id for member in overview.members],
         "nodes_down": nodes_down(overview),
         "nodes_awaiting_dns": awaiting_dns,
+        "nodes_awaiting_leadership": awaiting_leadership,
         "departed": list(overview.departed),
         "nodes_in_recovery_mode": [],
         "leaderless_partitions": list(leaderless[:MAX_LISTED_PARTITIONS]),

@@ -98,7 +98,7 @@ class Broker:
             broker.parts, broker.flanking_nodes, broker.transfers, broker.users, broker.context
         )
         resources.view.attach_balancer(broker.balancer)
-        resources.view.attach_dns(broker._dns)
+        resources.view.attach_readiness(broker._dns, broker._leader_balancer)
         resources.view.attach_backups(broker.backups.load, broker.backups.last.report)
         resources.view.attach_mirrors(broker.mirrors)
         if broker.registry.is_enabled:
@@ -159,6 +159,7 @@ class Broker:
         self._peer_addresses = PeerAddresses(peers, seed_ids)
         self.transfers: Transfers = Transfers(manager, peers, clock, leaders)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
+        self._leader_balancer = LeaderBalancer(parts, self._dns)
         self.balancer: Balancer = Balancer(parts, disk_space, self._dns, refresh)
         self._gossip = GossipService(
             manager, peers, leaders, self.flanking_nodes, refresh, (rpc.host, rpc.port)
@@ -225,7 +226,7 @@ class Broker:
                 "replicas": self.replica_reconciler.run(),
                 "membership": self._membership_reconciler.run(),
                 "balancer": self.balancer.run(),
-                "leader balancer": LeaderBalancer(parts, self._dns).run(),
+                "leader balancer": self._leader_balancer.run(),
                 "maintenance": MaintenanceMode(parts, self._dns).run(),
                 "dns": self._dns.run(),
                 "disk space": self.disk_space.run(

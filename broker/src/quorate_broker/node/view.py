@@ -72,6 +72,7 @@ from quorate_broker.node.membership import (
 from quorate_broker.node.membership.flanking_nodes import FlankingNodes
 from quorate_broker.node.mirroring.loader import MirrorLoader
 from quorate_broker.node.replicas import partition_health, quorum_recovery
+from quorate_broker.node.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.node.replicas.leadership_transfer import Transfers
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, ReplicaManager, group_name
 from quorate_broker.node.security.security_status import SecurityState
@@ -119,6 +120,7 @@ class NodeView:
         self.restore = no_restore()
         self.report_backup: Callable[[], BackupReport | None] = lambda: None
         self._dns: DnsReadiness | None = None
+        self._leader_balancer: LeaderBalancer | None = None
         self._registry: Statistics | None = None
         self._load_backups: Callable[[], Backups] | None = None
         self._mirrors: MirrorLoader | None = None
@@ -140,8 +142,8 @@ class NodeView:
     def attach_balancer(self, balancer: Balancer) -> None:
         self.balancer = balancer
 
-    def attach_dns(self, dns: DnsReadiness) -> None:
-        self._dns = dns
+    def attach_readiness(self, dns: DnsReadiness, leader_balancer: LeaderBalancer) -> None:
+        self._dns, self._leader_balancer = dns, leader_balancer
 
     def attach_registry(self, statistics: Statistics) -> None:
         self._registry = statistics
@@ -183,6 +185,11 @@ class NodeView:
 
     def nodes_awaiting_dns(self) -> list[int]:
         return [] if self._dns is None else self._dns.list_waiting()
+
+    def nodes_awaiting_leadership(self) -> list[int]:
+        if self._parts is None or self._leader_balancer is None:
+            return []
+        return self._leader_balancer.list_waiting(self._parts.clock.monotonic_ms())
 
     def security(self) -> SecurityStatus:
         return self._security.status(self.servers)

@@ -393,6 +393,7 @@ def survey(members: Any, health: Any, partitions: Any, drains: dict[int, Any]) -
         members=ids,
         nodes_down=_ids(health["nodes_down"]),
         awaiting_dns=_ids(health.get("nodes_awaiting_dns", ())),
+        awaiting_leadership=_ids(health.get("nodes_awaiting_leadership", ())),
         partitions=tuple(
             Partition(
                 f"{one['ns']}/{one['topic']}/{int(one['partition_id'])}",

@@ -24,6 +24,7 @@ class Reason(enum.StrEnum):
     LEADERLESS = "Leaderless"
     UNDER_REPLICATED = "UnderReplicated"
     DNS = "AwaitingDNS"
+    LEADERSHIP = "AwaitingLeadership"
     UNANSWERED = "Unanswered"
     APPROVAL = "AwaitingApproval"
     WINDOW = "OutsideWindow"
@@ -84,6 +85,7 @@ MESSAGES: Final = {
     Reason.LEADERLESS: "partition {} has no leader",
     Reason.UNDER_REPLICATED: "partition {} has an out-of-sync replica",
     Reason.DNS: "the DNS record of {} is missing or outdated, so clients cannot reach it yet",
+    Reason.LEADERSHIP: "{} is still taking back the leadership of its partitions",
     Reason.UNANSWERED: "cluster leader {} did not answer the safety check that precedes a restart"
     " or removal",
     Reason.APPROVAL: "revision {} is not approved yet: run kubectl quorate approve",

@@ -14,6 +14,7 @@ from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.node.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.node.replicas.leaders import LeaderClaim, Leaders
+from quorate_broker.node.replicas.replica_manager import group_names
 from quorate_broker.raft.messages import Peer
 from quorate_testkit.broker.fakes.scheduler import ImmediateScheduler
 
@@ -50,6 +51,7 @@ class Node:
     def __init__(self, partitions: int = 1, home: Member = HOME) -> None:
         self.me = Peer(ME.node_id, ME.incarnation)
         self.scheduler = ImmediateScheduler()
+        self.auto_leader_rebalance_enable = True
         self.up = {1, 2}
         self.leaders = Leaders()
         self.image = Image()
@@ -68,10 +70,10 @@ class Node:
             (topic_id, index): Partition(f"g-{index}") for index in range(partitions)
         }
         parts = dataclasses.make_dataclass(
-            "BrokerComponents", ("controller", "peers", "replica_manager", "leaders")
+            "BrokerComponents", ("controller", "peers", "replica_manager", "leaders", "settings")
         )
         self.balance = LeaderBalancer(
-            cast(Any, parts(self, self, self, self.leaders)), cast(Any, self)
+            cast(Any, parts(self, self, self, self.leaders, self)), cast(Any, self)
         )
         self.names = {1, 2}
         """Brokers whose names resolve."""
@@ -127,6 +129,26 @@ def test_a_balanced_broker_checks_its_partitions_again_only_after_a_change() -> 
     node.only.is_leader = True
     node.leaders.update_from_leader(LeaderClaim("g-0", 1, ME.node_id, (1, 2)))
     assert node.look(3, 7, 8) == [0, 0, 1]
+
+
+def test_a_broker_is_listed_as_waiting_until_most_of_its_leaderships_have_returned() -> None:
+    node = Node(partitions=100)
+    node.leaders.starting.add(HOME.node_id)
+    assert node.balance.list_waiting(0) == [HOME.node_id]
+    for group in group_names(uuid.UUID(int=7), 70):
+        node.leaders.update_from_leader(LeaderClaim(group, 2, HOME.node_id, (1, 2)))
+    assert node.balance.list_waiting(0) == []
+
+
+def test_a_rolling_restart_does_not_wait_for_leaderships_that_will_not_return() -> None:
+    late, full, disabled = (Node(partitions=100) for _ in range(3))
+    late.look(0)
+    assert late.balance.list_waiting(119 * SECOND) == [HOME.node_id]
+    assert late.balance.list_waiting(120 * SECOND) == []
+    full.leaders.short.add(HOME.node_id)
+    assert full.balance.list_waiting(0) == []
+    disabled.auto_leader_rebalance_enable = False
+    assert disabled.balance.list_waiting(0) == []
 
 
 def test_a_new_leader_is_not_moved_at_once() -> None:

@@ -12,7 +12,7 @@ async def test_a_follower_reports_the_outage_of_the_leader(cluster: TieredCluste
     view = cluster.nodes[leader % 3 + 1]._view
     cluster.store.is_down = True
     await cluster.write(9)
-    await until(lambda: shapes.health_overview(view.overview(), [])["tiered_storage_errors"])
+    await until(lambda: shapes.health_overview(view.overview(), [], [])["tiered_storage_errors"])
     (finding,) = health.explain(view.overview())
     assert finding["message"].startswith(f"Tiered storage fails on broker {leader}: t-0: ")
     await virtual_time.advance(15)

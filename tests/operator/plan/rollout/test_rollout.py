@@ -254,6 +254,7 @@ SURVEYS = {
     "another one answers as leader": dataclasses.replace(survey(), leader=LeaderTerm(3, 6)),
     "a broker is down to the brokers": dataclasses.replace(survey(), nodes_down=(3,)),
     "a DNS record is outdated": dataclasses.replace(survey(), awaiting_dns=(1, 3)),
+    "leadership is returning": dataclasses.replace(survey(), awaiting_leadership=(1, 3)),
     "a partition has no leader": dataclasses.replace(
         survey(), partitions=(Partition(PATH, -1, IDS, IDS),)
     ),
@@ -291,6 +292,7 @@ def change(story: Story, what: str) -> None:
         ("a broker is down to the brokers", "BrokerDown", "orders-broker-2"),
         ("a partition has no leader", "Leaderless", "kafka/orders/0"),
         ("a DNS record is outdated", "AwaitingDNS", "orders-broker-2"),
+        ("leadership is returning", "AwaitingLeadership", "orders-broker-2"),
         ("a replica lags", "UnderReplicated", "kafka/orders/0"),
     ],
 )

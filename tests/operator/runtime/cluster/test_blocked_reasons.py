@@ -57,6 +57,11 @@ async def a_dns_record_is_outdated(harness: ReconcileHarness) -> None:
     await rolls(harness)
 
 
+async def leadership_is_returning(harness: ReconcileHarness) -> None:
+    harness.admin.says = dataclasses.replace(WHOLE, awaiting_leadership=(3,))
+    await rolls(harness)
+
+
 async def nobody_leads(harness: ReconcileHarness) -> None:
     await rolls(harness)
     harness.says = [harness.scene.view(None)] * 3
@@ -271,6 +276,7 @@ SCENES: dict[Reason, Callable[[ReconcileHarness], Awaitable[None]]] = {
     Reason.LEADERLESS: a_partition_has_no_leader,
     Reason.UNDER_REPLICATED: a_partition_is_behind,
     Reason.DNS: a_dns_record_is_outdated,
+    Reason.LEADERSHIP: leadership_is_returning,
     Reason.UNANSWERED: the_leader_says_nothing,
     Reason.APPROVAL: nobody_has_approved,
     Reason.WINDOW: no_window_is_open,

@@ -67,6 +67,7 @@ class HealthOverview(TypedDict):
     all_nodes: list[int]
     nodes_down: list[int]
     nodes_awaiting_dns: list[int]
+    nodes_awaiting_leadership: list[int]
     departed: list[int]
     nodes_in_recovery_mode: list[int]
     leaderless_partitions: list[str]

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+from collections import Counter
 from collections.abc import Iterator
 
 from quorate_broker.cluster.image import Image, PartitionInfo
@@ -28,6 +29,7 @@ from quorate_broker.cluster.records import Member
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.dns_readiness import DnsReadiness
 from quorate_broker.node.replicas.leadership_transfer import try_transfer
+from quorate_broker.node.replicas.replica_manager import group_names
 from quorate_broker.partition.partition import Partition
 
 CHECK_INTERVAL_S = 1.0
@@ -36,6 +38,10 @@ MIN_LEADERSHIP_MS = 5_000
 MANUAL_HOLD_MS = 300_000
 RETRY_MS = 15_000
 """The minimum wait before a failed transfer is retried."""
+FEW_LEADERSHIPS = 32
+"""A rolling restart does not wait for so few leaderships, because they move in an instant."""
+MAX_RETURN_MS = 120_000
+"""How long after a broker's return a rolling restart waits for that broker's leaderships."""
 
 
 class LeaderBalancer:
@@ -91,6 +97,29 @@ class LeaderBalancer:
         self._asked_ms = {g: at for g, at in self._asked_ms.items() if now_ms < at + RETRY_MS}
         return begun
 
+    def list_waiting(self, now_ms: int) -> list[int]:
+        """Returns the restarted brokers to which many leaderships have yet to return.
+
+        If another broker stopped now, it would have to hand over those leaderships as well as its
+        own. The operator therefore waits until this list is empty.
+        """
+        if not self._parts.settings.auto_leader_rebalance_enable:
+            return []
+        missing: Counter[Member] = Counter()
+        for topic in self._parts.controller.image.topics.values():
+            groups = group_names(topic.id, len(topic.partitions))
+            for info, group in zip(topic.partitions, groups, strict=True):
+                leader_id = self._parts.leaders.get(group).leader_id
+                if info.target is None and leader_id != info.wanted[0].node_id:
+                    missing[info.wanted[0]] += 1
+        return sorted(
+            one.node_id
+            for one, count in missing.items()
+            if count > FEW_LEADERSHIPS
+            and now_ms - self._alive_since.get(one.node_id, now_ms) < MAX_RETURN_MS
+            and self._is_eligible(one)
+        )
+
     def _start(self, preferred: Member, partition: Partition) -> None:
         """Begins a transfer, unless the situation has changed while the partition waited."""
         is_busy = self._parts.replica_manager.scheduler.election_gate.is_closed
@@ -123,19 +152,23 @@ class LeaderBalancer:
         )
 
     def _can_lead(self, preferred: Member, partition: Partition) -> bool:
-        image, leaders, node_id = (
-            self._parts.controller.image,
-            self._parts.leaders,
-            preferred.node_id,
-        )
+        node_id = preferred.node_id
         return (
             node_id in partition.state.in_sync - partition.state.catching_up
-            and preferred in image.members
+            and self._is_eligible(preferred)
+            and node_id not in self._parts.leaders.starting
+            and self._dns.is_resolvable(node_id)
+        )
+
+    def _is_eligible(self, broker: Member) -> bool:
+        """Whether the broker may lead partitions once it has finished starting."""
+        image, leaders, node_id = self._parts.controller.image, self._parts.leaders, broker.node_id
+        return (
+            broker in image.members
             and node_id not in image.draining
             and node_id not in image.maintenance
-            and node_id not in leaders.short | leaders.hung | leaders.stopping | leaders.starting
+            and node_id not in leaders.short | leaders.hung | leaders.stopping
             and self._parts.peers.alive(node_id)
-            and self._dns.is_resolvable(node_id)
         )
 
     def _was_moved_by_user(self, partition: Partition) -> bool:

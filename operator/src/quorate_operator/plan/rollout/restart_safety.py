@@ -5,7 +5,8 @@ broker, the replicas on the other brokers must be in sync. The check uses the su
 report that the cluster leader (Kafka's controller) sent in this reconcile pass. Partitions with a
 single replica are unavailable during the restart. The status lists these partitions, but they do
 not block the restart. The DNS records of the other brokers must be up to date, because clients will
-be sent to these brokers.
+be sent to these brokers. These brokers must also lead their own partitions again, or each broker
+would have more leaderships to hand over than the one before.
 
 A failing sidecar makes a pod unready. The sidecar could therefore block the rolling restart that
 would fix it. To prevent that, a pod that is waiting for its restart counts as up if its broker
@@ -102,9 +103,9 @@ def _survey_blockers(context: ReconcileContext, survey: Survey, going: int) -> I
             yield Blocked(Reason.LEADERLESS, partition.path)
         elif not _is_replicated_without(partition, going):
             yield Blocked(Reason.UNDER_REPLICATED, partition.path)
-    for waiting in survey.awaiting_dns:
-        if waiting != going:
-            yield Blocked(Reason.DNS, context.names.broker_pod(waiting))
+    for waiting in sorted({*survey.awaiting_dns, *survey.awaiting_leadership} - {going}):
+        reason = Reason.DNS if waiting in survey.awaiting_dns else Reason.LEADERSHIP
+        yield Blocked(reason, context.names.broker_pod(waiting))
 
 
 def _is_replicated_without(partition: Partition, going: int) -> bool:

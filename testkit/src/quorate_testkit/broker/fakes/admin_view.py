@@ -235,6 +235,9 @@ class FakeView:
             raise self.error
         self.transferred.append((group_id, target))
 
+    def nodes_awaiting_leadership(self) -> list[int]:
+        return []
+
     def nodes_awaiting_dns(self) -> list[int]:
         return []
 
