@@ -483,3 +483,17 @@ def test_a_compaction_that_ends_too_late_leaves_no_files(make: Make, why: str) -
     assert bench.entries() == entries
     assert bench.crash().corrupt is None
     assert bench.entries() == entries
+
+
+def test_a_failed_log_that_is_closed_twice_closes_each_descriptor_once(make: Make) -> None:
+    """Each attempt to reopen a replica closes its log. By then, other files have those numbers."""
+    bench = make(1)
+    bench.append()
+    bench.disk.fault = lambda operation, _: errno.EMFILE if operation == "sync_dir" else None
+    with pytest.raises(OSError, match="Too many open files"):
+        bench.sync()
+    closed: list[int] = []
+    bench.disk.close = closed.append
+    bench.log.close()
+    bench.log.close()
+    assert len(closed) == 1

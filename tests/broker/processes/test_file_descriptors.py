@@ -44,7 +44,8 @@ def write_to_new_topic(cluster, name, partitions):
     for index in range(partitions):
         producer.produce(name, b"v", partition=index, on_delivery=lambda e, _: errors.append(e))
     producer.flush(120)
-    assert errors == [None] * partitions
+    problems = [line for line in cluster.log(1).splitlines() if " ERROR " in line]
+    assert errors == [None] * partitions, f"{len(errors)} reports, {errors[-1:]}, {problems[-3:]}"
 
 
 def test_idle_connections_to_other_ports_disturb_neither_logs_nor_clients(cluster):

@@ -68,6 +68,7 @@ class Log(LogView):
         """Whether the native extension is handling the appends. It may then have written entries
         that this object does not know yet; see `lending`."""
         self._lent_write_runs = False  # whether the native extension is finishing a last write
+        self._is_closed = False
         self._lent_error: OSError | None = None
 
     @classmethod
@@ -542,12 +543,14 @@ class Log(LogView):
 
         No job may be running. If the log has failed, is corrupt, or is still being written by the
         native extension, this method closes the files without writing. Recovery finds the
-        extension's appends at the next start.
+        extension's appends at the next start. Closing a closed log does nothing.
         """
         run_steps(self._disk, self.close_steps())
 
     def close_steps(self) -> Steps[None]:
         """Closes the log in steps, so that it can share syncs with other logs."""
+        if self._is_closed:  # the numbers of its descriptors may belong to other files by now
+            return
         is_borrowed = self.is_lent or self._lent_write_runs
         if self.corrupt is None and self.failed is None and not is_borrowed:
             if self._flusher.job is not None:
@@ -557,6 +560,7 @@ class Log(LogView):
                 yield from job.run_steps()
                 self.job_done(job)
             yield from self._trim()
+        self._is_closed = True
         self._flusher.close_files()
 
     def _trim(self) -> Steps[None]:
