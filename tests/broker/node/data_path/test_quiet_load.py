@@ -120,6 +120,17 @@ def test_the_traffic_counters_include_a_partition_that_was_just_looked_up(tmp_pa
     run(tmp_path, test)
 
 
+def test_the_traffic_counters_include_a_log_that_was_just_recalled(tmp_path):
+    async def test(broker, producer):
+        await producer.become_lent()
+        partition, before = broker.partition(producer.topic), broker.traffic.produced_records
+        await producer.produce()
+        partition.recall_loan()
+        assert broker.traffic.produced_records == before + 1
+
+    run(tmp_path, test)
+
+
 def test_the_next_loan_knows_the_producers_of_the_last_one(tmp_path):
     async def test(broker, producer):
         first = (await producer.produce(numbered(5, 0))).base_offset

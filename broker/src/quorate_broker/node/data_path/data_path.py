@@ -280,6 +280,8 @@ class DataPath:
         self.count_traffic()
         if self._partitions:
             self._apply(self._path.take_reports(of_all=True))
+        for partition in self._partitions.values():  # a tick or a recall may have taken a report
+            partition.collect_loan_outputs()
 
     def count_traffic(self) -> None:
         """Add the extension's traffic by partition to the broker's counters."""
