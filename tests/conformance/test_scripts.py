@@ -89,9 +89,9 @@ def test_clients_see_the_same_as_with_kafka(
         difference = first_difference(our_lines, kafka_lines)
         if kind is ShareScript and seed in SHARE_DIFFERENCES:
             results = re.findall(r": (.*) in batches \[", "\n".join(difference or ()))
-            assert tuple(results) == SHARE_DIFFERENCES[seed], f"seed {seed}"
+            assert tuple(results) == SHARE_DIFFERENCES[seed], f"seed {seed}: {difference}"
         else:
-            assert difference is None, f"seed {seed}"
+            assert difference is None, f"seed {seed}, here and on Kafka: {difference}"
         assert UNFINISHED not in our_lines, f"seed {seed}"
     if not first:
         text = "\n".join(line for lines in ours for line in lines)
@@ -101,7 +101,8 @@ def test_clients_see_the_same_as_with_kafka(
 def test_share_groups_write_the_same_dead_letters_as_on_kafka(brokers: list[str]) -> None:
     ours, kafkas = (asyncio.run(transcripts(DeadLetterScript, range(4), one)) for one in brokers)
     for seed, pair in enumerate(zip(ours, kafkas, strict=True)):
-        assert first_difference(*pair) is None, f"seed {seed}"
+        difference = first_difference(*pair)
+        assert difference is None, f"seed {seed}, here and on Kafka: {difference}"
     text = "\n".join(line for lines in ours for line in lines)
     assert UNFINISHED not in text
     for words in ("rejected by client", "count exceeded", "None b'plain'", "None None"):

@@ -36,6 +36,7 @@ PATIENT = {
 _GROUP_RESOURCE = 32
 _MOST_MEMBERS = 3
 _WAIT_MS = 500
+_DESCRIPTIONS = 4
 _TYPES = (Type.ACCEPT, Type.ACCEPT, Type.RELEASE, Type.RELEASE, Type.RELEASE, Type.REJECT)
 
 Batches = Sequence[share_fetch.AcknowledgementBatch]
@@ -283,8 +284,15 @@ class ShareScript(Script):
             lambda one: one.error_code == ErrorCode.SHARE_SESSION_NOT_FOUND,
         )
         self._note(member, f"is gone: {outcome(await self._heartbeat(member.name, -1))}")
-        await self._describe()  # once Kafka responds, it has written the member's released records
+        await self._wait_for_release()
         await self._observe()
+
+    async def _wait_for_release(self) -> None:
+        """Kafka delivers a departed member's records only after it has written their new state in
+        the background. A description shares one connection with these writes, but it overtakes
+        those that wait for an earlier write. So one description is not enough."""
+        for _ in range(_DESCRIPTIONS):
+            await self._describe()
 
     async def _describe(self) -> Any:
         return await self.ask(self._describe_request(), 1)
