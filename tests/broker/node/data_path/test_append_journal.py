@@ -24,7 +24,6 @@ from quorate_testkit.broker.clients.busy_clients import VERSION, BusyProducer
 from quorate_testkit.broker.clients.kafka_client import produce_request, some_batch, until
 from quorate_testkit.broker.harnesses import real_node
 
-LONG_LEASE = "raft.election.timeout.ms=10000"
 PARTITIONS = 8
 
 
@@ -32,7 +31,7 @@ def run(folder, test, *settings):
     """`test` gets a producer whose partitions and connection are lent."""
 
     async def main():
-        async with real_node.running(folder, LONG_LEASE, *settings) as broker:
+        async with real_node.running(folder, *settings) as broker:
             topic = await broker.create_topic("t", PARTITIONS)
             producer = BusyProducer(broker, await broker.connect(), topic)
             while not broker.traffic.native_produced_bytes:
@@ -120,6 +119,8 @@ def test_inspect_and_the_next_start_find_what_only_the_journal_has(tmp_path):
     async def test(broker, producer):
         root, copy = find_root(tmp_path), tmp_path / "copy"
         await write_to_journal(broker, producer, 10)
+        for partition in broker.replicas:  # a checkpoint would rename its file during the copy
+            await partition.settled()
         cut_power(root, copy)
         expected, found = (read.inspect(str(one), read.Options()) for one in (root, copy))
         assert found.damage == []

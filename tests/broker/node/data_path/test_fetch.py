@@ -268,7 +268,7 @@ def test_a_request_behind_a_fetch_that_waits_gives_its_connection_back(tmp_path,
     async def test(broker, producer, consumer):
         await fill(broker, producer)
         await consumer.become_lent()
-        consumer.client.send(fetch_request("t", 100, max_wait_ms=5_000), VERSION)
+        consumer.client.send(fetch_request("t", 100, max_wait_ms=600_000), VERSION)
         waiting = asyncio.create_task(consumer.client.receive())
         await asyncio.wait([waiting], timeout=0.05)
         consumer.client.send(fetch_request("t", 0), VERSION)

@@ -20,8 +20,7 @@ def run(folder, test, *settings, has_tls=False):
     """`test` gets a broker whose topics "t" and "u" have one record in each of two partitions."""
 
     async def main():
-        lease = "raft.election.timeout.ms=10000"
-        async with real_node.running(folder, lease, *settings, has_tls=has_tls) as broker:
+        async with real_node.running(folder, *settings, has_tls=has_tls) as broker:
             producer = await broker.connect()
             for name in "tu":
                 await broker.create_topic(name, 2)

@@ -18,7 +18,7 @@ from quorate_testkit.broker.clients.kafka_client import (
 )
 from quorate_testkit.broker.harnesses import real_node
 
-SETTINGS = ("raft.election.timeout.ms=10000", "log.append.journal.enable=false")
+SETTINGS = ("log.append.journal.enable=false",)
 NOT_LEADER = ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 

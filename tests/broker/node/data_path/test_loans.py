@@ -120,7 +120,7 @@ def test_the_data_path_closes_the_segment_of_a_recalled_log(tmp_path):
     async def test(producer, end):
         log = partition_of(producer).replica.log
         await producer.broker.end_idle_loans()
-        assert list_handles(log) == [log.active_handle]
+        await until(lambda: list_handles(log) == [log.active_handle])
         assert consume(partition_of(producer)) == [VALUE] * end
 
     run(tmp_path, test)

@@ -15,7 +15,7 @@ from quorate_testkit.broker.harnesses.single_node import consume
 
 def run(folder, test):
     async def main():
-        async with real_node.running(folder, "raft.election.timeout.ms=10000") as broker:
+        async with real_node.running(folder) as broker:
             topic = await broker.create_topic("t")
             await test(broker, BusyProducer(broker, await broker.connect(), topic))
 

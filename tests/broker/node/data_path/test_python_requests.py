@@ -22,8 +22,7 @@ MANUAL = pathlib.Path(__file__).parents[4] / "docs/reference/data-path.md"
 
 def run(folder, test, has_tls=False):
     async def main():
-        lease = "raft.election.timeout.ms=10000"
-        async with real_node.running(folder, lease, has_tls=has_tls) as broker:
+        async with real_node.running(folder, has_tls=has_tls) as broker:
             await broker.create_topic("t")
             await test(broker)
 

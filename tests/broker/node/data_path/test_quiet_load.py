@@ -21,14 +21,12 @@ from quorate_testkit.broker.clients.kafka_client import (
 )
 from quorate_testkit.broker.harnesses import real_node
 
-LONG_LEASE = "raft.election.timeout.ms=10000"
-"""A busy machine must not end the loans that a test counts on."""
 BATCH_BYTES = len(some_batch(VALUE))
 
 
 def run(folder, test, *settings, partitions=1):
     async def main():
-        async with real_node.running(folder, LONG_LEASE, *settings) as broker:
+        async with real_node.running(folder, *settings) as broker:
             topic = await broker.create_topic("t", partitions)
             await test(broker, BusyProducer(broker, await broker.connect(), topic))
 
@@ -53,10 +51,11 @@ def numbered(producer_id, sequence):
 
 async def produce_natively(producer, content=None):
     """The offset of the batch; None if Python has taken it."""
-    before = producer.broker.traffic.native_produced_bytes
+    count = producer.broker.replicas.lending.count_python_requests
+    before = count()
     answer = await producer.produce(content)
     assert answer.error_code == 0
-    return answer.base_offset if producer.broker.traffic.native_produced_bytes > before else None
+    return answer.base_offset if count() == before else None
 
 
 async def start_consumer(producer):
@@ -69,11 +68,12 @@ async def start_consumer(producer):
 
 def test_the_second_record_is_native_and_so_is_one_after_a_long_pause(tmp_path, monkeypatch):
     async def test(broker, producer):
-        await producer.produce()
+        reasons = broker.replicas.lending.count_python_requests
+        assert await produce_natively(producer) is None
         await until(lambda: broker.partition(producer.topic).replica.log.is_lent)
-        assert await produce_natively(producer) == 1
+        assert await produce_natively(producer) == 1, reasons()
         await wait_for_rounds(monkeypatch, 30)
-        assert await produce_natively(producer) == 2
+        assert await produce_natively(producer) == 2, reasons()
 
     run(tmp_path, test)
 

@@ -9,7 +9,7 @@ from quorate_testkit.broker.clients.busy_clients import VERSION
 from quorate_testkit.broker.clients.kafka_client import produce_request, some_batch, until
 from quorate_testkit.broker.harnesses import real_node
 
-SETTINGS = ("raft.election.timeout.ms=10000", "remote.log.manager.task.interval.ms=20")
+SETTINGS = ("remote.log.manager.task.interval.ms=20",)
 
 
 def test_a_lent_log_is_uploaded_and_lent_again(tmp_path: pathlib.Path) -> None:

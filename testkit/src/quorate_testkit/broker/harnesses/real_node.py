@@ -31,6 +31,8 @@ from quorate_testkit.broker.processes import options_on_free_ports
 PATIENCE_S = 120
 KEEP_OLD_RECORDS = "log.retention.ms=-1"
 """The batches of tests are dated 1970, so retention would delete them during a slow test."""
+LONG_LEASE = "raft.election.timeout.ms=10000"
+"""A busy machine must not end the loans that a test counts on."""
 
 
 class RealNode:
@@ -41,7 +43,7 @@ class RealNode:
         (planned,) = plan.nodes(options, folder)
         plan.write([planned])
         self.client_tls = _add_tls(planned.config_file) if has_tls else None
-        settings = config.load(planned.config_file, {}, (KEEP_OLD_RECORDS, *overrides))
+        settings = config.load(planned.config_file, {}, (KEEP_OLD_RECORDS, LONG_LEASE, *overrides))
         self.port = options.port
         self.stop = asyncio.Event()
         environment = system_environment(settings, SystemClock(), random.Random(1), OsDisk())
