@@ -178,8 +178,10 @@ def test_no_older_manifest_undoes_a_promotion(world):
         status = world.until("Promoted")
     assert status["warnings"] == ["Switchover 2 is ignored, because it is older than 3."]
     world.prune()
-    world.apply(**reverse)
-    world.until("Promoted")
+    world.send("DELETE", "")  # a second deletion removes the mirror at once
+    for older in ({}, reverse):
+        world.apply(**older)
+        assert world.until("Promoted")["switchoverSequence"] == 3
     world.apply(switchover={"sequence": 4, "action": "Reverse"})
     world.until("Mirroring")
     world.send("POST", "/promote", force=True)

@@ -68,6 +68,7 @@ class Reason(enum.StrEnum):
     SOURCE_DELETED = "source-deleted"
     SOURCE_RECREATED = "source-recreated"
     SOURCE_TRUNCATED = "source-truncated"
+    SOURCE_TRIMMED = "source-trimmed"
     RECORDS_MISSED = "records-missed"
     UNSUPPORTED_RECORDS = "unsupported-records"
     DIVERGED = "diverged"
@@ -172,7 +173,7 @@ class TopicMirror(msgspec.Struct, frozen=True):
     """The source's last known ends when a promotion was forced, with -1 for an unknown one."""
     allows_writable_source: bool = False
     accepts_loss: bool = False
-    """Whether the copy may skip records that the source has deleted before they were copied."""
+    """Whether the copy gives up the records that the source has deleted, copied or not."""
     gave_up: tuple[Loss, ...] = ()
     promotion: int = 0
     """The number of the planned promotion that the topic waits for, or 0."""
@@ -180,6 +181,8 @@ class TopicMirror(msgspec.Struct, frozen=True):
     """Whether the topic was writable in this cluster before it began to follow the source."""
     is_diverged: bool = False
     """Whether the topic was promoted after the source had lost some of the copied records."""
+    former_revision: str = ""
+    """The `MirrorSpec.revision` that the topic's mirror had when it was last deleted."""
 
     @property
     def shared_ends(self) -> tuple[int, ...]:

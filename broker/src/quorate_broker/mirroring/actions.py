@@ -130,8 +130,12 @@ def delete(mirror: Mirror) -> Mirror:
     return replace(mirror, spec=spec, is_deleted=True)
 
 
-def after_deletion(state: TopicMirror) -> TopicMirror:
-    """A deletion neither promotes a topic nor removes it, because GitOps tools prune resources."""
+def after_deletion(state: TopicMirror, revision: str) -> TopicMirror:
+    """A deletion neither promotes a topic nor removes it, because GitOps tools prune resources.
+
+    The topic keeps the mirror's revision, so that such a tool can recognize an outdated request.
+    """
+    state = replace(state, former_revision=revision or state.former_revision)
     if state.state is State.PROMOTED:
         return state.enter(State.PROMOTED)
     if state.is_copying:

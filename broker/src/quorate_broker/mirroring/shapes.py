@@ -17,7 +17,7 @@ class Action(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     topics: tuple[str, ...] = ()
     """Names or patterns. If there are none, the action applies to all topics of the mirror."""
     force: bool = False
-    """Give up what has not been copied: promote without the source, or resume after a gap."""
+    """Promote without the source, or resume and give up the records that it has deleted."""
     allow_writable_source: bool = False
     """Promote although the source is a Quorate cluster that has not been demoted."""
     written_back: bool = False
@@ -89,6 +89,8 @@ class MirrorStatus(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     revision: str
+    former_revision: str
+    """The last revision of a deleted mirror with this name, as long as its topics exist."""
     source: SourceStatus
     spec: Selection
     adds_topics: bool

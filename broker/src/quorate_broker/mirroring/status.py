@@ -30,12 +30,13 @@ class Findings:
 
 
 def describe(
-    mirror: Mirror, topics: Iterable[shapes.TopicStatus], findings: Findings
+    mirror: Mirror, topics: Iterable[shapes.TopicStatus], findings: Findings, former_revision: str
 ) -> shapes.MirrorStatus:
     spec, source = mirror.spec, mirror.spec.source
     return shapes.MirrorStatus(
         name=mirror.name,
         revision=spec.revision,
+        former_revision=former_revision,
         source=shapes.SourceStatus(
             source.bootstrap_servers,
             mirror.source_cluster_id,

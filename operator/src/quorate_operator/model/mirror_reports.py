@@ -40,6 +40,7 @@ class Mirror(Model):
 
     name: str
     revision: str
+    former_revision: str = ""
     source: SourceCluster
     spec: dict[str, Any]
     adds_topics: bool

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -50,13 +51,14 @@ class UserRequests:
         described = [
             status.describe_topic(t, reports[t.name], link.findings, has_partitions) for t in own
         ]
-        return status.describe(
-            self.local.image.mirrors.get(link.name, mirror), described, link.findings
-        )
+        former_revision = max((state_of(one).former_revision for one in own), default="")
+        mirror = self.local.image.mirrors.get(link.name, mirror)
+        return status.describe(mirror, described, link.findings, former_revision)
 
     async def _delete(self, name: str) -> None:
         if mirror := self.local.image.mirrors.get(name):
-            changes = actions.for_each(self.local.topics_of(name), actions.after_deletion)
+            rule = functools.partial(actions.after_deletion, revision=mirror.spec.revision)
+            changes = actions.for_each(self.local.topics_of(name), rule)
             await self.local.store(name, changes, actions.delete(mirror))
             if mirror.is_deleted:
                 await self.local.command(commands.ChangeMirror(name))

@@ -2,7 +2,8 @@
 
 Which cluster accepts writes must not follow from a manifest alone, because Git can bring back an
 old one. A switchover is therefore a numbered request. The brokers store the last number in the
-mirror's `revision`, and the resource's status has a copy.
+mirror's `revision`, and the resource's status has a copy. The topics keep the number when the
+mirror is deleted.
 """
 
 from __future__ import annotations
@@ -41,7 +42,11 @@ class Request:
 
 def read_revision(mirror: Mirror | None) -> Revision | None:
     """Returns None unless the operator manages the mirror."""
-    found = re.fullmatch(r"BrokerMirror/(\w*)/(\d{1,16})/([01])", mirror.revision if mirror else "")
+    return _parse(mirror.revision) if mirror else None
+
+
+def _parse(revision: str) -> Revision | None:
+    found = re.fullmatch(r"BrokerMirror/(\w*)/(\d{1,16})/([01])", revision)
     return Revision(found[1], int(found[2]), found[3] == "1") if found else None
 
 
@@ -51,7 +56,8 @@ def find_applied(one: DeclaredMirror, mirror: Mirror | None) -> Revision:
     asked = one.spec.switchover.sequence if one.spec and one.spec.switchover else 0
     reported = one.status.switchover_sequence or 0
     stored = read_revision(mirror) or Revision("", asked)
-    return dataclasses.replace(stored, sequence=max(stored.sequence, reported))
+    former = (_parse(mirror.former_revision) if mirror else None) or stored
+    return dataclasses.replace(stored, sequence=max(stored.sequence, former.sequence, reported))
 
 
 def find_update(desired: Desired, mirror: Mirror | None, applied: Revision) -> Request | None:
