@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 from quorate_broker.backup import reading
 from quorate_broker.cluster.image import Image
 from quorate_broker.mirroring import source_view
+from quorate_broker.mirroring.copying import deletions
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.harnesses.mirror_link import Link
 from quorate_testkit.broker.harnesses.two_clusters import World, on_two_clusters
@@ -53,6 +54,36 @@ async def test_nothing_of_a_recreated_topic_is_copied(source: Site, target: Site
     await assert_stopped(link, "failed", "source-recreated")
     topic = target.image.topics["t"]
     assert (len(topic.partitions), topic.config, await target.committed("g", "t")) == (1, {}, None)
+
+
+@on_two_clusters(settings=["mirror.log.start.delay.ms=0"], native=True)
+async def test_a_trim_stops_the_copy_until_a_user_accepts_it(
+    source: Site, target: Site, monkeypatch
+):
+    monkeypatch.setattr(deletions, "SETTINGS_DELAY_MS", 1_000)
+    link = await mirror(source, target)
+    await source.trim("t", 1)
+    await assert_stopped(link, "failed", "source-trimmed")
+    await link.act("resume", force=True)
+    await link.catch_up("t")
+    await source.trim("t", 2)
+    await link.reach("t", "failed", "source-trimmed")
+    await link.promote("t", force=True)
+    assert [one.value for one in await target.read("t")] == [b"b"]
+
+
+@on_two_clusters()
+async def test_an_empty_copy_reports_what_it_missed_during_a_pause(source: Site, target: Site):
+    await source.create("t")
+    link = await Link(source, target).create()
+    await advance(1)
+    await link.act("pause")
+    await source.write("t", b"a", b"b")
+    await source.trim("t", 1)
+    await link.act("resume")
+    assert "offsets 0 to 0" in (await link.reach("t", "failed", "records-missed"))["message"]
+    await link.act("resume", force=True)
+    await link.catch_up("t")
 
 
 @on_two_clusters()

@@ -11,7 +11,11 @@ from quorate_testkit.broker.harnesses.virtual_site import Site, advance, until
 
 T0 = Partition("t", 0)
 SEVERAL_ROUNDS_S = 12
-SOON = ("mirror.log.start.delay.ms=1000", "log.retention.check.interval.ms=1000")
+SOON = (
+    "mirror.trimmed.topics=t",
+    "mirror.log.start.delay.ms=1000",
+    "log.retention.check.interval.ms=1000",
+)
 
 
 async def fill(site: Site, count: int, **settings: object) -> None:

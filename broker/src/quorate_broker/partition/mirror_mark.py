@@ -41,6 +41,12 @@ class Mark(msgspec.Struct, frozen=True, array_like=True):
     """A log start offset of the source, which this log adopts after a delay."""
     source_start_ms: int = 0
     """When the leader saw `source_start`."""
+    expired_start: int = 0
+    """The last log start offset of the source that the topic's retention could explain."""
+    accepted_start: int = 0
+    """The records before this offset may be deleted even if they have not expired."""
+    was_complete: bool = False
+    """Whether the copy has ever caught up with the source."""
 
 
 IndexedMark = tuple[int, Mark]

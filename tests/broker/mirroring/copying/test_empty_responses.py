@@ -1,8 +1,6 @@
-"""When a response without records shows that compaction has removed the end of a log."""
+"""A response without records never makes a copy skip offsets."""
 
 from unittest.mock import AsyncMock
-
-import pytest
 
 from quorate_broker.api.fetch import fetch
 from quorate_broker.mirroring import source_view
@@ -12,9 +10,9 @@ from quorate_testkit.broker.harnesses.two_clusters import on_two_clusters
 from quorate_testkit.broker.harnesses.virtual_site import Site, advance
 
 
-async def copy_beside_a_busy_topic(source: Site, target: Site, patch, is_quorate: bool) -> Link:
-    patch.setattr(source_view, "reports_roles", AsyncMock(return_value=is_quorate))
-    patch.setattr(partition_copy, "EMPTY_TAIL_MS", 100)
+async def copy_beside_a_busy_topic(source: Site, target: Site, patch) -> Link:
+    patch.setattr(source_view, "reports_roles", AsyncMock(return_value=False))  # like Kafka
+    patch.setattr(partition_copy, "STALL_MS", 100)
     patch.setattr(throttle, "RESPONSE_BYTES", 4_000)
     await source.create("busy", 12)
     await source.create("t", cleanup_policy="compact")
@@ -32,14 +30,13 @@ async def copy_beside_a_busy_topic(source: Site, target: Site, patch, is_quorate
 async def test_a_large_batch_that_waits_for_its_turn_is_no_hole(
     source: Site, target: Site, monkeypatch
 ):
-    link = await copy_beside_a_busy_topic(source, target, monkeypatch, is_quorate=False)
+    link = await copy_beside_a_busy_topic(source, target, monkeypatch)
     await link.catch_up("t")
 
 
-@pytest.mark.parametrize(("is_quorate", "end"), [(False, 3), (True, 0)])
 @on_two_clusters()
-async def test_only_a_kafka_log_can_end_with_a_hole(
-    source: Site, target: Site, monkeypatch, is_quorate, end
+async def test_a_source_that_withholds_records_is_reported_and_waited_for(
+    source: Site, target: Site, monkeypatch
 ):
     read = fetch._ResponseBuilder._read
 
@@ -47,6 +44,7 @@ async def test_only_a_kafka_log_can_end_with_a_hole(
         return ((), []) if topic.name == "t" else read(builder, topic, *rest)
 
     monkeypatch.setattr(fetch._ResponseBuilder, "_read", withhold)
-    link = await copy_beside_a_busy_topic(source, target, monkeypatch, is_quorate)
-    assert len(await target.bounds("t")) == end
-    await link.catch_up("busy", 12)
+    link = await copy_beside_a_busy_topic(source, target, monkeypatch)
+    assert "nothing for the offsets 0 to 2" in (await link.topic("t"))["message"]
+    monkeypatch.setattr(fetch._ResponseBuilder, "_read", read)
+    await link.catch_up("t")

@@ -145,7 +145,7 @@ async def test_records_outlive_a_short_retention_at_the_source(source: Site, tar
     await until(lambda: target.replicas("t")[1].state.start_offset == 2)
 
 
-@on_two_clusters(target=3, settings=["mirror.log.start.delay.ms=0"])
+@on_two_clusters(target=3, settings=["mirror.log.start.delay.ms=0", "mirror.trimmed.topics=t"])
 async def test_a_replica_gets_the_fence_with_a_snapshot(source: Site, target: Site):
     link = await mirror(source, target, segment_bytes=2_048)
     absent = target.leader("t")

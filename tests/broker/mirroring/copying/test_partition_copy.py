@@ -11,9 +11,9 @@ import pytest
 
 from quorate_broker.cluster.mirrors import Reason, State, TopicMirror
 from quorate_broker.errors import KafkaError
-from quorate_broker.mirroring.copying import batches, fence
+from quorate_broker.mirroring.copying import batches, deletions, fence
 from quorate_broker.mirroring.copying.batches import CannotCopy
-from quorate_broker.mirroring.copying.partition_copy import EMPTY_TAIL_MS, PartitionCopy
+from quorate_broker.mirroring.copying.partition_copy import PartitionCopy
 from quorate_broker.mirroring.copying.rules import Rules
 from quorate_broker.partition.derived_state import DerivedState
 from quorate_broker.partition.mirror_mark import Mark, Phase
@@ -23,9 +23,7 @@ from quorate_testkit.broker.harnesses.partition_harness import ALONE, PartitionH
 
 DAY_MS = 86_400_000
 FLOOR, EPOCH = 1_000_000, 7
-RULES = Rules(
-    may_end_with_hole=True, delete_retention_ms=DAY_MS, accepts_loss=False, start_delay_ms=0
-)
+RULES = Rules(delete_retention_ms=DAY_MS)
 
 
 class Leader(PartitionHarness):
@@ -229,16 +227,79 @@ async def test_a_first_copy_has_to_finish_before_tombstones_expire(leader):
         await leader.take(records(4))
 
 
-@pytest.mark.parametrize(("compacts", "end"), [(True, 4), (False, 1)])
 @on_leader
-async def test_only_a_compacted_log_can_end_with_a_hole(leader, compacts, end):
+async def test_only_a_later_batch_proves_a_hole(leader):
     await leader.take(records(0))
-    leader.copy.rules, leader.copy.source_end = RULES._replace(may_end_with_hole=compacts), 4
-    leader.copy.skip_empty_tail()
-    assert leader.copy.end == 1
-    leader.clock.now_ms += EMPTY_TAIL_MS
-    leader.copy.skip_empty_tail()
-    assert leader.copy.end == end
+    leader.copy.rules, leader.copy.source_end = RULES._replace(compacts=True), 4
+    for _ in range(2):
+        leader.copy.note_empty_response()
+        leader.clock.now_ms += DAY_MS // 4
+    assert "offsets 1 to 3" in leader.copy.describe_stall()
+    await leader.take(records(4))
+    assert (leader.offsets(), leader.copy.describe_stall()) == ([0, 4], "")
+
+
+@on_leader
+async def test_retention_may_overtake_only_a_first_copy(leader):
+    await leader.take(records(0))
+    leader.copy.rules = expiring = RULES._replace(retention_ms=DAY_MS)
+    leader.clock.now_ms += 2 * DAY_MS
+    leader.copy.resume(5, (EPOCH, 6), None)
+    await leader.take(records(5))
+    leader.copy.source_end = 6
+    leader.copy.confirm_end(leader.clock.now_ms)
+    leader.copy.save_time()
+    await leader.restart()
+    leader.copy.rules = expiring
+    with pytest.raises(CannotCopy, match="offsets 6 to 8"):
+        leader.copy.resume(9, (EPOCH, 9), None)
+
+
+async def delete_at_source(leader: Leader, start: int, **rules: int) -> None:
+    leader.copy.rules, leader.copy.source_end = RULES._replace(**rules), leader.copy.end
+    leader.copy.resume(start, (EPOCH, leader.copy.end), None)
+    for _ in range(2):
+        leader.copy.follow_start(0, leader.clock.now_ms)
+        await leader.take()
+        leader.clock.now_ms += deletions.SETTINGS_DELAY_MS
+
+
+async def take_a_segment_a_day(leader: Leader) -> None:
+    for offset in range(4):
+        leader.clock.now_ms += DAY_MS
+        some, now_ms = [batch.Record(b"k", bytes(1_000))], leader.clock.now_ms
+        leader.led.replica.roll()
+        await leader.take(
+            batch.build(some, base_offset=offset, leader_epoch=EPOCH, timestamp_ms=now_ms)
+        )
+
+
+@pytest.mark.parametrize("limit", [{"retention_ms": 3 * DAY_MS // 2}, {"retention_bytes": 2_000}])
+@on_leader
+async def test_retention_is_followed_but_a_trim_is_not(leader, limit):
+    await take_a_segment_a_day(leader)
+    await delete_at_source(leader, 2, **limit)
+    assert leader.offsets() == [2, 3]
+    with pytest.raises(CannotCopy, match="before offset 4"):
+        await delete_at_source(leader, 4, **limit)
+    assert leader.offsets() == [2, 3]
+
+
+@on_leader
+async def test_a_trim_that_resembles_retention_costs_no_record(leader):
+    await take_a_segment_a_day(leader)
+    await delete_at_source(leader, 1, retention_bytes=6_000)
+    assert leader.offsets() == [0, 1, 2, 3]
+
+
+@on_leader
+async def test_a_retention_that_is_corrected_within_the_delay_costs_no_record(leader):
+    await take_a_segment_a_day(leader)
+    leader.copy.rules, leader.copy.source_start = RULES._replace(retention_ms=1), 3
+    leader.copy.follow_start(DAY_MS, leader.clock.now_ms)
+    await leader.restart()
+    await delete_at_source(leader, 3)
+    assert leader.led.state.start_offset == 0
 
 
 @on_leader
@@ -247,7 +308,8 @@ async def test_each_deletion_at_the_source_gets_the_whole_delay_despite_restarts
     starts = []
     for source_start in (1, 4, 4, 4, 4, 4):
         leader.copy.resume(source_start, (EPOCH, 4), None)
-        leader.copy.follow_start(DAY_MS)
+        leader.copy.rules = RULES._replace(follows_trims=True)
+        leader.copy.follow_start(DAY_MS, leader.clock.now_ms)
         await leader.restart()
         starts.append(leader.led.state.start_offset)
         leader.clock.now_ms += DAY_MS // 2

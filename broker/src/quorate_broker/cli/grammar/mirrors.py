@@ -91,7 +91,7 @@ COMMANDS = {
         "kafka",
         _NAME,
         _TOPICS,
-        Option("--force", "", "Skip the records that the source deleted before they were copied."),
+        Option("--force", "", "Give up the records that the source has deleted, copied or not."),
         Option("--written-back", "", "Follow Kafka again after `mirror reverse` has finished."),
         YES,
     ),

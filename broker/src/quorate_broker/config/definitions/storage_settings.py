@@ -169,6 +169,14 @@ class StorageSettings(SecuritySettings):
         minimum=0,
         maximum=MAX_INT64,
     )
+    mirror_trimmed_topics: tuple[str, ...] = row(
+        "mirror.trimmed.topics",
+        Kind.STRINGS,
+        ("*-repartition",),
+        "Patterns of the mirrored topics that follow DeleteRecords at the source."
+        " Any other topic stops, and keeps its records. The default covers Kafka Streams",
+        scope=Scope.CLUSTER,
+    )
 
     # compaction
     log_cleaner_enable: bool = broker(

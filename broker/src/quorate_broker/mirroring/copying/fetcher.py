@@ -62,8 +62,6 @@ class Fetcher:
         self._recent: dict[Target, int] = {}
         self._earlier: dict[Target, int] = {}
         """The end offsets that the current and the previous window have reached."""
-        self._doubtful: set[Target] = set()
-        """The targets that seem to end with a hole. The next fetch asks only for these."""
 
     def _list_mine(self) -> list[Target]:
         return [one for one in self.targets if one.leader_id == self._node_id and one.is_active]
@@ -76,9 +74,7 @@ class Fetcher:
                 if unverified := [one for one in mine if not one.is_verified]:
                     await self._verify(unverified)
                 else:
-                    ready = [one for one in mine if one.may_append]
-                    doubtful = [one for one in ready if one in self._doubtful]
-                    await self._fetch({one.key: one for one in doubtful or ready})
+                    await self._fetch({one.key: one for one in mine if one.may_append})
             except (KafkaError, AuthenticationFailed) as error:
                 for one in self._list_mine():
                     one.interrupt(describe(error))
@@ -117,10 +113,9 @@ class Fetcher:
     # -- fetching
 
     async def _fetch(self, targets: dict[Key, Target]) -> None:
-        delay_s = self._throttle.delay_s(self._clock.monotonic_ms())
-        delay_s = max(delay_s, self._gateway.throttle_ms(self._node_id) / 1000)
-        if delay_s or not targets:
-            await asyncio.sleep(min(BLOCKED_S, delay_s + 0.001) if targets else BLOCKED_S)
+        is_within_rate = self._throttle.may_send(self._clock.monotonic_ms())
+        if not (targets and is_within_rate) or self._gateway.throttle_ms(self._node_id):
+            await asyncio.sleep(BLOCKED_S)
             return
         wanted = {
             k: Position(one.copy.fetch_offset, one.leader_epoch) for k, one in targets.items()
@@ -138,20 +133,11 @@ class Fetcher:
             if key in targets and (taken := await self._take(targets[key], wanted[key], answer)):
                 size += taken
                 served[targets[key]] = targets[key].copy.end
-        self._throttle.count(size, self._clock.monotonic_ms())
-        self._doubtful.clear()
-        is_response_empty = not any(answer.records for answer in answers.values())
+        self._throttle.consume(size)
         had_room = 2 * size < limit and not response.throttle_time_ms
         for key, one in targets.items():
-            if not (one.is_following and self._is_at(one, wanted[key].leader_epoch)):
-                continue
-            one.copy.confirm_end(wall_ms)
-            is_unserved = one.copy.end < one.copy.source_end and one not in served
-            if is_unserved and had_room and one.may_append:
-                with one.guarded():
-                    if one.copy.skip_empty_tail(is_response_empty):
-                        self._doubtful.add(one)
-                one.partition.kick_loan()
+            if one.is_following and self._is_at(one, wanted[key].leader_epoch):
+                one.finish_fetch(wall_ms, is_empty=had_room and one not in served)
         await self._pace(served, size)
 
     async def _take(self, target: Target, asked: Position, answer: fetch.PartitionData) -> int:

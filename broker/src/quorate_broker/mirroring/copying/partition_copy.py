@@ -15,6 +15,7 @@ from quorate_broker.cluster.mirrors import Reason
 from quorate_broker.cluster.producer_ids import WAY_BACK_IDS
 from quorate_broker.mirroring.copying import batches
 from quorate_broker.mirroring.copying.batches import CannotCopy
+from quorate_broker.mirroring.copying.deletions import Deletions
 from quorate_broker.mirroring.copying.rules import Rules
 from quorate_broker.partition.mirror_mark import Phase
 from quorate_broker.partition.replica import Replica
@@ -22,8 +23,8 @@ from quorate_broker.wire import batch, transaction_marker
 from quorate_broker.wire.batch import BatchHeader
 
 LEAST_MARK_INTERVAL_MS = 5_000
-EMPTY_TAIL_MS = 30_000
-"""If a compacted source returns no batch below its end for this long, the offsets are a hole."""
+STALL_MS = 30_000
+"""The status reports a source that has returned no batch below its end for this long."""
 _COPY_AGAIN = "The copy keeps its records: promote it with force, or delete it to copy it again"
 _ACCEPT = "Delete the copy to copy it again, or resume with force to continue without them"
 
@@ -47,7 +48,9 @@ class PartitionCopy:
         """When the source last had no record that is missing now, as far as this leader knows."""
         self._goal: tuple[int, int] | None = None
         """An end offset of the source that the copy has yet to reach, and when it was seen."""
+        self._was_complete = self._log.mark.was_complete or rules.was_primary
         self._empty_since_ms: int | None = None
+        self._deletions = Deletions(replica, clock)
 
     @property
     def is_current(self) -> bool:
@@ -78,13 +81,17 @@ class PartitionCopy:
         self.source_start, self._empty_since_ms = start, None
         self._last_batch = last if start < self.end else None
         self._check_start()
+        if self.rules.accepts_loss:
+            self._deletions.accept(start)
 
     def truncated(self, finding: str) -> CannotCopy:
         message = f"the copy ends at offset {self.end}, but the source {finding}. {_COPY_AGAIN}"
         return CannotCopy(Reason.SOURCE_TRUNCATED, message)
 
     def _check_start(self) -> None:
-        if 0 < self.end < self.source_start and not self.rules.accepts_loss:
+        """A first copy begins with the oldest records, so retention often overtakes it."""
+        is_expected = not self._was_complete and (not self.end or self.rules.expects_deletions)
+        if self.end < self.source_start and not (is_expected or self.rules.accepts_loss):
             raise CannotCopy(
                 Reason.RECORDS_MISSED,
                 f"the source deleted the offsets {self.end} to {self.source_start - 1} before they "
@@ -128,10 +135,11 @@ class PartitionCopy:
 
     def _append(self, header: BatchHeader, data: memoryview) -> None:
         is_first = not self.end
+        if header.base_offset > self.end:
+            self._check_start()
         if is_first:
             self._begin()
-        elif header.base_offset > self.end or batches.is_compacted(header):
-            self._check_start()
+        elif header.base_offset > max(self.end, self.source_start) or batches.is_compacted(header):
             self._check_tombstones()
         is_gap = header.base_offset < self.end or batches.is_placeholder(header)
         self._note_epoch(header.leader_epoch)
@@ -147,7 +155,7 @@ class PartitionCopy:
 
     def _begin(self) -> None:
         self._complete_ms = self._clock.wall_ms()
-        self._log.change_mark(complete_ms=self._complete_ms)
+        self._log.change_mark(complete_ms=self._complete_ms, accepted_start=self.source_start)
 
     def _note_epoch(self, epoch: int) -> None:
         if epoch != self._log.mark.source_epoch:
@@ -172,27 +180,33 @@ class PartitionCopy:
             self._log.append(data, batch.parse_header(data))
             self.end += 1
 
-    def skip_empty_tail(self, is_response_empty: bool = True) -> bool:
+    def note_empty_response(self) -> None:
         """Handle a response without a batch of this partition, although the source ends later.
 
-        Only the first batch of a response may exceed the size limits (KIP-74), so the records of
-        other partitions can hide a batch. Return whether to fetch again without those partitions.
+        Quotas, slow object stores and size limits (KIP-74) all cause such responses. Only the
+        source's log start or a later batch proves that offsets have no records.
         """
-        now_ms, is_first = self._clock.monotonic_ms(), not self.end
-        if self._empty_since_ms is None:
-            self._empty_since_ms = now_ms
-        is_hole = self.rules.may_end_with_hole and now_ms - self._empty_since_ms >= EMPTY_TAIL_MS
-        if (is_hole and is_response_empty) or self.source_start == self.source_end:
-            if not is_first:
-                self._check_start()
-                self._check_tombstones()
+        if self.source_start == self.source_end:
+            is_first = not self.end
+            self._check_start()
             self._note_epoch(-1)
             self._fill(self.source_end)
             self._last_batch = self._empty_since_ms = None
             if is_first:
                 self._log.delete_before(self.source_start)
-            return False
-        return is_hole
+        elif self._empty_since_ms is None:
+            self._empty_since_ms = self._clock.monotonic_ms()
+
+    def describe_stall(self) -> str:
+        """Return an empty string, unless the source has long returned nothing below its end."""
+        since_ms = self._empty_since_ms
+        if since_ms is None or self._clock.monotonic_ms() - since_ms < STALL_MS:
+            return ""
+        return (
+            f"the source returns nothing for the offsets {self.end} to {self.source_end - 1}: "
+            "check its quotas and its storage. If compaction has removed the end of its log, "
+            "write one more record to that partition"
+        )
 
     # -- time
 
@@ -202,21 +216,25 @@ class PartitionCopy:
             self._goal = self.source_end, wall_ms
         if self.end >= self._goal[0]:
             self._complete_ms = self.caught_up_ms = self._goal[1]
-            self._goal = None
+            self._goal, self._was_complete = None, True
+
+    @property
+    def is_newly_complete(self) -> bool:
+        return self._was_complete and not self._log.mark.was_complete
 
     def save_time(self) -> None:
-        """Let the next leader know roughly when the copy was complete."""
+        """Let the next leader know whether the copy was complete, and roughly when."""
         interval_ms = max(LEAST_MARK_INTERVAL_MS, self.rules.delete_retention_ms // 8)
-        if abs(self._complete_ms - self._log.mark.complete_ms) >= interval_ms:
-            self._log.change_mark(complete_ms=self._complete_ms)
+        is_due = abs(self._complete_ms - self._log.mark.complete_ms) >= interval_ms
+        if is_due or self.is_newly_complete:
+            self._log.change_mark(complete_ms=self._complete_ms, was_complete=self._was_complete)
 
-    def follow_start(self, delay_ms: int) -> None:
-        """Delete the records that the source has lacked for `delay_ms`."""
-        log, now_ms = self._log, self._clock.wall_ms()
-        start, ours = min(self.source_start, self.end), self._replica.state.start_offset
-        if start <= ours:
-            return
-        if not ours < log.mark.source_start <= start:
-            log.change_mark(source_start=start, source_start_ms=now_ms)
-        if now_ms - log.mark.source_start_ms >= delay_ms:
-            log.delete_before(log.mark.source_start)
+    def follow_start(self, delay_ms: int, expiry_ms: int) -> None:
+        """Check the source's log start, and follow it after `delay_ms`. Raises CannotCopy.
+
+        `expiry_ms` is the wall-clock time by which retention judges the age of records.
+        """
+        start = min(self.source_start, self._replica.state.high_watermark)
+        if start > self._replica.state.start_offset:
+            self._deletions.check(start, self.rules, is_behind=self.end != self.source_end)
+            self._deletions.follow(start, self.rules, delay_ms, expiry_ms)

@@ -6,25 +6,50 @@ from typing import NamedTuple
 
 from quorate_broker.cluster.image import Topic
 from quorate_broker.config import Settings
+from quorate_broker.mirroring import selection
 
 _HOUR_MS = 3_600_000
 
 
 class Rules(NamedTuple):
-    may_end_with_hole: bool
+    """A retention of -1 means no limit."""
+
     delete_retention_ms: int
-    accepts_loss: bool
-    start_delay_ms: int
-    """How long the copy keeps records that the source has deleted."""
+    retention_ms: int = -1
+    retention_bytes: int = -1
+    compacts: bool = False
+    follows_trims: bool = False
+    """Whether DeleteRecords is routine at the source, and applies to the copy too."""
+    accepts_loss: bool = False
+    was_primary: bool = False
+
+    @property
+    def expects_deletions(self) -> bool:
+        """Whether the source routinely deletes its oldest records, and none is a tombstone."""
+        has_limit = max(self.retention_ms, self.retention_bytes) >= 0
+        return (has_limit or self.follows_trims) and not self.compacts
+
+    def limit_delay_ms(self, delay_ms: int) -> int:
+        """Return how long the copy keeps records that the source has deleted.
+
+        A long delay would multiply the size of a topic that keeps little. The hour remains in any
+        case, because the short retention may itself be a mistake.
+        """
+        if self.retention_bytes >= 0:
+            return min(delay_ms, _HOUR_MS)
+        if self.retention_ms >= 0:
+            return min(delay_ms, max(_HOUR_MS, self.retention_ms // 4))
+        return delay_ms
 
 
 def of_topic(topic: Topic, settings: Settings) -> Rules:
-    config, delay_ms = topic.effective_config(settings), settings.mirror_log_start_delay_ms
-    # A long delay would multiply the size of a topic that keeps little. The hour remains in any
-    # case, because the short retention may itself be the mistake.
-    if config.deletes and config.retention_bytes >= 0:
-        delay_ms = min(delay_ms, _HOUR_MS)
-    elif config.deletes and config.retention_ms >= 0:
-        delay_ms = min(delay_ms, max(_HOUR_MS, config.retention_ms // 4))
-    accepts_loss = topic.mirror is not None and topic.mirror.accepts_loss
-    return Rules(config.compacts, config.delete_retention_ms, accepts_loss, delay_ms)
+    config = topic.effective_config(settings)
+    return Rules(
+        delete_retention_ms=config.delete_retention_ms,
+        retention_ms=config.retention_ms if config.deletes else -1,
+        retention_bytes=config.retention_bytes if config.deletes else -1,
+        compacts=config.compacts,
+        follows_trims=selection.matches(settings.mirror_trimmed_topics, topic.name),
+        accepts_loss=topic.mirror is not None and topic.mirror.accepts_loss,
+        was_primary=topic.mirror is not None and topic.mirror.was_primary,
+    )

@@ -1,4 +1,4 @@
-"""A local partition into which a mirror copies, and its standing with the source's leader.
+"""A local partition into which a mirror copies, and what it knows of the source's leader.
 
     unassigned ── metadata ──▶ assigned ── checks ──▶ verified ──▶ fetched from
         ▲                                                              │
@@ -107,6 +107,19 @@ class Target:
         self.copy.source_start, self.copy.source_end = max(start, self.copy.source_start), end
         self._is_answered, self.problem = True, ""
 
+    def finish_fetch(self, wall_ms: int, is_empty: bool) -> None:
+        """`is_empty` says that the response had room for a batch of this partition, but none."""
+        copy = self.copy
+        if is_empty and copy.end < copy.source_end and self.may_append:
+            with self.guarded():
+                copy.note_empty_response()
+            self.partition.kick_loan()
+        copy.confirm_end(wall_ms)
+        if copy.is_newly_complete and self.may_append:
+            with self.guarded():
+                copy.save_time()
+            self.partition.kick()
+
     @property
     def is_following(self) -> bool:
         return self.is_verified and self._is_answered and self.failure is None
@@ -157,6 +170,8 @@ class Target:
         lag = max(0, copy.source_end - max(state.high_watermark, copy.source_start))
         problem = "the leader's disk is full" if state.is_paused else self.problem
         problem = "the followers do not keep up" if self._is_overdue else problem
+        if not problem and (stall := copy.describe_stall()):
+            problem = f"partition {self.key.number}: {stall}"
         lag_ms = max(0, self._clock.wall_ms() - copy.caught_up_ms)
         is_complete = self.is_following and not lag and lag_ms < SILENCE_MS
         return Progress(

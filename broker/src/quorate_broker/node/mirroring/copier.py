@@ -25,6 +25,7 @@ from quorate_broker.mirroring.copying.target import Target
 from quorate_broker.mirroring.progress import Progress, StopTopic
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.environment import OpenSource
+from quorate_broker.node.maintenance import expiry_clock
 from quorate_broker.partition.partition import Partition
 
 LEAST_PAUSE_S = 0.01
@@ -48,7 +49,7 @@ class Copier:
         parts: BrokerComponents,
         open_source: OpenSource,
         stop: StopTopic,
-        is_disk_scarce: Callable[[], bool] = lambda: False,
+        is_disk_scarce: Callable[[], bool],
     ) -> None:
         self._parts, self._open_source, self._stop = parts, open_source, stop
         self._is_disk_scarce = is_disk_scarce
@@ -153,8 +154,6 @@ class Copier:
         self, topic: Topic, source_id: uuid.UUID, led: dict[int, Partition]
     ) -> list[Target]:
         current, targets = rules.of_topic(topic, self._parts.settings), []
-        if topic.mirror and self._parts.controller.image.mirrors[topic.mirror.name].is_quorate:
-            current = current._replace(may_end_with_hole=False)  # it has a batch for each offset
         for index, partition in led.items():
             key, target = Key(topic.name, source_id, index), self._targets.get((topic.id, index))
             if (
@@ -176,7 +175,9 @@ class Copier:
         with target.guarded():
             copy.save_time()
             if partition.group not in self._parts.pinned_logs:
-                copy.follow_start(0 if self._is_disk_scarce() else copy.rules.start_delay_ms)
+                delay_ms = copy.rules.limit_delay_ms(self._parts.settings.mirror_log_start_delay_ms)
+                now_ms = expiry_clock.now_ms(self._parts)
+                copy.follow_start(0 if self._is_disk_scarce() else delay_ms, now_ms)
         if partition.replica.log.last_index != before:
             partition.kick()
 

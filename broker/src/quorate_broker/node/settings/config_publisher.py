@@ -78,6 +78,7 @@ READ_AT_USE = frozenset(
         "log.scrub.max.bytes.per.second",
         "max.incremental.fetch.session.cache.slots",
         "mirror.log.start.delay.ms",
+        "mirror.trimmed.topics",
         "offsets.topic.num.partitions",
         "offsets.topic.replication.factor",
         "proxy.allowed.origins",

@@ -56,7 +56,7 @@ def pause(session: Session, chosen: Namespace) -> None:
 
 def resume(session: Session, chosen: Namespace) -> None:
     if chosen.force:
-        output.confirm(chosen, "Continue without the records that the source has deleted?")
+        output.confirm(chosen, "Give up the records that the source has deleted, and their copies?")
     options = {"force": chosen.force, "written_back": chosen.written_back}
     show(chosen, act(session, chosen, "resume", **options))
 

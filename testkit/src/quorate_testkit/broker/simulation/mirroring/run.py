@@ -35,7 +35,7 @@ SIZES = ((1, 1), (1, 3), (3, 1), (3, 3))
 """The numbers of brokers in the two clusters. Consecutive seeds take them in turn."""
 _ORDERS = (("promote", 1, "reverse"), ("reverse", 0, "promote"), ("reverse", 1, "promote"))
 """The two requests of a swap, and the seconds between them."""
-_SETTINGS = ("mirror.log.start.delay.ms=500",)
+_SETTINGS = ("mirror.log.start.delay.ms=500", f"mirror.trimmed.topics={TOPIC}")
 _CHAOS_US = 15_000_000
 _PATIENCE_MS = 60_000
 
