@@ -152,6 +152,13 @@ class TestUpdateFeatures:
         (line,) = caplog.messages
         assert all(name in line for name in RELEASE_LEVELS)
 
+    def test_an_upgrade_to_kafka_4_3_succeeds_and_lowers_nothing(self) -> None:
+        node = StubNode()
+        before = finalized_levels(node)
+        levels = RELEASE_LEVELS | {n: f.in_kafka_4_3 or f.highest for n, f in FEATURES.items()}
+        response = update(node, *((name, level, UPGRADE) for name, level in levels.items()))
+        assert (response.error_code, finalized_levels(node)) == (0, before)
+
     @pytest.mark.parametrize("name", RELEASE_LEVELS)
     def test_a_feature_of_kafka_that_is_missing_is_refused_alone(self, name: str) -> None:
         response = update(StubNode(), (name, 1, UPGRADE))

@@ -109,7 +109,7 @@ def update(
     chosen = dict(image.features)
     ignored = without_effect({one.name: one.level for one in command.updates})
     for one in command.updates:
-        if one.name in ignored:
+        if one.name in ignored or _is_surpassed(image, one):
             continue
         problem = _find_problem(image, one)
         if problem:
@@ -122,6 +122,16 @@ def update(
     if command.validate_only or chosen == image.features:
         return [], commands.Done()
     return [records.FeaturesFinalized(chosen)], commands.Done()
+
+
+def _is_surpassed(image: Image, one: commands.FeatureUpdate) -> bool:
+    """Whether an upgrade asks for a level of Kafka 4.3, which the cluster has passed.
+
+    Kafka would refuse it. Here the levels rise without a request, so a script cannot know them.
+    """
+    feature = FEATURES.get(one.name)
+    is_former = feature is not None and one.level == feature.in_kafka_4_3
+    return is_former and one.kind == UPGRADE and one.level < finalized(image, one.name)
 
 
 def _find_problem(image: Image, one: commands.FeatureUpdate) -> str:
