@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate_broker.cluster import commands, records
+from quorate_broker.cluster.image import Image
 from quorate_broker.errors import ErrorCode
 from quorate_broker.security.acl_index import AclIndex
 from quorate_broker.security.acls import problem_of
@@ -48,3 +49,22 @@ def test_a_range_is_refused_while_older_brokers_would_ignore_it():
     assert node.decide(create).code == ErrorCode.UNSUPPORTED_VERSION
     node.image.feature_level = records.KAFKA_4_4
     assert node.decide(create) == commands.Done()
+
+
+@pytest.mark.parametrize("rule", [allow, deny])
+def test_a_range_from_before_the_upgrade_applies_only_once_it_is_created_again(rule):
+    def applies():
+        client, images = (
+            Client(ALICE.principal, "10.0.0.1"),
+            (node.image, Image.decode(node.image.encode())),
+        )
+        found = [one.acls.find(client, ResourceType.TOPIC, NAME) for one in images]
+        return [bool(one.allowed or one.denied) for one in found]
+
+    node, old = StubNode(), (replace(rule(READ), host="10.0.0.0/8"),)
+    node.image.feature_level = records.KAFKA_4_4 - 1
+    node.image.apply(records.AclsCreated(old))
+    node.image.apply(records.FeatureLevelRaised(records.KAFKA_4_4))
+    assert applies() == [False, False]
+    node.decide(commands.CreateAcls(old))
+    assert applies() == [True, True]

@@ -277,7 +277,7 @@ class Image:
             ):
                 self._apply_to_topic(record)
             case records.AclsCreated() | records.AclsDeleted():
-                acls.apply(self.acls, record)
+                acls.apply(self.acls, record, self.feature_level)
             case records.ClientQuotasChanged():
                 self.client_quotas = quota_records.apply(self.client_quotas, record)
             case _:
@@ -475,6 +475,7 @@ class Image:
                 settings={i: dict(sorted(self.settings[i].items())) for i in sorted(self.settings)},
                 settings_version=self.settings_version,
                 acls=tuple(sorted(self.acls)),
+                active_ranges=self.acls.list_active_ranges() or msgspec.UNSET,
                 client_quotas=quota_records.to_records(self.client_quotas),
                 credentials=self.credentials.to_records(),
                 user_managers=dict(sorted(self.user_managers.items())),
@@ -533,7 +534,7 @@ class Image:
         self.next_producer_id = state.next_producer_id
         self.settings = dict(state.settings)
         self.settings_version = state.settings_version
-        self.acls = AclIndex(state.acls)
+        self.acls = acls.restore(state.acls, state.active_ranges or ())
         self.client_quotas = quota_records.from_records(state.client_quotas)
         self.credentials = Credentials(state.credentials, state.decoy_key, state.deleted_users)
         self.user_managers = dict(state.user_managers)

@@ -86,6 +86,8 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     store_claim: StoreClaim = StoreClaim()
     purged_topics: tuple[str, ...] = ()
     mirrors: tuple[Mirror, ...] | msgspec.UnsetType = msgspec.UNSET
+    active_ranges: tuple[Acl, ...] | msgspec.UnsetType = msgspec.UNSET
+    """Those of the `acls` whose address range is in effect."""
 
     def __repr__(self) -> str:
         return f"State(cluster_id={self.cluster_id!r}, version={self.version})"

@@ -54,10 +54,15 @@ class Operations:
 
 
 class AclIndex:
-    """A set of ACLs."""
+    """A set of ACLs.
+
+    Earlier versions accepted an address range as a host, but matched no client with it. Such an ACL
+    stays inactive until it is created again, so that an upgrade changes nobody's permissions.
+    """
 
     def __init__(self, acls: Iterable[Acl] = ()) -> None:
         self._acls: set[Acl] = set()
+        self.inactive: set[Acl] = set()
         self._subjects: dict[Pattern, dict[Subject, Operations]] = {}
         self._patterns: dict[Subject, set[Pattern]] = {}
         """The reverse index: the patterns for which each subject has ACLs."""
@@ -80,16 +85,29 @@ class AclIndex:
         return acl in self._acls
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, AclIndex) and self._acls == other._acls
+        if not isinstance(other, AclIndex):
+            return False
+        return (self._acls, self.inactive) == (other._acls, other.inactive)
 
-    def add(self, acl: Acl) -> None:
-        """Add an ACL, unless it exists."""
+    def list_active_ranges(self) -> tuple[Acl, ...]:
+        return tuple(sorted(one for one in self._acls - self.inactive if one.has_range))
+
+    def _subject_of(self, acl: Acl) -> Subject:
+        """An inactive ACL applies to no client, but its resource still counts as having ACLs."""
+        return acl.principal, f"inactive {acl.host}" if acl in self.inactive else acl.host
+
+    def add(self, acl: Acl, is_range_active: bool = True) -> None:
+        """Add an ACL unless it exists, or activate it."""
+        if acl in self.inactive:
+            self.remove(acl)
         if acl in self._acls:
             return
         self._acls.add(acl)
+        if acl.has_range and not is_range_active:
+            self.inactive.add(acl)
         self._ranges.add(acl.host)
         self._cache.clear()
-        pattern, subject = _pattern(acl), (acl.principal, acl.host)
+        pattern, subject = _pattern(acl), self._subject_of(acl)
         if pattern not in self._subjects:
             self._subjects[pattern] = {}
             if acl.pattern is PatternType.PREFIXED:
@@ -104,7 +122,8 @@ class AclIndex:
         self._acls.remove(acl)
         self._ranges.remove(acl.host)
         self._cache.clear()
-        pattern, subject = _pattern(acl), (acl.principal, acl.host)
+        pattern, subject = _pattern(acl), self._subject_of(acl)
+        self.inactive.discard(acl)
         subjects = self._subjects[pattern]
         subjects[subject].set(acl, present=False)
         if subjects[subject] != Operations():

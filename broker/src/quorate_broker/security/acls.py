@@ -76,6 +76,10 @@ class Acl(msgspec.Struct, frozen=True, array_like=True, order=True):
             return name.startswith(self.name)
         return self.name in (name, WILDCARD)
 
+    @property
+    def has_range(self) -> bool:
+        return "/" in self.host
+
     def __str__(self) -> str:
         verb = "allow" if self.permission is Permission.ALLOW else "deny"
         return (
@@ -139,6 +143,6 @@ def problem_of(acl: Acl) -> str | None:
     ):
         if len(text) > limit:
             return f"The {what} has {len(text)} characters; at most {limit} are allowed"
-    if "/" in acl.host and address_ranges.parse(acl.host) is None:
+    if acl.has_range and address_ranges.parse(acl.host) is None:
         return f"An address range must be like 10.1.0.0/16, not {acl.host!r}"
     return None

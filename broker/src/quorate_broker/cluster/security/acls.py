@@ -27,13 +27,15 @@ def create(known: AclIndex, command: commands.CreateAcls, feature_level: int) ->
     new = tuple(acl for acl in dict.fromkeys(command.acls) if acl not in known)
     check_count(len(known), len(new))
     check_ranges(new, feature_level)
+    if feature_level >= records.KAFKA_4_4:
+        new += tuple(sorted(known.inactive.intersection(command.acls)))
     return ([records.AclsCreated(new)] if new else []), commands.Done()
 
 
 def check_ranges(new: Iterable[Acl], feature_level: int) -> None:
     """Raises KafkaError for an address range that older brokers would ignore."""
     for acl in new:
-        if feature_level < records.KAFKA_4_4 and "/" in acl.host:
+        if feature_level < records.KAFKA_4_4 and acl.has_range:
             raise KafkaError(
                 ErrorCode.UNSUPPORTED_VERSION,
                 f"The address range {acl.host} requires feature level {records.KAFKA_4_4}, but the "
@@ -81,8 +83,20 @@ def add_earlier(
     return commands.AclsResult(tuple(tuple(sorted({*now, *before})) for now, before in merged))
 
 
-def apply(known: AclIndex, record: records.AclsCreated | records.AclsDeleted) -> None:
+def apply(
+    known: AclIndex, record: records.AclsCreated | records.AclsDeleted, feature_level: int
+) -> None:
     """Apply a metadata record to the ACL index."""
-    change = known.add if isinstance(record, records.AclsCreated) else known.remove
     for acl in record.acls:
-        change(acl)
+        if isinstance(record, records.AclsCreated):
+            known.add(acl, is_range_active=feature_level >= records.KAFKA_4_4)
+        else:
+            known.remove(acl)
+
+
+def restore(stored: Iterable[Acl], active_ranges: Iterable[Acl]) -> AclIndex:
+    """Build the index from a snapshot."""
+    known = AclIndex(active_ranges)
+    for acl in stored:
+        known.add(acl, is_range_active=False)
+    return known

@@ -28,7 +28,12 @@ async def _copy(link: Link) -> list[str]:
         return []
     changed = acl_rules.follow(mirror, found, image.acls, link.topics())
     await link.local.store(link.name, [], changed)
-    return [
+    ranges = [
+        f"this ACL's address range applies here, so check that it does at the source: {one}"
+        for one in changed.copied_acls
+        if one.has_range
+    ]
+    return ranges + [
         f"this ACL is not copied, so create it if you need it: {one}"
         for one in found
         if (one.resource is ResourceType.CLUSTER or problem_of(one))
