@@ -91,3 +91,17 @@ def test_a_cancelled_server_leaves_nothing_open() -> None:
         assert serving.cancelled()
 
     asyncio.run(scenario())  # a socket left open would be a ResourceWarning, which is an error
+
+
+def test_a_request_that_outlasts_the_shutdown_gets_503(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario() -> int:
+        async def wait_for_a_leader(request: Request) -> None:
+            server.close()
+            await asyncio.Event().wait()
+
+        app = Starlette(routes=[Route("/", wait_for_a_leader)])
+        async with serve.serving(app, HOST, 0) as server, httpx.AsyncClient(timeout=60) as client:
+            return (await client.get(f"http://{HOST}:{server.port}/")).status_code
+
+    monkeypatch.setattr(serve, "FINISH_SECONDS", 0)
+    assert asyncio.run(scenario()) == 503

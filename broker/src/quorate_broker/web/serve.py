@@ -12,11 +12,13 @@ import asyncio
 import contextlib
 import logging
 import socket
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Iterator
 from typing import Any, cast
 
 import uvicorn
 from starlette.applications import Starlette
+from starlette.responses import PlainTextResponse
+from starlette.types import Message, Receive, Scope, Send
 
 from quorate_broker.tcp import listening
 from quorate_broker.tcp.optional_tls import OptionalTls
@@ -45,7 +47,8 @@ class HttpServer:
         self._sockets: list[socket.socket] = []
         self._server = _Server(
             uvicorn.Config(
-                app,
+                self._handle,
+                interface="asgi3",
                 http=cast(type[asyncio.Protocol], self._accept),
                 ws="none",
                 lifespan="off",
@@ -60,6 +63,23 @@ class HttpServer:
             )
         )
         logging.getLogger("uvicorn.error").setLevel(logging.WARNING)
+
+    async def _handle(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Answer 503 if the shutdown cancels a request. uvicorn would report a bug with 500."""
+        has_answered = False
+
+        def answer(message: Message) -> Awaitable[None]:
+            nonlocal has_answered
+            has_answered = True
+            return send(message)
+
+        try:
+            await self._app(scope, receive, answer)
+        except asyncio.CancelledError:
+            if has_answered or not self._server.should_exit:
+                raise
+            text = "this node is stopping, and the request's outcome is unknown: ask another node"
+            await PlainTextResponse(text, 503)(scope, receive, send)
 
     def _accept(self, **arguments: Any) -> asyncio.BaseProtocol:
         connection = HttpConnection(**arguments)
