@@ -1,7 +1,8 @@
 """The client's side of a fetch session (KIP-227). This module does no I/O.
 
 Within a session, a request lists only the partitions whose position has changed, and a response
-only those that have news. If the broker declines the session, each request lists all partitions.
+only those with new records, offsets or errors. If the broker declines the session, each request
+lists all partitions.
 """
 
 from __future__ import annotations
@@ -78,7 +79,7 @@ class FetchSession:
         )
 
     def take(self, response: fetch.FetchResponse) -> dict[Key, fetch.PartitionData] | None:
-        """Return the partitions that have news, or None if the response says nothing about any
+        """Return the changed partitions, or None if the response says nothing about any
         partition. Raises KafkaError."""
         if response.error_code in _SESSION_ERRORS:
             self.restart()

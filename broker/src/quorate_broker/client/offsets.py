@@ -90,18 +90,40 @@ async def committed(
         coordinator = await gateway.coordinator(group)
         # A coordinator whose metadata lags would return the offsets of a deleted topic.
         await gateway.confirm_ids(coordinator, await gateway.topic_ids(by_topic(partitions)))
-        response = await gateway.ask(coordinator, request)
-        check(response.error_code, f"group {group}")
-        found = {}
-        for topic in response.topics:
-            for one in topic.partitions:
-                check(one.error_code, f"topic {topic.name} in group {group}")
-                if one.committed_offset >= 0:
-                    partition = Partition(topic.name, one.partition_index)
-                    found[partition] = Committed(one.committed_offset, one.metadata or "")
-        return found
+        return _parse_committed(
+            await gateway.ask(coordinator, request), group, by_topic(partitions)
+        )
 
     return await gateway.retry(attempt)
+
+
+async def committed_in(
+    gateway: Gateway, group: str, topics: Collection[str], require_stable: bool
+) -> dict[Partition, Committed]:
+    """Like `committed`, for all partitions of these topics."""
+    request = offset_fetch.OffsetFetchRequest(
+        group_id=group, topics=None, require_stable=require_stable
+    )
+
+    async def attempt() -> dict[Partition, Committed]:
+        response = await gateway.ask(await gateway.coordinator(group), request)
+        return _parse_committed(response, group, topics)
+
+    return await gateway.retry(attempt)
+
+
+def _parse_committed(
+    response: offset_fetch.OffsetFetchResponse, group: str, topics: Collection[str]
+) -> dict[Partition, Committed]:
+    check(response.error_code, f"group {group}")
+    found = {}
+    for topic in response.topics:
+        for one in topic.partitions if topic.name in topics else ():
+            check(one.error_code, f"topic {topic.name} in group {group}")
+            if one.committed_offset >= 0:
+                partition = Partition(topic.name, one.partition_index)
+                found[partition] = Committed(one.committed_offset, one.metadata or "")
+    return found
 
 
 async def commit(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from quorate_broker.client import configs
 from quorate_broker.client.gateway import Gateway, Partition, check
 from quorate_broker.errors import ErrorCode
 from quorate_broker.migration import lookups
@@ -20,7 +21,7 @@ class Side:
 
     gateway: Gateway
     metadata: MetadataResponseTopic
-    settings: lookups.Settings
+    settings: configs.TopicSettings
 
     @property
     def count(self) -> int:

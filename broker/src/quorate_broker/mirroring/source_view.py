@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from quorate_broker.client import configs
 from quorate_broker.client.gateway import ANY_BROKER, Gateway, check
 from quorate_broker.client.offsets import LATEST
 from quorate_broker.cluster.mirrors import ROLE_KEY, Role
@@ -20,7 +21,6 @@ from quorate_broker.security.acls import Acl, PatternType, Permission
 from quorate_broker.security.principal import Operation, ResourceType
 from quorate_broker.wire.messages import (
     acls,
-    describe_configs,
     list_groups,
     list_offsets,
     metadata,
@@ -29,9 +29,7 @@ from quorate_broker.wire.messages import (
 )
 
 NAMES_PER_REQUEST = 100
-"""Decoding the settings or offsets of more topics or groups would hold up the event loop."""
-_TOPIC, _BROKER = 2, 4
-_SET_ON_TOPIC = 1
+"""Decoding the offsets of more groups would hold up the event loop."""
 _ANY = 1
 _SEVERAL_GROUPS_VERSION = 8
 
@@ -60,11 +58,6 @@ class SourceView:
     """The leaders of `__consumer_offsets`, if the user may describe that topic."""
 
 
-class TopicSettings(NamedTuple):
-    own: dict[str, str]
-    inherited: dict[str, str]
-
-
 class GroupOffset(NamedTuple):
     topic: str
     partition: int
@@ -87,7 +80,7 @@ async def identify(gateway: Gateway) -> tuple[str, bool]:
 
 
 async def reports_roles(gateway: Gateway) -> bool:
-    results = await _describe(gateway, _BROKER, [""], [ROLE_KEY])
+    results = await configs.describe(gateway, configs.BROKER, [""], [ROLE_KEY])
     return any(one.name == ROLE_KEY for result in results for one in result.configs)
 
 
@@ -122,7 +115,7 @@ def _to_topic(topic: metadata.MetadataResponseTopic) -> SourceTopic:
 async def add_roles(gateway: Gateway, view: SourceView) -> SourceView:
     """Ask a Quorate cluster which of its topics are mirrored, promoted or demoted."""
     topics, errors = {}, dict(view.errors)
-    for result in await _describe(gateway, _TOPIC, list(view.topics), [ROLE_KEY]):
+    for result in await configs.describe(gateway, configs.TOPIC, list(view.topics), [ROLE_KEY]):
         name = result.resource_name
         try:
             role = msgspec.json.decode(
@@ -134,32 +127,10 @@ async def add_roles(gateway: Gateway, view: SourceView) -> SourceView:
     return replace(view, topics=topics, errors=errors)
 
 
-async def read_settings(gateway: Gateway, names: Sequence[str]) -> dict[str, TopicSettings]:
+async def read_settings(gateway: Gateway, names: Sequence[str]) -> dict[str, configs.TopicSettings]:
     """The result omits the topics whose settings cannot be read."""
-    found: dict[str, TopicSettings] = {}
-    for result in await _describe(gateway, _TOPIC, names, None):
-        if not result.error_code:
-            own, inherited = found[result.resource_name] = TopicSettings({}, {})
-            for one in result.configs:
-                if one.value is not None:
-                    (own if one.config_source == _SET_ON_TOPIC else inherited)[one.name] = one.value
-    return found
-
-
-async def _describe(
-    gateway: Gateway, kind: int, names: Sequence[str], keys: list[str] | None
-) -> list[describe_configs.DescribeConfigsResult]:
-    results = []
-    for some in _split(names):
-        resources = [
-            describe_configs.DescribeConfigsResource(
-                resource_type=kind, resource_name=name, configuration_keys=keys
-            )
-            for name in some
-        ]
-        request = describe_configs.DescribeConfigsRequest(resources=resources)
-        results += (await gateway.ask(ANY_BROKER, request)).results
-    return results
+    results = await configs.describe(gateway, configs.TOPIC, names)
+    return {one.resource_name: configs.parse(one) for one in results if not one.error_code}
 
 
 def _split(names: Sequence[str]) -> Iterable[Sequence[str]]:

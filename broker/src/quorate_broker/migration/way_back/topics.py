@@ -8,6 +8,7 @@ import random
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import NamedTuple
 
+from quorate_broker.client.configs import TOPIC
 from quorate_broker.client.gateway import Gateway, Partition
 from quorate_broker.client.producer import TIMEOUT_MS
 from quorate_broker.errors import ErrorCode, KafkaError
@@ -133,7 +134,7 @@ class WayBack:
     async def _set_timestamp_type(self, name: str, value: str) -> None:
         kafka, subject = self._kafka, f"a change of {_TIMESTAMP_TYPE} of topic {name} on Kafka"
         resource = configs.IncrementalAlterConfigsResource(
-            resource_type=lookups.TOPIC_RESOURCE,
+            resource_type=TOPIC,
             resource_name=name,
             configs=[configs.IncrementalAlterableConfig(name=_TIMESTAMP_TYPE, value=value)],
         )

@@ -8,13 +8,14 @@ from msgspec.structs import replace
 
 from quorate_broker.api.configs import config_entries
 from quorate_broker.api.topics import topic_names
+from quorate_broker.client.configs import TopicSettings
 from quorate_broker.cluster import commands
 from quorate_broker.cluster.image import Topic
 from quorate_broker.cluster.mirrors import Reason, State, TopicMirror, is_local_setting
 from quorate_broker.cluster.topics.topic_names import SCHEMAS_TOPIC
 from quorate_broker.mirroring import actions, selection, source_view, transitions
 from quorate_broker.mirroring.shapes import SkippedTopic
-from quorate_broker.mirroring.source_view import SourceTopic, TopicSettings
+from quorate_broker.mirroring.source_view import SourceTopic
 from quorate_broker.node.mirroring.link import Link, counterparts, state_of
 
 NO_SETTINGS = "its settings cannot be read: allow DescribeConfigs on the source's topic"
@@ -171,8 +172,8 @@ def _read_defaults(link: Link) -> dict[str, str]:
 def _carry(
     source: TopicSettings, defaults: dict[str, str]
 ) -> tuple[dict[str, str], dict[str, str]]:
-    differing = {n: text for n, text in source.inherited.items() if defaults.get(n, text) != text}
-    return selection.carry_settings(differing | source.own)
+    differing = {n: text for n, text in source.values.items() if defaults.get(n, text) != text}
+    return selection.carry_settings(differing | source.overrides)
 
 
 async def _run(link: Link, command: commands.Command[commands.TopicResults]) -> list[str]:
