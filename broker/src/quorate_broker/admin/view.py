@@ -353,6 +353,8 @@ class Counters:
     balancer: BalancerCounters | None = None
     transactions: TransactionReport | None = None
     groups: ConsumerGroupCounters | None = None
+    dead_letters: int = 0
+    dead_letter_failures: int = 0
     registry: Statistics | None = None
     clients: Sequence[ClientReport] = ()
     """Metrics that clients have pushed."""

@@ -247,6 +247,8 @@ class NodeView:
             balancer=None if self.balancer is None else self.balancer.counters(),
             transactions=None if self._context is None else self._context.transactions.report(),
             groups=self._group_counters(),
+            dead_letters=self._context.dead_letters.written if self._context else 0,
+            dead_letter_failures=self._context.dead_letters.failed_writes if self._context else 0,
             registry=self._registry,
             clients=() if self._context is None else self._context.client_metrics.report(now_ms),
         )

@@ -17,6 +17,8 @@ from quorate_broker.wire.messages import share_fetch
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.stub_node import StubNode, ask
 from quorate_testkit.broker.harnesses.in_process_cluster import run_with_topic
+from quorate_testkit.broker.harnesses.two_clusters import World
+from quorate_testkit.broker.harnesses.virtual_site import until
 
 LETTERS = "dlq.t"
 SETTINGS = {
@@ -184,6 +186,42 @@ def test_the_next_leader_writes_the_letters_of_a_lost_one(is_written):
         assert await queue.letters(1, "message") == [letter] * (1 + is_written)
 
     run(test)
+
+
+class QueueOnOneBroker(Queue):
+    async def leader(self, topic="t"):
+        return self.cluster.machines[0].node.context
+
+
+def test_a_waiting_letter_survives_a_kill_and_is_counted():
+    world = World()
+    site = world.add_site("queue", 1)
+    queue = QueueOnOneBroker(site)
+
+    async def counts(name):
+        text = (await site.request("GET", "/public_metrics")).text
+        return float(text.split(f"\nquorate_share_{name}_total ")[1].split()[0])
+
+    async def story():
+        await site.create("t")
+        await site.committed("g", "t")  # waits for the coordinator
+        await site.call(lambda _: queue.configure(SETTINGS))
+        join = ShareHeartbeat("g", "a", 0, topics=frozenset("t"))
+        await site.call(lambda node: node.context.coordinate("g", join))
+        await site.write("t", b"a", b"b")
+        assert await site.call(lambda _: queue.fetch()) == [0, 1]
+        await site.call(lambda _: queue.fetch((0, 1, Type.REJECT)))
+        await until(lambda: counts("dead_letter_failures"))
+        site.kill()
+        await site.start()
+        await site.create(LETTERS, **{ACCEPTS_DEAD_LETTERS: "true"})
+        await site.wait_for("t")
+        queue.epoch = 0
+        assert await site.call(lambda _: queue.fetch()) == []
+        assert await until(lambda: counts("dead_letters")) == 2
+        assert [one.value for one in await site.read(LETTERS)] == [b"a", b"b"]
+
+    world.run(story)
 
 
 def test_a_record_that_retention_has_deleted_still_gets_its_letter():

@@ -140,6 +140,7 @@ class _SnapshotCollector:
             yield from _transactions(snapshot.counters.transactions)
         if snapshot.counters.groups is not None:
             yield from _groups(snapshot.counters.groups)
+        yield from _dead_letters(snapshot.counters)
         if snapshot.counters.registry is not None:
             yield from _registry(snapshot.counters.registry)
         yield from client_metrics.families(snapshot.counters.clients)
@@ -411,6 +412,13 @@ def _tiered_storage(report: TieredStorageReport) -> Iterator[Metric]:
     for operation, count in report.errors.items():
         errors.add_metric((operation,), count)
     yield errors
+
+
+def _dead_letters(counters: Counters) -> Iterator[Metric]:
+    doc = "Dead letters that this broker has written for share groups"
+    yield counter("quorate_share_dead_letters", doc, counters.dead_letters)
+    doc = "Failed attempts to write dead letters. Their records stay in flight, and are tried again"
+    yield counter("quorate_share_dead_letter_failures", doc, counters.dead_letter_failures)
 
 
 def _transactions(report: TransactionReport) -> Iterator[Metric]:

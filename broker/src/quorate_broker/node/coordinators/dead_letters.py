@@ -15,6 +15,7 @@ from quorate_broker.groups.share import dead_letters
 from quorate_broker.node import forwarded_appends
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.workers import WorkQueue
+from quorate_broker.wire import batch
 
 TIMEOUT_MS = 5_000
 TOPIC_CONFIG = {
@@ -31,8 +32,17 @@ class DeadLetters:
     def __init__(self, parts: BrokerComponents, context: BrokerContext) -> None:
         self._parts = parts
         self._context = context
+        self.written = 0
+        self.failed_writes = 0
 
     async def write(self, name: str, failures: dead_letters.Failures) -> int:
+        try:
+            return await self._write(name, failures)
+        except KafkaError:
+            self.failed_writes += 1
+            raise
+
+    async def _write(self, name: str, failures: dead_letters.Failures) -> int:
         context, topic = self._context, await self._find_topic(name)
         max_bytes = context.batch_appender.rules_of(context.settings, topic).max_message_bytes
         now_ms = context.clock.wall_ms()
@@ -41,7 +51,9 @@ class DeadLetters:
         )
         index = failures.partition % len(topic.partitions)
         asked = forwarded_appends.Produce(str(topic.id), index, TIMEOUT_MS)
+        count = batch.parse_header(built).count
         await forwarded_appends.append_anywhere(self._parts, context, asked, built)
+        self.written += count
         return last
 
     async def _find_topic(self, name: str) -> Topic:
