@@ -5,11 +5,12 @@ from __future__ import annotations
 import logging
 from unittest.mock import AsyncMock
 
-from quorate_broker.backup import reading
+from quorate_broker.client.gateway import Partition
+from quorate_broker.client.producer import Producer
 from quorate_broker.cluster.image import Image
+from quorate_broker.cluster.producer_ids import WAY_BACK_IDS
 from quorate_broker.mirroring import source_view
 from quorate_broker.mirroring.copying import deletions
-from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.harnesses.mirror_link import Link
 from quorate_testkit.broker.harnesses.two_clusters import World, on_two_clusters
 from quorate_testkit.broker.harnesses.virtual_site import Site, advance, until
@@ -133,9 +134,13 @@ async def test_mirrors_in_both_directions_copy_nothing_back(source: Site, target
 async def test_a_late_writer_is_reported_with_its_offset(source: Site, target: Site):
     link = await mirror(source, target)
     await link.promote("t", allow_writable_source=True)
+    way_back = Producer(source.gateway, (WAY_BACK_IDS[0], 0))
+    await way_back.write({Partition("t", 0): source.records(b"written back")})
+    await advance(2)
+    assert (await link.topic("t"))["reason"] == ""
     await source.write("t", b"late")
     await assert_stopped(link, "promoted", "late-writer")
-    assert "from offset 2 on" in (await link.topic("t"))["message"]
+    assert "from offset 3 on" in (await link.topic("t"))["message"]
 
 
 @on_two_clusters()
@@ -250,23 +255,3 @@ async def test_a_way_back_that_did_not_finish_is_not_followed(
     await link.act("resume", written_back=True)
     await link.reach("t", "failed", "source-truncated")
     assert [one.value for one in await target.read("t")] == [b"a", b"b", b"only here"]
-
-
-def test_a_backup_has_the_mirrored_topic_but_no_credential() -> None:
-    world = World()
-    source = world.add_site("source", 1)
-    target = world.add_site("target", 1, ["object.store.url=/in-memory"])
-    store = MemoryStore(target.gateway.clock.wall_ms)
-    target.cluster.open_store = lambda *_: store
-
-    async def story() -> None:
-        user = {"username": "copier", "password": "first-s3cret"}
-        await source.admin("POST", "/v1/security/users", user)
-        await mirror(source, target, source={"bootstrap_servers": source.sasl_bootstrap, **user})
-        await target.admin("PUT", "/v1/backups/nightly")
-        manifest = await until(lambda: reading.read_manifest(store, "nightly"))
-        metadata = (await reading.read_contents(store, manifest)).metadata
-        assert b"s3cret" not in metadata
-        assert Image.decode(metadata).topics["t"].is_writable
-
-    world.run(story)

@@ -197,8 +197,5 @@ async def test_the_log_start_follows_an_idle_source_and_passes_the_end(source: S
     await source.write("t", b"missed", b"missed too", b"12")
     await source.trim("t", 12)
     await link.act("resume")
-    await link.reach("t", "failed", "records-missed")
-    assert await target.bounds("t") == range(4, 10)
-    await link.act("resume", force=True)
     await link.catch_up("t")
     assert await target.bounds("t") == range(12, 13)

@@ -128,23 +128,13 @@ def _find_shared_ends(
     return role.shared_ends if is_copied_from(source, topic) else ()
 
 
-def note_late_writer(
-    state: TopicMirror, source: SourceTopic, source_ends: tuple[int, ...]
-) -> TopicMirror:
+def note_late_writer(state: TopicMirror, index: int, offset: int) -> TopicMirror:
     """Report the records that the source has beyond the copy of a promoted topic.
 
     The topic stays writable, because one overlooked producer must not stop all the others.
     """
-    if state.state is not State.PROMOTED or not state.copied_ends:
-        return state
-    if source.role and source.role.state is not State.PROMOTED:
-        return state
-    ends = itertools.zip_longest(source_ends, state.copied_ends, fillvalue=0)
-    for index, (end, copied) in enumerate(ends):
-        if end > copied and not state.reason:
-            message = (
-                f"partition {index} of the source has records from offset {copied} on, which are "
-                "not in this cluster: stop their producer, and write them again here"
-            )
-            return state.enter(State.PROMOTED, Reason.LATE_WRITER, message)
-    return state
+    message = (
+        f"partition {index} of the source has records from offset {offset} on, which are not in "
+        "this cluster: stop their producer, and write them again here"
+    )
+    return state.enter(State.PROMOTED, Reason.LATE_WRITER, message)

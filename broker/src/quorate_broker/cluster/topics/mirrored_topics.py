@@ -23,12 +23,12 @@ def change(
     """Raises KafkaError if the mirror or one of the topics has changed in the meantime."""
     written: list[records.MetadataRecord] = []
     old = image.mirrors.get(command.name)
-    if command.mirror and _is_news(old, command.mirror):
+    if command.mirror and _check_change(old, command.mirror):
         written.append(records.MirrorChanged(command.name, command.mirror))
         written += _change_acls(image, old, command.mirror) if old else ()
     for topic_id, state in command.topics.items():
         topic = image.topics_by_id.get(uuid.UUID(topic_id))
-        if topic is not None and _is_news(topic.mirror, state):
+        if topic is not None and _check_change(topic.mirror, state):
             written.append(records.TopicMirrorChanged(topic_id, state))
     mirror = command.mirror or old
     if mirror and mirror.is_deleted and not _has_read_only_topics(image, mirror.name):
@@ -55,7 +55,8 @@ def _change_acls(image: Image, old: Mirror, new: Mirror) -> Iterator[records.Met
     yield from acls.create(image.acls, added, image.feature_level)[0]
 
 
-def _is_news(old: Mirror | TopicMirror | None, new: Mirror | TopicMirror) -> bool:
+def _check_change(old: Mirror | TopicMirror | None, new: Mirror | TopicMirror) -> bool:
+    """Return whether `new` differs. Raises KafkaError if it is based on an older version."""
     if new == old:
         return False
     if new.version != (old.version + 1 if old else 0):

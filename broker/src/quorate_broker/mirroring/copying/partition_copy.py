@@ -89,9 +89,8 @@ class PartitionCopy:
         return CannotCopy(Reason.SOURCE_TRUNCATED, message)
 
     def _check_start(self) -> None:
-        """A first copy begins with the oldest records, so retention often overtakes it."""
-        is_expected = not self._was_complete and (not self.end or self.rules.expects_deletions)
-        if self.end < self.source_start and not (is_expected or self.rules.accepts_loss):
+        is_overtaken = self.end < self.source_start and (self.end or self._was_complete)
+        if is_overtaken and not self.rules.may_be_overtaken(is_first_copy=not self._was_complete):
             raise CannotCopy(
                 Reason.RECORDS_MISSED,
                 f"the source deleted the offsets {self.end} to {self.source_start - 1} before they "

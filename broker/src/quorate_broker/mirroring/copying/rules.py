@@ -23,11 +23,15 @@ class Rules(NamedTuple):
     accepts_loss: bool = False
     was_primary: bool = False
 
-    @property
-    def expects_deletions(self) -> bool:
-        """Whether the source routinely deletes its oldest records, and none is a tombstone."""
-        has_limit = max(self.retention_ms, self.retention_bytes) >= 0
-        return (has_limit or self.follows_trims) and not self.compacts
+    def may_be_overtaken(self, is_first_copy: bool) -> bool:
+        """Whether the copy continues after records that the source has deleted before their copy.
+
+        A first copy begins with records that are about to expire, and Kafka Streams trims records
+        just after it has read them. In a compacted topic, the records could be tombstones.
+        """
+        expires = max(self.retention_ms, self.retention_bytes) >= 0
+        is_routine = self.follows_trims or (is_first_copy and expires)
+        return self.accepts_loss or (is_routine and not self.compacts)
 
     def limit_delay_ms(self, delay_ms: int) -> int:
         """Return how long the copy keeps records that the source has deleted.

@@ -108,7 +108,7 @@ class Target:
         self._is_answered, self.problem = True, ""
 
     def finish_fetch(self, wall_ms: int, is_empty: bool) -> None:
-        """`is_empty` says that the response had room for a batch of this partition, but none."""
+        """`is_empty` says that the response had no batch of this partition, despite having room."""
         copy = self.copy
         if is_empty and copy.end < copy.source_end and self.may_append:
             with self.guarded():

@@ -17,6 +17,7 @@ from quorate_broker.cluster import commands
 from quorate_broker.cluster.mirrors import Reason, State
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.mirroring import actions, source_view, transitions
+from quorate_broker.mirroring.late_writers import LateWriters
 from quorate_broker.node.mirroring import acls, sealer, topics
 from quorate_broker.node.mirroring.group_offsets import GroupCopier
 from quorate_broker.node.mirroring.link import SOURCE_ERRORS, Link, explain, state_of
@@ -39,6 +40,7 @@ class MirrorController:
         self.link = link
         self._groups = GroupCopier(link)
         self._promoter = Promoter(link, self._groups)
+        self._late_writers = LateWriters(link.source)
         self._reviewing = asyncio.Lock()
         self._changed = asyncio.Event()
         self._changed_ms = link.local.parts.clock.monotonic_ms()
@@ -166,7 +168,7 @@ class MirrorController:
                 await self._stop_accepting_loss()
 
     async def _stop_accepting_loss(self) -> None:
-        """A user accepts the gaps that exist at a resumption, but no later ones."""
+        """A user accepts the deletions before a forced resumption, but no later ones."""
         link = self.link
         accepting = [one for one in link.copying_topics() if state_of(one).accepts_loss]
         reports = await link.local.inspect(accepting)
@@ -195,7 +197,6 @@ class MirrorController:
             if topic.name in ends and min(ends[topic.name], default=-1) >= 0:
                 link.findings.source_ends[state.source_topic_id] = ends[topic.name]
             if source and topic.name in ends:
-                changes.append(
-                    (topic, transitions.note_late_writer(state, source, ends[topic.name]))
-                )
+                late = await self._late_writers.find(topic.name, state, source, ends[topic.name])
+                changes += [(topic, transitions.note_late_writer(state, *late))] if late else []
         await link.local.store(link.name, changes)

@@ -1,4 +1,4 @@
-"""Records where the logs of a topic end, and so completes a promotion or a demotion.
+"""Completes a promotion or a demotion by storing the end offsets of the topic's partitions.
 
     sealing   fence the logs -> store the ends -> abort transactions, lower offsets -> promoted
     demoting  fence the logs -> wait until open transactions have ended -> store the ends -> demoted
