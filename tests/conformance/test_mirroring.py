@@ -146,6 +146,7 @@ def source(request, tmp_path_factory):
         "listener.name.sasl.scram-sha-256.sasl.jaas.config": SCRAM,
         "connections.max.reauth.ms": 5_000,
         "log.cleaner.backoff.ms": 200,
+        "log.retention.check.interval.ms": 500,
         "transaction.state.log.num.partitions": 1,
     }
     try:
@@ -246,6 +247,34 @@ def test_an_expired_password_stops_the_topic_until_it_is_replaced(source, quorat
     old.write("expiring")
     mirror.send("PATCH", "", {"source": {"password": "another-password"}})
     wait_until_equal(old.bootstrap, quorate.bootstrap, "expiring")
+
+
+@pytest.mark.full
+def test_a_trim_stops_a_topic_but_retention_does_not(source, quorate):
+    old, topics = Side(source.kafka.bootstrap), ("expired", "trimmed")
+    for topic in topics:
+        old.create(topic)
+        old.write(topic)
+    mirror = Mirror(quorate, old.bootstrap).create(topics=topics)
+    mirror.reach("mirroring", *topics)
+    wait_until_equal(old.bootstrap, quorate.bootstrap, *topics)
+    entry = admin.ConfigEntry(
+        "retention.ms", "1", incremental_operation=admin.AlterConfigOpType.SET
+    )
+    change = admin.ConfigResource("topic", "expired", incremental_configs=[entry])
+    done(old.admin.incremental_alter_configs([change]))
+    start = {TopicPartition("expired", 0): admin.OffsetSpec.earliest()}
+    eventually(
+        lambda: done(old.admin.list_offsets(start))[0].offset == 3,
+        "retention",
+        PATIENCE_S,
+        every_s=0.5,
+    )
+    done(old.admin.delete_records([TopicPartition("trimmed", 0, 2)]))
+    mirror.reach("failed", "trimmed", reason="source-trimmed")
+    mirror.act("promote", "expired")
+    mirror.reach("promoted", "expired")
+    assert Side(quorate.bootstrap).keys("trimmed") == "abc"
 
 
 @pytest.mark.full

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from quorate_broker.cluster import commands
+from quorate_broker.security.acls import Acl, AclFilter, PatternType, Permission
+from quorate_broker.security.principal import Operation, ResourceType
 from quorate_testkit.broker.harnesses.mirror_link import Link
 from quorate_testkit.broker.harnesses.two_clusters import on_two_clusters
 from quorate_testkit.broker.harnesses.virtual_site import Site, advance, until
@@ -90,3 +93,38 @@ async def test_a_recreated_mirror_copies_from_the_start(source: Site, target: Si
     await target.admin("DELETE", link.path)
     await target.delete("t")
     await (await link.create()).catch_up("t")
+
+
+@on_two_clusters()
+async def test_topics_that_only_look_internal_can_be_copied(source: Site, target: Site):
+    """strimzi/strimzi-kafka-operator#3682."""
+    names = ["__connect-offsets", "orders.internal"]
+    for name in names:
+        await source.create(name)
+        await source.write(name, b"a")
+    await source.commit("connect-sink", names[0], 1)
+    link = await Link(source, target).create(topics=["*", "__*"])
+    await link.promote(*names, allow_writable_source=True)
+    assert [one["name"] for one in (await link.status())["topics"]] == names
+    assert await target.committed("connect-sink", names[0]) == 1
+
+
+@on_two_clusters(
+    settings=[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]
+)
+async def test_a_forbidden_topic_holds_up_no_other(source: Site, target: Site):
+    """KAFKA-3950."""
+    for name in ("secret", "t"):
+        await source.create(name)
+    link = await Link(source, target).create(acls=False)
+    resource = ResourceType.TOPIC, PatternType.LITERAL, "secret"
+    deny = commands.CreateAcls((Acl(*resource, "User:*", "*", Operation.ALL, Permission.DENY),))
+    await source.call(lambda node: node.context.controller(deny))
+    await link.reach("secret", "failed", "authorization-failed")
+    await source.write("t", b"a")
+    await link.catch_up("t")
+    await source.call(lambda node: node.context.controller(commands.DeleteAcls((AclFilter(),))))
+    await link.reach("secret", "mirroring")

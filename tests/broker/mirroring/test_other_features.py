@@ -1,11 +1,15 @@
-"""Mirrors together with quotas, storage, backups and reassignments."""
+"""Mirrors together with quotas, storage, backups, the balancer and the HTTP Proxy."""
 
 from __future__ import annotations
 
+import httpx
 import pytest
 
 from quorate_broker.backup import reading
 from quorate_broker.cluster import commands
+from quorate_broker.node.forwarded_appends import ProxyAppends
+from quorate_broker.proxy import app as proxy_app
+from quorate_broker.proxy.local import LocalPort
 from quorate_testkit.broker.fakes.memory_store import MemoryStore
 from quorate_testkit.broker.harnesses.mirror_link import Link
 from quorate_testkit.broker.harnesses.two_clusters import World, on_two_clusters
@@ -44,6 +48,36 @@ async def test_the_copy_moves_with_its_only_replica(source: Site, target: Site):
     await writer.end(False)
     await link.promote("t", allow_writable_source=True)
     await link.catch_up("t")
+
+
+@on_two_clusters(target=4, settings=["balancer.interval.ms=500", "balancer.broker.absence.ms=1000"])
+async def test_the_balancer_replaces_a_lost_leader_of_a_copy(source: Site, target: Site):
+    link = await mirror(source, target, replication_factor=3)
+    target.kill(target.leader("t"))
+    await source.write("t", b"c")
+    await until(
+        lambda: [one.state.high_watermark for one in target.replicas("t").values()] == [3] * 3
+    )
+    assert all(one.state.is_fenced for one in target.replicas("t").values())
+    await link.promote("t", allow_writable_source=True)
+    await link.catch_up("t")
+
+
+@on_two_clusters()
+async def test_the_http_proxy_writes_only_after_the_promotion(source: Site, target: Site):
+    async def post(node) -> str:
+        port = LocalPort(node.context, ProxyAppends(node.broker.parts, node.context).append)
+        headers = {"content-type": "application/vnd.kafka.json.v2+json"}
+        body = {"records": [{"value": 1}]}
+        request = httpx.Request("POST", "http://localhost/topics/t", headers=headers, json=body)
+        response = await httpx.ASGITransport(proxy_app.build(port)).handle_async_request(request)
+        return (await response.aread()).decode()
+
+    link = await mirror(source, target)
+    assert "read-only while it belongs to the mirror source" in await target.call(post)
+    await link.promote("t", allow_writable_source=True)
+    await target.call(post)
+    assert [one.value for one in await target.read("t")] == [b"a", b"b", b"1"]
 
 
 @on_two_clusters()

@@ -28,6 +28,7 @@ ADMIN: Final = (
     "/v1/cluster/health_overview",
     "/v1/brokers",
     "/v1/partitions",
+    "/v1/mirrors",
     "/v1/node_config",
     "/v1/security/status",
     "/v1/watch?timeout_ms=0",
