@@ -20,10 +20,6 @@ class TopicSettings(NamedTuple):
     values: dict[str, str]
     overrides: dict[str, str]
 
-    @property
-    def is_compacted(self) -> bool:
-        return "compact" in self.values.get("cleanup.policy", "")
-
 
 async def describe(
     gateway: Gateway,

@@ -24,6 +24,10 @@ class Side:
     settings: configs.TopicSettings
 
     @property
+    def is_compacted(self) -> bool:
+        return "compact" in self.settings.values.get("cleanup.policy", "")
+
+    @property
     def count(self) -> int:
         return len(self.metadata.partitions)
 
@@ -46,7 +50,7 @@ class TopicPair:
         return Pair(
             self.source.log(partition),
             self.local.log(partition),
-            self.source.settings.is_compacted or self.local.settings.is_compacted,
+            self.source.is_compacted or self.local.is_compacted,
         )
 
     def promoted_at(self, number: int) -> int:
