@@ -42,7 +42,7 @@ def test_a_lone_surrogate_becomes_the_replacement_character():
 @pytest.mark.parametrize("text", TEXTS)
 def test_an_annotation_for_pods_arrives_unchanged_in_their_template(scene, text):
     async def story():
-        async with running_reconciler(scene) as harness:
+        async with running_reconciler(scene, over_http=True) as harness:
             annotations = {"example.com/contact": text}
             harness.edit(template={"pod": {"metadata": {"annotations": annotations}}})
             await harness.converge()
@@ -58,7 +58,7 @@ def test_an_annotation_for_pods_arrives_unchanged_in_their_template(scene, text)
 
 def test_a_refused_setting_with_an_emoji_is_reported(scene):
     async def story():
-        async with running_reconciler(scene) as harness:
+        async with running_reconciler(scene, over_http=True) as harness:
             await harness.converge()
             harness.says = [scene.view(2, 5, feature_level=3, config_version=1)] * 3
             harness.admin.bad = {"num.partitions": "'🚀' is no number"}
@@ -72,7 +72,7 @@ def test_a_refused_setting_with_an_emoji_is_reported(scene):
 
 def test_the_note_of_an_event_is_truncated_between_two_characters(scene):
     async def story():
-        async with running_reconciler(scene) as harness:
+        async with running_reconciler(scene, over_http=True) as harness:
             await harness.converge()
             problem = "🚀" * 600
             harness.edit(template={"pod": {"metadata": {"annotations": {"x": "y"}}}})

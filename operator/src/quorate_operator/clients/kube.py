@@ -357,10 +357,26 @@ class Kube:
         headers = {"Accept": form} if method == "GET" else {"Accept": JSON, "Content-Type": form}
         if method != "GET" and not self._may_write():
             raise KubeError(0, "this operator is not the active one")
+        status, raw = await self._send(method, path, query or [], headers, body)
+        REQUESTS.labels(method, f"{status // 100}xx").inc()
+        answer = _parse(raw)
+        if status >= 300:
+            raise _error(status, answer)
+        return answer
+
+    async def _send(
+        self,
+        method: str,
+        path: str,
+        query: list[tuple[str, str]],
+        headers: dict[str, str],
+        body: Json | str | None,
+    ) -> tuple[int, bytes]:
+        """Returns the response's status and body. Raises KubeError if there is no response."""
         request = await self._api.param_serialize(
             method,
             path,
-            query_params=query or [],
+            query_params=query,
             header_params=headers,
             body=body,
             auth_settings=["BearerToken"],
@@ -368,15 +384,10 @@ class Kube:
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 response = await self._api.call_api(*request)
-                raw: bytes = await response.read()  # type: ignore[no-untyped-call]
+                return response.status, await response.read()  # type: ignore[no-untyped-call]
         except (OSError, TimeoutError, aiohttp.ClientError) as error:
             REQUESTS.labels(method, "none").inc()
             raise KubeError(0, f"no answer from the Kubernetes API: {error!r}") from error
-        REQUESTS.labels(method, f"{response.status // 100}xx").inc()
-        answer = _parse(raw)
-        if response.status >= 300:
-            raise _error(response.status, answer)
-        return answer
 
 
 async def _name_apply(

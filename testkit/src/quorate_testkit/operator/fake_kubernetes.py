@@ -1,4 +1,4 @@
-"""The part of the Kubernetes API that the operator uses, over real HTTP; records every write.
+"""The part of the Kubernetes API that the operator uses; records every write.
 
 `run_controllers` stands in for Kubernetes' own controllers: it creates the pods of StatefulSets.
 
@@ -7,28 +7,41 @@ Read next: `objects.py`, which keeps the objects.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
-import copy
 import datetime
 import functools
 import json
-from collections.abc import AsyncIterator
-from typing import Any, Final
+from collections.abc import AsyncIterator, Mapping
+from typing import Any, Final, NamedTuple
 
+import msgspec
 import yaml
 from aiohttp import web
 from kubernetes.aio import client
 
-from quorate_operator.clients.kube import METADATA, Conflict, KubeError
+from quorate_operator.clients.kube import APPLY, METADATA, OUR_APPLY, Conflict, Kube, KubeError
 from quorate_testkit.operator import certificates
 from quorate_testkit.operator.objects import ObjectKey, Objects, copied
 
 Json = dict[str, Any]
+Response = tuple[int, Json]
+"""An HTTP status and a body."""
 _IMMUTABLE: Final = {
     "message": "metadata.uid: Invalid value: field is immutable",
     "details": {"causes": [{"reason": "FieldValueInvalid", "field": "metadata.uid"}]},
 }
 """The response to a patch whose object was replaced by another one of the same name."""
+
+
+class Request(NamedTuple):
+    """An HTTP request with its whole body."""
+
+    method: str
+    path: str
+    query: Mapping[str, str]
+    headers: Mapping[str, str]
+    body: bytes
 
 
 class FakeKubernetes:
@@ -63,6 +76,17 @@ class FakeKubernetes:
             yield client.Configuration(host=f"http://127.0.0.1:{port}", ca_cert_data=_unused_ca())
         finally:
             await runner.cleanup()
+
+    @contextlib.asynccontextmanager
+    async def connect(self, *, over_http: bool = False) -> AsyncIterator[Kube]:
+        """Yields a client. HTTP is optional, because it doubles the CPU time of a pass."""
+        async with contextlib.AsyncExitStack() as stack:
+            if over_http:
+                kube = Kube(await stack.enter_async_context(self.serve()))
+            else:
+                kube = _DirectKube(self)
+            stack.push_async_callback(kube.aclose)
+            yield kube
 
     def put(self, plural: str, manifest: Json) -> Json:
         """Stores an object that another client created."""
@@ -103,7 +127,7 @@ class FakeKubernetes:
                         "labels": {**labels, "controller-revision-hash": self.revision},
                         "annotations": dict(template["metadata"].get("annotations", {})),
                     },
-                    "spec": copy.deepcopy(template["spec"]),
+                    "spec": copied(template["spec"]),
                     "status": {
                         "podIP": address.format(ordinal=ordinal + 1),
                         "conditions": [{"type": "Ready", "status": "True"}],
@@ -112,31 +136,39 @@ class FakeKubernetes:
             )
 
     async def _handle(self, request: web.Request) -> web.StreamResponse:
+        status, body = self.respond(
+            Request(
+                request.method, request.path, request.query, request.headers, await request.read()
+            )
+        )
+        return web.json_response(body, status=status)
+
+    def respond(self, request: Request) -> Response:
         plural, namespace, name, part = _parts(request.path)
         if request.method == "GET":
             return self._get(plural, namespace, name, request)
         verb = _verb(request)
-        body = _read(verb, await request.read())
+        body = _read(verb, request.body)
         key = (plural, namespace, name or body["metadata"]["name"])
         write = f"{verb} {plural}/{key[2]}" + (f"/{part}" if part else "")
         self.writes.append(write)
         refused = self.refuse_once.pop(write, None) or self.refuse.get(write)
         if refused:
             status, message = refused
-            return web.json_response({"message": message}, status=status)
+            return status, {"message": message}
         if namespace in self.leaving and key not in self.objects:
             body = {"message": "no", "details": {"causes": [{"reason": "NamespaceTerminating"}]}}
-            return web.json_response(body, status=403)
+            return 403, body
         try:
-            return web.json_response(self._write(verb, key, body, request))
+            return 200, self._write(verb, key, body, request)
         except Conflict as conflict:
-            return web.json_response(_conflict_body(conflict), status=409)
+            return 409, _conflict_body(conflict)
         except KubeError as error:
             if verb != "delete" and error.message == "another uid":
-                return web.json_response(_IMMUTABLE, status=422)
-            return web.json_response({"message": error.message}, status=error.status)
+                return 422, _IMMUTABLE
+            return error.status, {"message": error.message}
 
-    def _write(self, verb: str, key: ObjectKey, body: Json, request: web.Request) -> Json:
+    def _write(self, verb: str, key: ObjectKey, body: Json, request: Request) -> Json:
         match verb:
             case "apply":
                 manager, force = request.query["fieldManager"], request.query["force"] == "true"
@@ -152,15 +184,15 @@ class FakeKubernetes:
                     raise KubeError(422, "note: can have at most 1024 bytes")
                 return self.store.create(key[0], body)
 
-    def _get(self, plural: str, namespace: str, name: str, request: web.Request) -> web.Response:
+    def _get(self, plural: str, namespace: str, name: str, request: Request) -> Response:
         if name:
             found = self.objects.get((plural, namespace, name))
             if found is None:
-                return web.json_response({"message": "not found"}, status=404)
-            return web.json_response(found)
+                return 404, {"message": "not found"}
+            return 200, found
         if plural in self.refuse_list:
             status, message = self.refuse_list[plural]
-            return web.json_response({"message": message}, status=status)
+            return status, {"message": message}
         fields = dict(
             one.split("=") for one in request.query.get("fieldSelector", "").split(",") if one
         )
@@ -175,7 +207,31 @@ class FakeKubernetes:
         end = begin + limit if limit else len(items)
         metadata = {"continue": str(end)} if end < len(items) else {}
         nothing: list[Json] | None = None if alone else []  # null, as in Kubernetes
-        return web.json_response({"items": items[begin:end] or nothing, "metadata": metadata})
+        return 200, {"items": items[begin:end] or nothing, "metadata": metadata}
+
+
+class _DirectKube(Kube):
+    """The operator's client, which passes its requests to the fake without a connection."""
+
+    def __init__(self, fake: FakeKubernetes) -> None:
+        super().__init__(client.Configuration(host="http://127.0.0.1:0", ca_cert_data=_unused_ca()))
+        self._fake = fake
+
+    async def _send(
+        self,
+        method: str,
+        path: str,
+        query: list[tuple[str, str]],
+        headers: dict[str, str],
+        body: Json | str | None,
+    ) -> tuple[int, bytes]:
+        if headers.get("Content-Type") == OUR_APPLY:
+            headers = headers | {"Content-Type": APPLY}
+        text = json.dumps(body) if isinstance(body, dict) else body or ""
+        request = Request(method, path, dict(query), headers, text.encode())
+        await asyncio.sleep(0)  # other tasks run while a request is in flight
+        status, answer = self._fake.respond(request)
+        return status, msgspec.json.encode(answer)
 
 
 def _read(verb: str, raw: bytes) -> Json:
@@ -196,7 +252,7 @@ def _unused_ca() -> str:
     return certificates.company_ca("unused", datetime.datetime.now(datetime.UTC)).certificate
 
 
-def _verb(request: web.Request) -> str:
+def _verb(request: Request) -> str:
     if request.method == "DELETE":
         return "delete"
     kinds = {"application/apply-patch+yaml": "apply", "application/json": "create"}

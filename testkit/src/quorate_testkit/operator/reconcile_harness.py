@@ -96,14 +96,12 @@ def claim(name: str) -> dict[str, Any]:
 
 
 @contextlib.asynccontextmanager
-async def running_reconciler(scene: Scene) -> AsyncIterator[ReconcileHarness]:
+async def running_reconciler(
+    scene: Scene, *, over_http: bool = False
+) -> AsyncIterator[ReconcileHarness]:
     fake = FakeKubernetes()
     cluster = scene.cluster()
     del cluster["status"]
     fake.put("brokerclusters", cluster)
-    async with fake.serve() as configuration:
-        kube = Kube(configuration)
-        try:
-            yield ReconcileHarness(scene, fake, kube)
-        finally:
-            await kube.aclose()
+    async with fake.connect(over_http=over_http) as kube:
+        yield ReconcileHarness(scene, fake, kube)

@@ -165,9 +165,5 @@ class Harness:
 @contextlib.asynccontextmanager
 async def harness(*namespaces: str) -> AsyncIterator[Harness]:
     fake = FakeKubernetes()
-    async with fake.serve() as configuration:
-        kube = Kube(configuration)
-        try:
-            yield Harness(fake, kube, namespaces)
-        finally:
-            await kube.aclose()
+    async with fake.connect() as kube:
+        yield Harness(fake, kube, namespaces)

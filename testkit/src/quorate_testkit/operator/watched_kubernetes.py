@@ -18,7 +18,7 @@ from typing import Any, Final
 from aiohttp import web
 
 from quorate_operator.clients import kube
-from quorate_testkit.operator.fake_kubernetes import FakeKubernetes
+from quorate_testkit.operator.fake_kubernetes import FakeKubernetes, Request, Response
 
 Json = dict[str, Any]
 BOOKMARK_S: Final = 50.0
@@ -144,12 +144,12 @@ class WatchedKubernetes(FakeKubernetes):
             self._watchers.discard(entry)
         return response
 
-    def _get(self, plural: str, namespace: str, name: str, request: web.Request) -> web.Response:
+    def _get(self, plural: str, namespace: str, name: str, request: Request) -> Response:
         if name or namespace or request.headers["Accept"] == kube.METADATA:
             return super()._get(plural, namespace, name, request)
         items = [_with_type_meta(plural, one) for one in self.store.some(plural, "", "")]
         metadata = {"resourceVersion": str(self._version)}
-        return web.json_response({"items": items, "metadata": metadata})
+        return 200, {"items": items, "metadata": metadata}
 
     @property
     def _version(self) -> int:

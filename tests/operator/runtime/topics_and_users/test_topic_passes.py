@@ -81,12 +81,8 @@ class Harness:
 @contextlib.asynccontextmanager
 async def harness(*namespaces: str) -> AsyncIterator[Harness]:
     fake = FakeKubernetes()
-    async with fake.serve() as configuration:
-        kube = Kube(configuration)
-        try:
-            yield Harness(fake, kube, namespaces)
-        finally:
-            await kube.aclose()
+    async with fake.connect() as kube:
+        yield Harness(fake, kube, namespaces)
 
 
 def test_topics_are_created_repaired_grown_and_reported_and_then_nothing_is_written():
