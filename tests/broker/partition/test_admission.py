@@ -68,7 +68,7 @@ def test_the_max_timestamp_is_computed_and_not_taken_from_the_header(
 
 
 def at(record: Record, offset: int) -> Record:
-    return dataclasses.replace(record, offset_delta=offset)
+    return msgspec.structs.replace(record, offset_delta=offset)
 
 
 def test_a_batch_whose_records_have_no_time_has_none() -> None:

@@ -25,6 +25,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 from collections.abc import Callable, Iterator, Mapping
+from typing import Any
 
 from quorate_broker.config.compatibility import accepted, kafka_settings
 from quorate_broker.config.definitions import defaults
@@ -185,8 +186,14 @@ class DynamicConfig:
 
 def _with_values(base: Settings, values: Mapping[str, object]) -> Settings:
     fields = {SETTINGS[name].attribute: value for name, value in values.items()}
-    found = dataclasses.replace(base, **fields)  # type: ignore[arg-type]  # checked by their rows
-    return dataclasses.replace(found, log_retention_ms=retention_ms(found))
+    found = _replace(base, fields)
+    return _replace(found, {"log_retention_ms": retention_ms(found)})
+
+
+def _replace(base: Settings, fields: Mapping[str, Any]) -> Settings:
+    """Copying hundreds of settings is slow, so this returns `base` if no value differs."""
+    changed = {name: value for name, value in fields.items() if getattr(base, name) != value}
+    return dataclasses.replace(base, **changed) if changed else base
 
 
 def _parse(row: Setting, text: str) -> object | None:

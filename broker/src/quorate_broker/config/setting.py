@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import functools
+import sys
 import tomllib
 
 from quorate_broker.config import listeners, network
@@ -54,7 +56,7 @@ class Kind(enum.StrEnum):
     LEVELS = "list of levels"
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class Setting:
     """One setting, with Kafka's name, its Admin API alias and its topic-level name, if any."""
 
@@ -74,10 +76,10 @@ class Setting:
     needs_restart: bool = True
     """Whether a change applies only after a restart."""
 
-    @property
+    @functools.cached_property
     def attribute(self) -> str:
         """The field of `Settings` that holds the value."""
-        return self.name.replace(".", "_")
+        return sys.intern(self.name.replace(".", "_"))  # interned keywords are matched faster
 
     @property
     def environment(self) -> str:

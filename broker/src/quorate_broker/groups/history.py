@@ -13,7 +13,6 @@ the coordinator changes. Next: `departures`, which defines the stored data.
 
 from __future__ import annotations
 
-import dataclasses
 import uuid
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable
@@ -143,7 +142,7 @@ class GroupHistories:
             history = self.of(_group_of(record.key))
             if history.departures or history.rebalances:
                 header = (HEADER, _encoder.encode(history))
-                written[at] = dataclasses.replace(record, headers=(*record.headers, header))
+                written[at] = msgspec.structs.replace(record, headers=(*record.headers, header))
 
     # --- events
 

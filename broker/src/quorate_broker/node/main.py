@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import functools
 import importlib.metadata
 import logging
 import random
@@ -160,9 +161,7 @@ class Node:
             self._disks.appends = NativeAppends(
                 settings.disk_threads, self._disks, self._disk, self._appends, self._timer
             )
-        version = registration.advertised_version(
-            settings, importlib.metadata.version("quorate-broker")
-        )
+        version = registration.advertised_version(settings, _read_version())
         self._authorization = Authorization(settings, self._clock)
         self._security = SecurityState(self._authorization)
         self._security.follow(self.dynamic_config)
@@ -520,3 +519,8 @@ class Node:
             )
             self._retired = True
             self._stopping.set()
+
+
+@functools.cache
+def _read_version() -> str:
+    return importlib.metadata.version("quorate-broker")

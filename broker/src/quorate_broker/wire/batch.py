@@ -24,7 +24,6 @@ from __future__ import annotations
 import contextlib
 import struct
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from enum import IntEnum
 
 import crc32c as crc32c_library
@@ -162,8 +161,7 @@ class InternalKind(IntEnum):
     MIRROR = 5
 
 
-@dataclass(frozen=True, slots=True)
-class InternalEntry:
+class InternalEntry(msgspec.Struct, frozen=True):
     """The content of an internal entry."""
 
     kind: InternalKind

@@ -7,7 +7,8 @@ decoding them. Next: `batch`, which wraps records.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+
+import msgspec
 
 Headers = tuple[tuple[str, bytes | None], ...]
 
@@ -16,8 +17,7 @@ class RecordError(Exception):
     """The bytes are not valid records."""
 
 
-@dataclass(frozen=True, slots=True)
-class Record:
+class Record(msgspec.Struct, frozen=True):
     """A record; its deltas are relative to the batch's base timestamp and base offset."""
 
     key: bytes | None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
 import logging
 from collections.abc import Sequence
 
@@ -54,7 +53,7 @@ class LogClient:
     async def append(self, position: Position, records: Sequence[Record]) -> bool:
         # The header distinguishes this batch from an equal change that another broker has decided.
         headers = (("write.id", self._parts.random.randbytes(8).hex().encode()),)
-        marked = [dataclasses.replace(records[0], headers=headers), *records[1:]]
+        marked = [msgspec.structs.replace(records[0], headers=headers), *records[1:]]
         built = bytes(batch.build(marked, timestamp_ms=self._parts.clock.wall_ms()))
         answer = await self._ask(log_leader.Append(self._me, position, built))
         return msgspec.msgpack.decode(answer, type=bool)
