@@ -187,7 +187,11 @@ class Workers:
             before, self._results[key] = self._results.get(key), result
             if before is not None and before.is_outage and not result.is_outage:
                 self._retry_others()
-            self._update_metrics()
+            if before is None or (before.blocked, before.unready) != (
+                result.blocked,
+                result.unready,
+            ):
+                self._update_metrics()
             await self._wait(waker, failures, result)
 
     async def _await_first_responses(self, key: Key, followers: _Followers) -> None:
