@@ -2,15 +2,19 @@
 long an example of Hypothesis takes, and each may have real brokers (`kafka`)."""
 
 import functools
+import importlib.util
 import os
+import pathlib
 import signal
 import sys
+import tempfile
 from collections.abc import Iterator
 
 import httpx
 import hypothesis
 import pytest
 import yaml
+from hypothesis.internal.conjecture import providers
 
 pytest_plugins = [
     "pytest_quorate.plugin",
@@ -22,6 +26,9 @@ hypothesis.settings.register_profile(
     "quorate", deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
 )
 hypothesis.settings.load_profile("quorate")
+# Hypothesis would parse every imported module of this repository for literals to use in examples.
+# That takes seconds, and makes a seed's examples depend on which other tests were collected.
+providers.is_local_module_file = lambda _: False
 
 # Without cached bytecode, every broker that a test starts compiles all its modules first.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -35,6 +42,10 @@ for number in (signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGTERM):
 
 # `yaml.safe_load` then uses libyaml, which reads the CRDs and charts many times faster.
 yaml.SafeLoader = yaml.CSafeLoader
+
+# httpx tries to import sniffio for each request, and Python does not remember a failed search.
+if importlib.util.find_spec("sniffio") is None:
+    sys.modules["sniffio"] = None
 
 
 @pytest.fixture(autouse=True, scope="session")
@@ -54,12 +65,13 @@ def shared_trust_store() -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True, scope="session")
-def forked_brokers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+def forked_brokers() -> Iterator[None]:
     """Clusters fork their nodes from one process that has imported the broker."""
     # Imported here, after bytecode caching has been enabled.
     from quorate_testkit.broker import forking, processes
 
-    launcher = forking.Launcher(lambda: tmp_path_factory.mktemp("fork-server"))
-    processes.Cluster.launcher = launcher
-    yield
-    launcher.close()
+    # With `tmp_path_factory`, pytest would resolve two more fixtures for every test.
+    with tempfile.TemporaryDirectory(prefix="fork-server-") as folder:
+        launcher = processes.Cluster.launcher = forking.Launcher(pathlib.Path(folder))
+        yield
+        launcher.close()

@@ -11,7 +11,7 @@ import pathlib
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from pytest_quorate.starter import Starter
 
@@ -53,8 +53,8 @@ class ForkedProcess:
 class Launcher:
     """Starts the fork server on first use. Closing it kills the nodes that tests left running."""
 
-    def __init__(self, make_folder: Callable[[], pathlib.Path]) -> None:
-        self._make_folder = make_folder
+    def __init__(self, folder: pathlib.Path) -> None:
+        self._folder = folder
         self._environment = _environment()
         self._starter: Starter | None = None
 
@@ -63,7 +63,7 @@ class Launcher:
         if _environment() != self._environment:
             return None
         if self._starter is None:
-            self._starter = Starter(self._make_folder() / "packages")
+            self._starter = Starter(self._folder / "packages")
         return ForkedProcess(self._starter, self._starter.run(arguments, log))
 
     def close(self) -> None:
