@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import functools
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
+import typer.main
 
 from quorate_testkit.operator.scene import Scene
+
+
+@pytest.fixture(scope="module")
+def cached_commands() -> Iterator[None]:
+    """Typer's test runner would build all commands again for each call."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("typer.testing._get_command", functools.cache(typer.main.get_command))
+        yield
 
 
 @pytest.fixture

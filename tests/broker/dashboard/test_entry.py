@@ -1,8 +1,6 @@
 """Which requests may pass, and who may read records and make changes."""
 
 import asyncio
-import subprocess
-import sys
 
 import httpx
 import pytest
@@ -69,12 +67,3 @@ def test_anonymous_users_need_a_listener_that_accepts_them(switch: Switch) -> No
     assert refusal(Client(), SASL, OPEN) is None
     assert refusal(Client(Principal("reader")), SASL) is None
     assert switch.setting in str(find_refusal(config.Settings(), Principal("reader"), switch))
-
-
-def test_a_broker_starts_without_importing_the_views() -> None:
-    program = "import sys, quorate_broker.node.main; print(*sys.modules)"
-    modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
-    assert {name.rpartition(".")[2] for name in modules if ".dashboard." in name} == {
-        "entry",
-        "timeline",
-    }

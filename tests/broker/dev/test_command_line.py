@@ -70,15 +70,6 @@ def test_dev_names_the_user_that_cannot_write_its_data(
     assert f"let user {os.getuid()} write to /volume" in capsys.readouterr().err
 
 
-def test_a_node_starts_without_a_library_for_command_lines() -> None:
-    looks = (
-        "import sys, quorate_broker.__main__, quorate_broker.node\n"
-        "print({'typer', 'pydantic', 'rich'} & set(sys.modules))"
-    )
-    done = subprocess.run([sys.executable, "-c", looks], capture_output=True, text=True, check=True)
-    assert done.stdout.strip() == "set()"
-
-
 def test_a_broker_may_open_as_many_files_as_the_system_lets_it() -> None:
     """Each partition keeps one open, and some runtimes of containers begin at 1,024."""
     looks = """

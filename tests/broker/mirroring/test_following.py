@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
-
 import pytest
 
 from quorate_broker.client import offsets
@@ -226,25 +223,6 @@ async def test_invalid_requests_are_refused_with_their_reason(source: Site, targ
         await target.request("POST", f"{link.path}/promote", {"topics": ["t"]})
     ).status_code == 400
     assert (await target.request("POST", "/v1/mirrors/other/pause", {})).status_code == 404
-
-
-WITHOUT_MIRROR = """
-import random, sys
-from quorate_testkit.broker.fakes import simdisk, virtual_time
-from quorate_testkit.broker.harnesses import single_node
-
-async def main():
-    async with single_node.running_node(simdisk.SimDisk(random.Random(1))) as node:
-        await single_node.produce((await node.topic("t"))[1], (b"k", b"v"))
-
-virtual_time.run(main())
-print(*(one.rpartition(".")[2] for one in sys.modules if ".mirroring." in one))
-"""
-
-
-def test_a_broker_without_a_mirror_imports_only_the_types_and_the_loader() -> None:
-    imported = subprocess.check_output([sys.executable, "-c", WITHOUT_MIRROR], text=True).split()
-    assert set(imported) <= {"loader", "progress", "shapes"}
 
 
 @on_two_clusters(source=1, target=1)

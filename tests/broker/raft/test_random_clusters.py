@@ -21,7 +21,7 @@ class RandomCluster(RuleBasedStateMachine):
 
     @initialize(eager=st.booleans(), small=st.booleans())
     def start(self, eager: bool, small: bool) -> None:
-        self.cluster = Cluster()
+        self.cluster = Cluster(quiet=True)
         words = ["cluster", str(NODES)] + ["eager"] * eager + ["small"] * small
         self.cluster.command(words)
         self.leaders: dict[int, int] = {}

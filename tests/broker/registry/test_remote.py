@@ -1,8 +1,6 @@
-"""Forwarding to brokers that fail, and what a node imports before the first request."""
+"""Forwarding to brokers that fail."""
 
 import asyncio
-import subprocess
-import sys
 
 import pytest
 
@@ -43,13 +41,3 @@ def test_a_flanking_node_finds_the_registry_on_the_hosts_of_the_admin_api() -> N
     settings = config.Settings(admin_urls=("https://brokers:9644/", "http://[::1]:9644"))
     assert not settings.registry_enable
     assert settings.broker_registry_urls == ("https://brokers:8081", "http://[::1]:8081")
-
-
-def test_a_node_opens_the_port_without_importing_the_registry() -> None:
-    program = """
-import sys, quorate_broker.node.main, quorate_broker.flanking
-quorate_broker.registry.entry.Loader(quorate_broker.config.Settings, None).build_app(None)
-print(*sys.modules)"""
-    modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
-    prefixes = ("quorate_broker.registry.", "quorate_broker.schemas", "avro", "google.protobuf")
-    assert [one for one in modules if one.startswith(prefixes)] == ["quorate_broker.registry.entry"]

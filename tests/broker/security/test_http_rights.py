@@ -6,6 +6,7 @@ The rows are compared with what is served: a new route or method needs one. See 
 from __future__ import annotations
 
 import asyncio
+import functools
 import re
 import types
 from collections.abc import Sequence
@@ -81,6 +82,12 @@ async def request(app: Any, method: str, path: str) -> httpx.Response:
         return await client.request(method, path, content=body, headers=headers)
 
 
+@functools.cache
+def build_admin_api(*given: Acl) -> Any:
+    """The app has no view, so no request can change anything."""
+    return admin.build(None, authorizer(*given))  # type: ignore[arg-type]
+
+
 @pytest.mark.parametrize(("method", "path"), routes(admin.build(None)))  # type: ignore[arg-type]
 def test_a_route_of_the_admin_api_needs_to_describe_or_alter_the_cluster(
     method: str, path: str, monkeypatch: pytest.MonkeyPatch
@@ -89,9 +96,7 @@ def test_a_route_of_the_admin_api_needs_to_describe_or_alter_the_cluster(
     right = (Op.DESCRIBE if method == "GET" else Op.ALTER), CLUSTER
 
     def status(*given: Acl) -> int:
-        # No handler gets further than to a view that is not there.
-        app = admin.build(None, authorizer(*given))  # type: ignore[arg-type]
-        return asyncio.run(request(app, method, path)).status_code
+        return asyncio.run(request(build_admin_api(*given), method, path)).status_code
 
     refused = (method, path) not in OPEN
     assert (status() == 403) is refused

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import re
 from collections.abc import Iterator
 from typing import Any
@@ -62,18 +63,19 @@ def requests(app: Starlette) -> Iterator[tuple[str, str]]:
                 yield from ((method, each) for each in spellings(path))
 
 
-async def ask(path: str, method: str, port: int) -> int:
-    """The status, over a connection of its own: clients such as httpx would tidy the path."""
-    reader, writer = await asyncio.open_connection(HOST, port)
-    writer.write(f"{method} {path} HTTP/1.1\r\nHost: {HOST}\r\nConnection: close\r\n\r\n".encode())
-    answer = await reader.read()
-    writer.close()
-    return int(answer.split(b" ", 2)[1])
-
-
 async def ask_all(app: Starlette, asked: list[tuple[str, str]]) -> list[tuple[str, str, int]]:
+    """Adds each response's status. A client such as httpx would tidy the paths."""
+    found = []
     async with serve.serving(app, HOST, 0) as server:
-        return [(*one, await ask(one[1], one[0], server.port)) for one in asked]
+        reader, writer = await asyncio.open_connection(HOST, server.port)
+        with contextlib.closing(writer):
+            for method, path in asked:
+                writer.write(f"{method} {path} HTTP/1.1\r\nHost: {HOST}\r\n\r\n".encode())
+                head = await reader.readuntil(b"\r\n\r\n")
+                (size,) = re.findall(rb"content-length: (\d+)", head)
+                await reader.readexactly(0 if method == "HEAD" else int(size))
+                found.append((method, path, int(head.split()[1])))
+    return found
 
 
 @pytest.mark.parametrize("port", ["admin", "proxy"])

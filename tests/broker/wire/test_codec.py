@@ -35,13 +35,6 @@ MESSAGES = [
     consumer_protocol.ConsumerProtocolSubscription,
     consumer_protocol.ConsumerProtocolAssignment,
 ]
-VERSIONED = [
-    pytest.param(cls, version, id=f"{cls.__name__}-v{version}")
-    for cls in MESSAGES
-    for version in range(
-        schema.message_of(cls).versions.first, schema.message_of(cls).versions.last + 1
-    )
-]
 NOISE = bytes(range(256)) + bytes([0, 0, 1, 2]) * 128
 """Mostly small numbers: the decoder accepts them as lengths, and reads on."""
 sources = st.randoms(use_true_random=False)
@@ -51,8 +44,15 @@ def encoded(message: object, version: int) -> bytes:
     return b"".join(codec.encode(message, version))
 
 
-@pytest.mark.parametrize(("cls", "version"), VERSIONED)
-def test_a_message_is_decoded_as_it_was_encoded(cls: type, version: int) -> None:
+def is_refused(cls: type, version: int, data: bytes) -> bool:
+    try:
+        codec.decode(cls, version, memoryview(data))
+    except codec.WireError:
+        return True
+    return False
+
+
+def check_round_trip(cls: type, version: int) -> None:
     for source in seeded(15, cls.__name__, version):
         message = arbitrary(cls, version, source)
         data = encoded(message, version)
@@ -61,8 +61,7 @@ def test_a_message_is_decoded_as_it_was_encoded(cls: type, version: int) -> None
         assert found == message
 
 
-@pytest.mark.parametrize(("cls", "version"), VERSIONED)
-def test_noise_is_a_message_or_malformed_and_nothing_else(cls: type, version: int) -> None:
+def check_noise(cls: type, version: int) -> None:
     for source in seeded(15, cls.__name__, version):
         noise = bytes(source.choices(NOISE, k=source.randrange(121)))
         try:
@@ -72,10 +71,7 @@ def test_noise_is_a_message_or_malformed_and_nothing_else(cls: type, version: in
         assert end <= len(noise)
 
 
-@pytest.mark.parametrize(("cls", "version"), VERSIONED)
-def test_a_damaged_message_is_a_message_or_malformed_and_nothing_else(
-    cls: type, version: int
-) -> None:
+def check_damage(cls: type, version: int) -> None:
     for source in seeded(15, cls.__name__, version):
         data = bytearray(encoded(arbitrary(cls, version, source), version))
         for _ in range(source.randrange(1, 4)):
@@ -88,13 +84,21 @@ def test_a_damaged_message_is_a_message_or_malformed_and_nothing_else(
         assert end <= len(data)
 
 
-@pytest.mark.parametrize(("cls", "version"), VERSIONED)
-def test_a_message_cut_short_is_malformed(cls: type, version: int) -> None:
+def check_truncation(cls: type, version: int) -> None:
     for source in seeded(2, cls.__name__, version):
         data = encoded(arbitrary(cls, version, source), version)
         for size in range(len(data)):
-            with pytest.raises(codec.WireError):
-                codec.decode(cls, version, memoryview(data)[:size])
+            assert is_refused(cls, version, data[:size])
+
+
+@pytest.mark.parametrize("cls", MESSAGES)
+def test_every_version_survives_a_round_trip_and_refuses_malformed_bytes(cls: type) -> None:
+    versions = schema.message_of(cls).versions
+    for version in range(versions.first, versions.last + 1):
+        check_round_trip(cls, version)
+        check_noise(cls, version)
+        check_damage(cls, version)
+        check_truncation(cls, version)
 
 
 @pytest.mark.parametrize(

@@ -14,12 +14,6 @@ from quorate_broker.wire.apis import APIS, ApiKey
 from quorate_broker.wire.messages import api_versions, fetch, heartbeat, produce, sasl
 from quorate_testkit.broker.cases.messages import arbitrary, seeded
 
-SERVED = [
-    pytest.param(api, version, id=f"{api.key.name}-v{version}")
-    for api in APIS.values()
-    for version in range(api.first_read, api.max_version + 1)
-]
-
 
 def whole(pieces: list[frames.Buffer]) -> memoryview:
     """One frame without its size, which is checked."""
@@ -28,8 +22,13 @@ def whole(pieces: list[frames.Buffer]) -> memoryview:
     return memoryview(data)[4:]
 
 
-@pytest.mark.parametrize(("api", "version"), SERVED)
-def test_a_request_and_its_response_cross_the_wire(api, version: int) -> None:
+@pytest.mark.parametrize("api", APIS.values(), ids=lambda api: api.key.name)
+def test_a_request_and_its_response_cross_the_wire_in_every_version(api) -> None:
+    for version in range(api.first_read, api.max_version + 1):
+        check_round_trip(api, version)
+
+
+def check_round_trip(api, version: int) -> None:
     for source in seeded(5, api.key.name, version):
         client_id = source.choice((None, "", "client", "\0é漢\N{ROCKET}"))
         request = arbitrary(api.request, version, source)

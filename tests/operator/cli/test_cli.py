@@ -21,6 +21,8 @@ from quorate_operator.cli.talk import CommandFailed, Kubectl
 from quorate_operator.plan.blocked import Blocked, Reason
 from quorate_testkit.operator.fake_broker import FakeBroker
 
+pytestmark = pytest.mark.usefixtures("cached_commands")
+
 NODES = [
     {"nodeId": n, "pod": f"orders-broker-{n - 1}", "role": "broker", "state": "active",
      "ready": n != 3, "leader": n == 2}

@@ -123,8 +123,9 @@ def test_lists_merge_by_key():
 
 @pytest.mark.parametrize("resource", crds.RESOURCES.values(), ids=crds.RESOURCES)
 def test_every_printer_column_shows_an_existing_field(resource):
+    root = resource.definition()["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     for name, _, path, _ in resource.columns:
-        node = resource.definition()["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+        node = root
         steps = [one for one in re.sub(r"\[[^]]*\]", "[]", path).split(".") if one]
         if steps[0] == "metadata":
             continue

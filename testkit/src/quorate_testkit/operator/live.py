@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Iterable
 from typing import Any
+
+from quorate_testkit.operator.objects import copied
 
 
 def as_live(manifests: Iterable[dict[str, Any]]) -> dict[tuple[str, str], Any]:
     """The manifests with the API server's defaults and metadata added, and empty fields removed."""
     live = {}
-    for manifest in copy.deepcopy(list(manifests)):
+    for manifest in map(copied, manifests):
         manifest["metadata"] |= {"uid": "x", "resourceVersion": "7", "managedFields": [{}]}
         filled = _FILL.get(manifest["kind"])
         if filled is not None:

@@ -359,7 +359,7 @@ def _read_entries(log: Log) -> list[Entry]:
 
 
 def _count_markers(log: Log) -> int:
-    return sum(not one.is_internal and one.is_control for _, one, _ in log.walk(0, 400))
+    return sum(not one.is_internal and one.is_control for _, one, _ in log.walk(0, 1 << 20))
 
 
 def test_cleaning_takes_nothing_that_counts_and_moves_nothing() -> None:

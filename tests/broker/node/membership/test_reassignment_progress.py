@@ -47,7 +47,7 @@ class Admin:
             found = await self.get(node_id, path)
             if seen(found):
                 return found
-            await asyncio.sleep(0.005)
+            await asyncio.sleep(0.05)
 
 
 @contextlib.asynccontextmanager

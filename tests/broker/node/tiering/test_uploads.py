@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
-import sys
 
 import pytest
 
@@ -271,25 +269,6 @@ async def test_cached_writes_are_uploaded_only_once_committed(cluster: TieredClu
         assert cluster.tiering.status().pending_bytes
         assert (led.state.high_watermark, cluster.store.stored) == (3, set())
     await cluster.drained()
-
-
-WITHOUT_STORE = """
-import random, sys
-from quorate_testkit.broker.fakes import simdisk, virtual_time
-from quorate_testkit.broker.harnesses import single_node
-
-async def main():
-    async with single_node.running_node(simdisk.SimDisk(random.Random(1))) as node:
-        await single_node.produce((await node.topic("t"))[1], (b"k", b"v"))
-
-virtual_time.run(main())
-always = {"quorate_broker.node.tiering", "quorate_broker.node.tiering.usage"}
-print([one for one in set(sys.modules) - always if {"tiering", "obstore"} & set(one.split("."))])
-"""
-
-
-def test_a_broker_without_a_store_does_not_import_tiered_storage() -> None:
-    assert subprocess.check_output([sys.executable, "-c", WITHOUT_STORE], text=True) == "[]\n"
 
 
 async def set_disk_space(

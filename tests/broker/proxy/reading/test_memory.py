@@ -1,10 +1,8 @@
-"""The memory that readers hold is bounded, and a node without readers does not load their code."""
+"""The memory that readers hold is bounded."""
 
 from __future__ import annotations
 
 import asyncio
-import subprocess
-import sys
 
 import pytest
 
@@ -65,9 +63,3 @@ def test_batches_that_wait_for_the_registry_count_against_the_budget() -> None:
         asyncio.run(page.add(PARTITION, fetch.PartitionData(records=RECORDS)))
     assert held == [len(RECORDS) - batch.HEADER_SIZE]
     assert (budget.held_bytes, page.positions) == (0, {PARTITION: 0})
-
-
-def test_a_node_starts_without_importing_the_routes() -> None:
-    program = "import sys, quorate_broker.node.main, quorate_broker.flanking; print(*sys.modules)"
-    modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
-    assert [name.rpartition(".")[2] for name in modules if ".proxy.reading." in name] == ["entry"]

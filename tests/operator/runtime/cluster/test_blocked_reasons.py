@@ -308,6 +308,7 @@ SCENES: dict[Reason, Callable[[ReconcileHarness], Awaitable[None]]] = {
 
 
 @pytest.mark.parametrize("reason", Reason)
+@pytest.mark.usefixtures("cached_commands")
 def test_a_reason_for_waiting_is_the_same_in_conditions_events_metric_and_command_line(
     scene, reason, monkeypatch
 ):

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
+from collections.abc import Coroutine
+from typing import Any, TypeVar, cast
 
 from quorate_broker.schemas.engine import InProcessEngine
 from quorate_broker.schemas.model import Dependency, Failure, Incompatibility, Schema, SchemaType
+
+T = TypeVar("T")
 
 
 class SchemaFormat:
@@ -23,17 +26,17 @@ class SchemaFormat:
         return Schema(self._type, _text(source), tuple(dependencies))
 
     def parse(self, source: object, *, normalize: bool = False) -> str:
-        return asyncio.run(self._engine.parse(self.schema(source), normalize=normalize))
+        return _run(self._engine.parse(self.schema(source), normalize=normalize))
 
     def fingerprint(self, source: object) -> str:
-        return asyncio.run(self._engine.fingerprint(self.schema(source)))
+        return _run(self._engine.fingerprint(self.schema(source)))
 
     def render(self, source: object, form: str) -> str:
-        return asyncio.run(self._engine.render(self.schema(source), form))
+        return _run(self._engine.render(self.schema(source), form))
 
     def check(self, old: object, new: object, *, forward: bool = False) -> list[Incompatibility]:
         schemas = self.schema(new), self.schema(old)
-        return asyncio.run(self._engine.check(*schemas, backward=not forward, forward=forward))
+        return _run(self._engine.check(*schemas, backward=not forward, forward=forward))
 
     def broken_rules(self, old: object, new: object) -> str:
         return " ".join(one.rule for one in self.check(old, new))
@@ -41,9 +44,7 @@ class SchemaFormat:
     def encode(self, source: object, value: object, message: str = "") -> bytes:
         """Raises ValueError with the message of a failure."""
         documents = [_text(value).encode()]
-        (result,) = asyncio.run(
-            self._engine.encode(self.schema(source), documents, message=message)
-        )
+        (result,) = _run(self._engine.encode(self.schema(source), documents, message=message))
         if isinstance(result, Failure):
             raise ValueError(result.message)
         return result
@@ -51,10 +52,19 @@ class SchemaFormat:
     def decode(self, source: object, payload: bytes, *, tagged: bool = False) -> str:
         """Raises ValueError with the message of a failure."""
         schema = self.schema(source)
-        (result,) = asyncio.run(self._engine.decode(schema, [payload], tagged_unions=tagged))
+        (result,) = _run(self._engine.decode(schema, [payload], tagged_unions=tagged))
         if isinstance(result, Failure):
             raise ValueError(result.message)
         return result.json.decode()
+
+
+def _run(call: Coroutine[Any, Any, T]) -> T:
+    """The engine never waits in this process, so its calls need no event loop."""
+    try:
+        call.send(None)
+    except StopIteration as end:
+        return cast("T", end.value)
+    raise AssertionError("the schema engine waits for something")
 
 
 def _text(source: object) -> str:

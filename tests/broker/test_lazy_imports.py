@@ -1,0 +1,58 @@
+"""A node starts quickly and needs little memory, because it imports a feature at its first use."""
+
+import subprocess
+import sys
+
+import pytest
+
+PLAIN_NODE = """
+import random, sys
+from quorate_broker import __main__, config, flanking
+from quorate_broker.registry import entry
+from quorate_testkit.broker.fakes import simdisk, virtual_time
+from quorate_testkit.broker.harnesses import single_node
+
+async def main():
+    async with single_node.running_node(simdisk.SimDisk(random.Random(1))) as node:
+        await single_node.produce((await node.topic("t"))[1], (b"k", b"v"))
+
+virtual_time.run(main())
+entry.Loader(config.Settings, None).build_app(None)
+print(*sys.modules)
+"""
+
+
+@pytest.fixture(scope="module")
+def modules() -> set[str]:
+    """The modules of a new process that has stored a record and built the registry's app."""
+    return set(subprocess.check_output([sys.executable, "-c", PLAIN_NODE], text=True).split())
+
+
+def find_inside(package: str, modules: set[str]) -> set[str]:
+    return {name.rpartition(".")[2] for name in modules if f".{package}." in name}
+
+
+def test_a_node_starts_without_a_library_for_command_lines(modules: set[str]) -> None:
+    assert not {"typer", "pydantic", "rich"} & modules
+
+
+def test_a_broker_starts_without_the_views_of_the_dashboard(modules: set[str]) -> None:
+    assert find_inside("dashboard", modules) == {"entry", "timeline"}
+
+
+def test_a_node_starts_without_the_routes_that_read_records(modules: set[str]) -> None:
+    assert find_inside("proxy.reading", modules) == {"entry"}
+
+
+def test_a_node_opens_the_port_without_importing_the_registry(modules: set[str]) -> None:
+    prefixes = ("quorate_broker.registry.", "quorate_broker.schemas", "avro", "google.protobuf")
+    assert [one for one in modules if one.startswith(prefixes)] == ["quorate_broker.registry.entry"]
+
+
+def test_a_broker_without_a_mirror_imports_only_the_types_and_the_loader(modules: set[str]) -> None:
+    assert find_inside("mirroring", modules) <= {"loader", "progress", "shapes"}
+
+
+def test_a_broker_without_a_store_does_not_import_tiered_storage(modules: set[str]) -> None:
+    always = {"quorate_broker.node.tiering", "quorate_broker.node.tiering.usage"}
+    assert not [one for one in modules - always if {"tiering", "obstore"} & set(one.split("."))]
