@@ -11,7 +11,13 @@ from quorate_testkit.broker import processes
 from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.kafka import kafka_tools
 from quorate_testkit.broker.kafka.apache_kafka import SCRAM, ApacheKafka
-from quorate_testkit.broker.kafka.migration import PATIENCE_S, Mirror, read_all, wait_until_equal
+from quorate_testkit.broker.kafka.migration import (
+    PATIENCE_S,
+    TRANSACTION_MS,
+    Mirror,
+    read_all,
+    wait_until_equal,
+)
 from quorate_testkit.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(900)]
@@ -49,7 +55,9 @@ class Side:
         assert errors == [None] * len(keys)
 
     def begin(self, topic, keys):
-        producer = self.producer(transactional_id=f"{topic}-{keys}")
+        producer = self.producer(
+            transactional_id=f"{topic}-{keys}", transaction_timeout_ms=TRANSACTION_MS
+        )
         producer.init_transactions(PATIENCE_S)
         producer.begin_transaction()
         self.write(topic, keys, producer)

@@ -35,7 +35,9 @@ def test_a_group_reads_from_the_begin_and_shows_how_far_it_is(
             for line in pages.commands("share-groups")
         )
         eventually(lambda: "workers" in run(configure), "share groups are on")
-        assert {"one", "two"} <= {*run(consume).split()}
+        # On a busy machine, joining the group can take longer than the guide's timeout.
+        consume = re.sub(r"--timeout-ms \d+", "--timeout-ms 120000", consume)
+        assert {"one", "two"} <= {*run(f"{consume} --max-messages 2").split()}
         # GROUP TOPIC PARTITION START-OFFSET LAG
         assert re.search(r"(?m)^workers\s+orders\s+0\s+2\s+0", run(describe))
 

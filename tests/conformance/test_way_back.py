@@ -42,6 +42,7 @@ class Side:
 
     def producer(self, transactional_id: str = "", codec: str = "none"):
         more = {"transactional.id": self.name + transactional_id} if transactional_id else {}
+        more |= {"transaction.timeout.ms": migration.TRANSACTION_MS}
         more |= {"compression.type": codec, "enable.idempotence": True}
         producer = confluent_kafka.Producer(self.settings | more)
         producer.list_topics(self.name, PATIENCE_S)
@@ -66,6 +67,16 @@ class Side:
                 self.write(f"{number}" * 200, None, "", producer=producer)
             aborted.abort_transaction(PATIENCE_S)
             kept.commit_transaction(PATIENCE_S)
+        # A coordinator responds before it writes the markers.
+        eventually(self._has_no_open_transaction, "the last markers", PATIENCE_S)
+
+    def _has_no_open_transaction(self) -> bool:
+        def read_end(level: confluent_kafka.IsolationLevel) -> int:
+            asked = {TopicPartition(self.name, 0): admin.OffsetSpec.latest()}
+            (found,) = self.admin.list_offsets(asked, isolation_level=level).values()
+            return found.result(PATIENCE_S).offset
+
+        return len({*map(read_end, confluent_kafka.IsolationLevel)}) == 1
 
     def read(self, isolation: str = "read_committed") -> list:
         return migration.read_all(self.bootstrap, self.name, isolation)

@@ -11,6 +11,8 @@ from quorate_testkit.broker import processes
 from quorate_testkit.waiting import eventually
 
 PATIENCE_S = 240.0
+TRANSACTION_MS = 900_000
+"""A transaction that a test keeps open must not time out on a busy machine."""
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
 
 
