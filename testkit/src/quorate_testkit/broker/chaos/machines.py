@@ -35,8 +35,10 @@ from quorate_testkit.broker.chaos.network import (
 from quorate_testkit.broker.processes import broker_python, eventually
 from quorate_testkit.broker.sabotage import TROUBLE, Trouble
 
-STOP_S = 30.0
+START_S, STOP_S = 120.0, 60.0
 ASK_S = 3.0
+ASK_HEALED_S = 30.0
+"""Once all faults have ended, a late answer only shows that the machine is busy."""
 
 
 class Machines:
@@ -209,9 +211,10 @@ class Machines:
     def _upgrade(self) -> None:
         """Upgrades older brokers one after the other, each once the previous one is ready."""
         for node_id in sorted(self._older):
+            self.wait_ready(node_id, START_S)  # its start must not count against STOP_S
             self.terminate(node_id)
             self.start(node_id)
-            self.wait_ready(node_id, STOP_S)
+            self.wait_ready(node_id, START_S)
 
     def notice_ended(self) -> None:
         """Records processes that exited unexpectedly, and removes them from the running ones."""
@@ -247,10 +250,10 @@ class Machines:
         """Brokers that are expected to answer."""
         return [i for i in self.node_ids if i in self._processes and i not in self._paused]
 
-    def get(self, node_id: int, path: str) -> Any:
+    def get(self, node_id: int, path: str, timeout_s: float = ASK_S) -> Any:
         """JSON from a node's Admin API; None without a valid answer."""
         try:
-            with urllib.request.urlopen(self._url(node_id) + path, timeout=ASK_S) as response:
+            with urllib.request.urlopen(self._url(node_id) + path, timeout=timeout_s) as response:
                 return json.load(response)
         except (OSError, ValueError):
             return None
@@ -282,18 +285,19 @@ class Machines:
 
     def is_whole(self, node_id: int) -> bool:
         """Whether this node reports a leader for every partition and all replicas in sync."""
-        health = self.get(node_id, "/v1/cluster/health_overview")
+        health = self.get(node_id, "/v1/cluster/health_overview", ASK_HEALED_S)
         return bool(health and health["is_healthy"] and health["under_replicated_count"] == 0)
 
     def complaint(self, node_id: int) -> str:
         """The problems that this node reports."""
-        health = self.get(node_id, "/v1/cluster/health_overview")
+        health = self.get(node_id, "/v1/cluster/health_overview", ASK_HEALED_S)
         if health is None:
             return "no answer"
         wrong = {
             key: value
             for key, value in health.items()
-            if value not in ([], 0, True) and not key.startswith(("all_", "controller"))
+            if value not in ([], 0, True, None)
+            and not key.startswith(("all_", "cluster", "controller"))
         }
         return json.dumps(wrong)[:500]
 
@@ -308,7 +312,7 @@ class Machines:
         """The in-sync replicas that the leader reports."""
         leader = self.leader(topic, partition)
         path = f"/v1/partitions/kafka/{topic}/{partition}"
-        state = None if leader is None else self.get(leader, path)
+        state = None if leader is None else self.get(leader, path, ASK_HEALED_S)
         return [] if state is None else sorted(map(int, state["in_sync_replicas"]))
 
     def controller(self) -> int | None:

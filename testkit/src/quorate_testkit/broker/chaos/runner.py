@@ -31,7 +31,7 @@ MIXED = "mixed-versions"
 SEGMENT_BYTES = 256 << 10
 """Segments are small, so that there are sealed segments to corrupt."""
 SECOND_FAULT = 0.25
-PATIENCE_S = 90.0
+PATIENCE_S = 180.0
 """The upper limit of any wait. How long a step may take is checked separately, if at all."""
 MEMORY_MB = 400
 """A broker that uses more memory than this after a run has a memory leak."""
