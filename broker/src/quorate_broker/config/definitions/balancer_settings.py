@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 from quorate_broker.config.definitions.registry_settings import RegistrySettings
-from quorate_broker.config.definitions.rows import shared, string
+from quorate_broker.config.definitions.rows import section, shared, string
 from quorate_broker.config.setting import MAX_INT64, Scope
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class BalancerSettings(RegistrySettings):
     """The part of `settings.Settings` for the balancer."""
 

@@ -8,16 +8,14 @@ prefix, settings such as `ssl.keystore.location` apply to the node's own ports. 
 
 from __future__ import annotations
 
-import dataclasses
-
 from quorate_broker.config.definitions.node_settings import NodeSettings
-from quorate_broker.config.definitions.rows import string
+from quorate_broker.config.definitions.rows import section, string
 from quorate_broker.config.tls_files import TlsFiles
 
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class ClientSettings(NodeSettings):
     """The settings for a flanking node's connections to the brokers, as a part of
     `settings.Settings`."""

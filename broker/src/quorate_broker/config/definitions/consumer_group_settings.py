@@ -6,16 +6,14 @@ limits that are set here. Read next: `settings`.
 
 from __future__ import annotations
 
-import dataclasses
-
-from quorate_broker.config.definitions.rows import shared, string
+from quorate_broker.config.definitions.rows import section, shared, string
 from quorate_broker.config.definitions.transaction_settings import TransactionSettings
 from quorate_broker.config.setting import Scope
 
 _POLICIES = ("bidirectional", "upgrade", "downgrade", "disabled")
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class ConsumerGroupSettings(TransactionSettings):
     """The part of `settings.Settings` for consumer groups."""
 

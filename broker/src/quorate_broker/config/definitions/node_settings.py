@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import dataclasses
-
-from quorate_broker.config.definitions.rows import port, row, string
+from quorate_broker.config.definitions.rows import port, row, section, string
 from quorate_broker.config.listeners import Listener
 from quorate_broker.config.network import Seed
 from quorate_broker.config.setting import LEVELS, Kind
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class NodeSettings:
     """The part of `settings.Settings` for a node's identity, listeners and logging."""
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import dataclasses
 import datetime
 
-from quorate_broker.config.definitions.rows import row, shared, string
+from quorate_broker.config.definitions.rows import row, section, shared, string
 from quorate_broker.config.definitions.share_group_settings import ShareGroupSettings
 from quorate_broker.config.setting import Kind
 from quorate_broker.config.store_location import (
@@ -24,7 +24,7 @@ def _for_restore(name: str, choices: tuple[str, ...] = ()) -> str:
     return field
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class ObjectStoreSettings(ShareGroupSettings):
     """The part of `settings.Settings` for object stores."""
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import dataclasses
 from urllib.parse import urlsplit
 
-from quorate_broker.config.definitions.rows import port, row, string
+from quorate_broker.config.definitions.rows import port, row, section, string
 from quorate_broker.config.definitions.security_settings import HTTP_AND_HTTPS
 from quorate_broker.config.definitions.tiered_storage_settings import TieredStorageSettings
 from quorate_broker.config.network import Address
@@ -13,7 +12,7 @@ from quorate_broker.config.setting import MAX_INT64, Kind
 from quorate_broker.config.tls_files import CLIENT_AUTH, TlsFiles
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class RegistrySettings(TieredStorageSettings):
     """The part of `settings.Settings` for the schema registry."""
 

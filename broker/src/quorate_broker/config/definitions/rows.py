@@ -10,9 +10,22 @@ Read next: `node_settings`, `storage_settings`, `topic_config`, `settings`, in t
 from __future__ import annotations
 
 import dataclasses
-from typing import Any
+from typing import Any, TypeVar, dataclass_transform
 
 from quorate_broker.config.setting import Kind, Scope, Setting
+
+T = TypeVar("T")
+
+
+@dataclass_transform(frozen_default=True, kw_only_default=True)
+def section(cls: type[T]) -> type[T]:
+    """Declares a base class of `Settings`, which has fields but no instances of its own.
+
+    Generating the methods of a dataclass for each base class would slow down a broker's start.
+    """
+    return dataclasses.dataclass(
+        frozen=True, slots=True, kw_only=True, init=False, repr=False, eq=False
+    )(cls)
 
 
 def row(name: str, kind: Kind, default: object, doc: str, **more: Any) -> Any:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 from quorate_broker.config.definitions.client_settings import ClientSettings
-from quorate_broker.config.definitions.rows import row, string
+from quorate_broker.config.definitions.rows import row, section, string
 from quorate_broker.config.setting import Kind
 from quorate_broker.config.tls_files import CLIENT_AUTH, DEFAULT_VERSIONS, TLS_VERSIONS, TlsFiles
 
@@ -14,7 +12,7 @@ HTTP_AND_HTTPS = "HTTP,HTTPS"
 _VERSION_LISTS = (DEFAULT_VERSIONS, *TLS_VERSIONS)
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class SecuritySettings(ClientSettings):
     """The part of `settings.Settings` for TLS and authentication."""
 

@@ -5,14 +5,12 @@ Read next: `settings`.
 
 from __future__ import annotations
 
-import dataclasses
-
 from quorate_broker.config.definitions.consumer_group_settings import ConsumerGroupSettings
-from quorate_broker.config.definitions.rows import row, shared, string
+from quorate_broker.config.definitions.rows import row, section, shared, string
 from quorate_broker.config.setting import Kind, Scope
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class ShareGroupSettings(ConsumerGroupSettings):
     """The part of `settings.Settings` for share groups."""
 

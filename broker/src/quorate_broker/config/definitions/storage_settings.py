@@ -5,16 +5,14 @@ Read next: `topic_config`, which has the settings that a topic can override.
 
 from __future__ import annotations
 
-import dataclasses
-
-from quorate_broker.config.definitions.rows import broker, row, shared, string
+from quorate_broker.config.definitions.rows import broker, row, section, shared, string
 from quorate_broker.config.definitions.security_settings import SecuritySettings
 from quorate_broker.config.setting import MAX_INT64, Kind, Scope
 
 DAY_MS = 24 * 60 * 60 * 1000
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class StorageSettings(SecuritySettings):
     """The part of `settings.Settings` for topics, logs and disks."""
 

@@ -5,14 +5,12 @@ Read next: `settings`.
 
 from __future__ import annotations
 
-import dataclasses
-
 from quorate_broker.config.definitions.object_store_settings import ObjectStoreSettings
-from quorate_broker.config.definitions.rows import broker, row
+from quorate_broker.config.definitions.rows import broker, row, section
 from quorate_broker.config.setting import MAX_INT64, Kind, Scope
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class TieredStorageSettings(ObjectStoreSettings):
     """The part of `settings.Settings` for tiered storage."""
 

@@ -13,7 +13,7 @@ import dataclasses
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from quorate_broker.config.definitions.rows import broker, row, shared, string
+from quorate_broker.config.definitions.rows import broker, row, section, shared, string
 from quorate_broker.config.definitions.storage_settings import DAY_MS, StorageSettings
 from quorate_broker.config.setting import MAX_INT64, Kind, Scope, Setting
 
@@ -99,7 +99,7 @@ _PARSERS: dict[Kind, Callable[[str], object]] = {
 }
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class TopicDefaults(StorageSettings):
     """The cluster-wide defaults of topic settings, as a part of `settings.Settings`.
 

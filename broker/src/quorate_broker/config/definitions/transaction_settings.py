@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import dataclasses
-
-from quorate_broker.config.definitions.rows import row, shared
+from quorate_broker.config.definitions.rows import row, section, shared
 from quorate_broker.config.definitions.topic_config import TopicDefaults
 from quorate_broker.config.setting import MAX_INT64, Kind, Scope
 
 _MAX_INT32 = (1 << 31) - 1
 
 
-@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+@section
 class TransactionSettings(TopicDefaults):
     """The part of `settings.Settings` for transactions."""
 
