@@ -43,6 +43,11 @@ class ReconcileContext:
     )
     """The cache of `memoize`."""
 
+    def replace(self, **fields: Any) -> ReconcileContext:
+        """Returns a context with these fields. If none differs, the cache of `memoize` is kept."""
+        is_same = all(getattr(self, name) == value for name, value in fields.items())
+        return self if is_same else dataclasses.replace(self, **fields)
+
     @property
     def names(self) -> Names:
         return Names(self.observed.key)
@@ -89,7 +94,7 @@ def memoize(
     @functools.wraps(question)
     def answer(context: ReconcileContext, /, *of: P.args, **more: P.kwargs) -> T:
         answers = context._answers
-        key = (question, *map(id, of), *map(id, more.values()))
+        key = (question, *map(id, of), *map(id, more.values())) if of or more else (question,)
         if key not in answers:
             answers[key] = (
                 question(context, *of, **more),

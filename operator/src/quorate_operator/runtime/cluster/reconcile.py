@@ -294,7 +294,7 @@ class Reconciler:
                 labels = node["metadata"].get("labels") or {} if node else {}
                 places[name] = NodeLabels(labels)
         observed = dataclasses.replace(context.observed, places=places)
-        return dataclasses.replace(context, observed=observed)
+        return dataclasses.replace(context, observed=observed) if places else context
 
     async def _with_volume_nodes(self, context: ReconcileContext) -> ReconcileContext:
         """Adds the state of the Kubernetes nodes whose volumes may have to be replaced."""
@@ -351,7 +351,7 @@ class Reconciler:
 
     async def _pass(self, context: ReconcileContext) -> Result:
         failed = images.find_failure(context, images.find_requested(context, self._default))
-        context = dataclasses.replace(context, failed_image=failed)
+        context = context.replace(failed_image=failed)
         wanted, desired = self._render_desired(context)
         known = len(context.observed.children)
         context = await self._with_name_conflicts(context, desired)
@@ -421,9 +421,9 @@ class Reconciler:
         """Plans the actions. A rollout that is about to begin needs a slot in the budget first."""
         key, actions = context.observed.key, plan(context, desired)
         if any(isinstance(one, TakePermit | Transfer) for one in actions):
-            context = dataclasses.replace(context, waits_for=self.budget.take(key))
+            context = context.replace(waits_for=self.budget.take(key))
             actions = plan(context, desired)
-        return dataclasses.replace(context, rolling=self.budget.holds(key)), actions
+        return context.replace(rolling=self.budget.holds(key)), actions
 
     async def _observe(self, key: Key, views: Mapping[str, View]) -> Observed | None:
         selector, specs = selector_text(key), f"{last_valid_spec.SELECTOR}{key.name}"
