@@ -16,7 +16,7 @@ import itertools
 from collections.abc import Callable, Iterator
 from typing import Any, Final, TypeVar
 
-import pydantic_core
+import msgspec
 
 from quorate_operator.clients.kube import Conflict, KubeError, Owner
 
@@ -35,7 +35,7 @@ RESTORED: Final = "velero.io/restore-name"
 
 def copied(value: T) -> T:
     """A copy by way of JSON, as a client receives it; many times as fast as `copy.deepcopy`."""
-    found: T = pydantic_core.from_json(pydantic_core.to_json(value))
+    found: T = msgspec.json.decode(msgspec.json.encode(value))
     return found
 
 
@@ -68,6 +68,8 @@ class Objects:
         """Plurals and namespaces whose ResourceQuota has no room for another object."""
         self.changes = 0
         """Number of changes so far."""
+        self.lease_changes = 0
+        """How many of the changes were those of leases, which are renewed constantly."""
         self._owned: dict[ObjectKey, dict[str, set[_Path]]] = {}
         self._versions = itertools.count(1)
 
@@ -89,6 +91,7 @@ class Objects:
 
     def _notify_watchers(self, what: str, key: ObjectKey, found: Json) -> None:
         self.changes += 1
+        self.lease_changes += key[0] == "leases"
         for watcher in self.watchers:
             watcher(what, key, found)
 
@@ -136,8 +139,8 @@ class Objects:
             live = self.put(key[0], {"metadata": {"name": key[2], "namespace": key[1]}})
         else:
             self._expect(live, body["metadata"])
-        found = _conflicts(owned, manager, wanted, dict(_leaves(live)))
-        if found and not force:
+        found = () if force else _conflicts(owned, manager, wanted, dict(_leaves(live)))
+        if found:
             raise Conflict("conflict", found)
         before = copied(live)
         for path in owned.get(manager, set()) - set(wanted):

@@ -19,6 +19,7 @@ from quorate_operator.clients.kube import KINDS, WATCH_S, KubeError, Preconditio
 from quorate_operator.facts import Survey
 from quorate_testkit.operator.objects import Json, ObjectKey, copied
 from quorate_testkit.operator.simulation.cluster import NAMESPACE, Cluster, now_s
+from quorate_testkit.operator.simulation.loop import pass_time
 from quorate_testkit.operator.simulation.options import Trouble
 
 REFUSALS: Final = (429, 500, 503)
@@ -47,9 +48,9 @@ class Life:
 
     async def pass_time(self) -> None:
         slow = self.happens(self.trouble.slow)
-        await asyncio.sleep(self.random.uniform(0.001, 8.0 if slow else 0.02))
+        await pass_time(self.random.uniform(0.001, 8.0 if slow else 0.02))
         if self.paused_until_s > now_s():
-            await asyncio.sleep(self.paused_until_s - now_s())
+            await pass_time(self.paused_until_s - now_s())
         if self.happens(self.trouble.killed):
             await self._die()
 
@@ -159,7 +160,7 @@ class Api:
         receive("", {})
         self._cluster.store.watchers.append(deliver)
         try:
-            await asyncio.sleep(WATCH_S)
+            await pass_time(WATCH_S)
         finally:
             self._cluster.store.watchers.remove(deliver)
 
@@ -244,7 +245,7 @@ class Api:
         await life.pass_time()
         if self._cluster.down or life.happens(trouble.lost):
             self._saw("a request was lost")
-            await asyncio.sleep(life.random.uniform(0.1, 2))
+            await pass_time(life.random.uniform(0.1, 2))
             raise KubeError(0, "no answer from the Kubernetes API")
         if self._cluster.errors and not is_lease:
             self._saw("a request met a long time of errors")

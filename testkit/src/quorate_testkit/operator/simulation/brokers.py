@@ -20,6 +20,7 @@ from quorate_operator.clients.admin import AdminError
 from quorate_operator.facts import LeaderTerm, Member, Partition, SecurityStatus, Survey, View
 from quorate_testkit.operator.objects import Json
 from quorate_testkit.operator.simulation.cluster import Cluster, now_s
+from quorate_testkit.operator.simulation.loop import pass_time
 from quorate_testkit.operator.simulation.options import Options, Trouble
 from quorate_testkit.operator.simulation.sharing import Shared
 from quorate_testkit.operator.topic_store import TopicStore
@@ -92,6 +93,8 @@ class Brokers:
         """The pending long polls: the broker, the client's last view, and the future to resolve."""
         self._questions = 0
         """Number of long polls so far."""
+        self._tossed = False
+        """Whether the turn made a random choice."""
         self._settled: Hashable = None
         """The state after the last turn that changed nothing."""
         cluster.started = self._started
@@ -180,7 +183,7 @@ class Brokers:
 
     async def run(self) -> None:
         while True:
-            await asyncio.sleep(self._random.uniform(0.1, 0.6))
+            await pass_time(self._random.uniform(0.1, 0.6))
             self.turn()
 
     def turn(self) -> None:
@@ -192,11 +195,15 @@ class Brokers:
         before = self._standing()
         if before == self._settled:
             return
-        dice = self._random.getstate()
+        self._tossed = False
         self._advance()
         # A random event that did not happen this time may happen in the next turn.
-        is_settled = before == self._standing() and dice == self._random.getstate()
+        is_settled = not self._tossed and before == self._standing()
         self._settled = before if is_settled else None
+
+    def _happens(self, chance: float) -> bool:
+        self._tossed = True
+        return self._random.random() < chance
 
     def _advance(self) -> None:
         self._boot()
@@ -232,7 +239,7 @@ class Brokers:
     def _answer_waiting(self) -> None:
         """Answers the long polls of brokers whose view changed. When connections may fail at
         random, all long polls are answered in every turn."""
-        views = self.views() if self._waiting else {}
+        views = self.views() if self._waiting and not self._trouble.unanswered else {}
         waiting, self._waiting = self._waiting, []
         for node_id, known, answered in waiting:
             if self._trouble.unanswered or views.get(node_id) != known:
@@ -333,7 +340,7 @@ class Brokers:
         if not able:
             return
         chance = 0.4 if self.leader == NOBODY else self._trouble.flips
-        if chance and self._random.random() < chance:
+        if chance and self._happens(chance):
             self.leader, self.term = self._random.choice(able), self.term + 1
 
     def _join(self) -> None:
@@ -343,7 +350,7 @@ class Brokers:
         for one in self.processes.values():
             known = self.members.get(one.node_id)
             free = not one.retired and one.node_id not in self.departed
-            if one.up and free and known != one.disk and self._random.random() < 0.3:
+            if one.up and free and known != one.disk and self._happens(0.3):
                 if known is not None:
                     self._lost(one.node_id)
                 self.members[one.node_id] = one.disk
@@ -359,12 +366,12 @@ class Brokers:
             able = sorted(group.in_sync & alive)
             if group.leader not in able:
                 group.leader = NOBODY
-            if group.leader == NOBODY and able and self._random.random() < 0.5:
+            if group.leader == NOBODY and able and self._happens(0.5):
                 group.leader = self._random.choice(able)
             if group.leader == NOBODY or group.in_sync.issuperset(group.replicas):
                 continue
             for node_id in sorted((set(group.replicas) & alive) - group.in_sync):
-                if self._random.random() < 0.15:
+                if self._happens(0.15):
                     group.in_sync.add(node_id)
 
     def _drain(self) -> None:
@@ -372,10 +379,10 @@ class Brokers:
             return
         for node_id in sorted(self.draining):
             for group in self.groups.values():
-                if node_id in group.replicas and self._random.random() < 0.2:
+                if node_id in group.replicas and self._happens(0.2):
                     self._move(group, node_id)
             ready = not self.holds(node_id) and self._can_do_without(node_id)
-            if ready and self._random.random() < 0.3:
+            if ready and self._happens(0.3):
                 self.draining.discard(node_id)
                 self.departed.add(node_id)
                 self.members.pop(node_id, None)
@@ -409,7 +416,8 @@ class Brokers:
 
     def view(self, node_id: int) -> View | None:
         """The broker's view; None when it is not running."""
-        return self.views().get(node_id)
+        one = self.of(node_id)
+        return self.views()[node_id] if one is not None and one.up else None
 
     def views(self) -> dict[int, View]:
         """The views of all running brokers, by node id."""

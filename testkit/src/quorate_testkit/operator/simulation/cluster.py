@@ -94,7 +94,7 @@ class Cluster:
     def standing(self) -> Hashable:
         """Everything the controllers depend on, including the time while a node is down."""
         nodes = ((one.up or now_s(), one.ready, one.cordoned) for one in self.nodes.values())
-        return self.store.changes, self.work, self.leaving, *nodes
+        return self.store.changes - self.store.lease_changes, self.work, self.leaving, *nodes
 
     def notice(self, node: Node, *, ready: bool) -> None:
         """Updates the node's Ready condition as the node controller does."""

@@ -7,7 +7,6 @@ Read next: `brokers.py`.
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
@@ -28,6 +27,7 @@ from quorate_operator.model.backup_reports import RestoreProgress
 from quorate_operator.processor_facts import ProcessorFacts
 from quorate_testkit.operator.simulation.api import Life
 from quorate_testkit.operator.simulation.brokers import NOBODY, Brokers
+from quorate_testkit.operator.simulation.loop import pass_time
 
 DETECTION_S: Final = 5.0
 """Longest time until a broker that hangs counts as failed; a stopped one fails immediately."""
@@ -62,17 +62,17 @@ class BrokerWatches:
         last: View | None = None
         first = True
         while True:
-            await asyncio.sleep(self._life.random.uniform(0.005, 0.2))
+            await pass_time(self._life.random.uniform(0.005, 0.2))
             view = self._brokers.view(node_id)
             if self._life.happens(self._life.trouble.unanswered):
                 view = None
             if view is None and last is not None:
-                await asyncio.sleep(self._life.random.uniform(0, DETECTION_S))
+                await pass_time(self._life.random.uniform(0, DETECTION_S))
             if first or view != last:
                 on_view(view)
             first, last = False, view
             if view is None:
-                await asyncio.sleep(0.5)
+                await pass_time(0.5)
             else:
                 await self._brokers.news(node_id, view)
 

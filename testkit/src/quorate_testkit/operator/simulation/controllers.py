@@ -6,7 +6,6 @@ Timeouts are shorter than Kubernetes' own, so that a run reaches them.
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import json
 import zlib
@@ -24,7 +23,7 @@ from quorate_testkit.operator.simulation.cluster import (
     now_s,
     owner_of,
 )
-from quorate_testkit.operator.simulation.loop import VirtualClock
+from quorate_testkit.operator.simulation.loop import VirtualClock, pass_time
 
 HOST: Final = "kubernetes.io/hostname"
 TOO_MUCH: Final = "512Gi"
@@ -51,7 +50,7 @@ class Controllers:
 
     async def run(self) -> None:
         while True:
-            await asyncio.sleep(self._random.uniform(0.05, 0.8))
+            await pass_time(self._random.uniform(0.05, 0.8))
             if not self._cluster.down:
                 self.turn()
 

@@ -111,9 +111,17 @@ class VirtualClock:
         return EPOCH + datetime.timedelta(seconds=self.monotonic())
 
 
-async def pass_time(seconds: float) -> None:
-    """Sleeps in virtual time."""
-    await asyncio.sleep(seconds)
+def pass_time(seconds: float) -> asyncio.Future[None]:
+    """Sleeps in virtual time, with less work than `asyncio.sleep`."""
+    loop = asyncio.get_running_loop()
+    passed: asyncio.Future[None] = asyncio.Future(loop=loop)
+    loop.call_later(seconds, _wake, passed)
+    return passed
+
+
+def _wake(sleeper: asyncio.Future[None]) -> None:
+    if not sleeper.cancelled():
+        sleeper.set_result(None)
 
 
 def run(story: Coroutine[Any, Any, T]) -> T:

@@ -55,9 +55,7 @@ class TlsBrokers(Brokers):
                 continue
             present = self._mode_in_file(one.pod)
             is_new = uid not in self.modes
-            if is_new or (
-                present != self.modes[uid] != "disabled" and self._random.random() < READS_AGAIN
-            ):
+            if is_new or (present != self.modes[uid] != "disabled" and self._happens(READS_AGAIN)):
                 self.modes[uid] = present
         running = {uid: mode for uid, mode in self.modes.items() if uid in self.processes}
         for mode, other in itertools.permutations(set(running.values()), 2):
