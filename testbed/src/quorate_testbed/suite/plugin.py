@@ -6,6 +6,7 @@ A time limit does not count the time in which the test waited for a free core, s
 does not make a test fail as hung.
 """
 
+import functools
 import gc
 import signal
 import time
@@ -20,6 +21,7 @@ from quorate_testbed import paths
 from quorate_testbed.suite import process_tree, tiers
 from quorate_testbed.suite.tiers import Tier
 
+TEST_FILES = "test_*.py"
 ALLOCATIONS_PER_COLLECTION = 50_000
 """The threshold of the garbage collector. Most objects of a test are freed before it is reached."""
 
@@ -38,8 +40,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def file_of(path: Path) -> str:
-    inside = path.resolve().is_relative_to(paths.REPOSITORY)
-    return path.resolve().relative_to(paths.REPOSITORY).as_posix() if inside else str(path)
+    return str(path.resolve()).removeprefix(f"{paths.REPOSITORY}/")
 
 
 def markers_of(item: pytest.Item) -> set[str]:
@@ -47,13 +48,20 @@ def markers_of(item: pytest.Item) -> set[str]:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    area = config.getoption("--area")
-    if area is None or not collection_path.match("test_*.py"):
+    """Skips the files of other parts, and folders with only such files and their conftest.py."""
+    if config.getoption("--area") is None:
         return None
-    file, source = file_of(collection_path), collection_path.read_text(encoding="utf-8")
+    files = collection_path.rglob(TEST_FILES) if collection_path.is_dir() else [collection_path]
+    is_needed = any(_may_be_in_part(one, config) for one in files if one.match(TEST_FILES))
+    return None if is_needed else True
+
+
+@functools.cache
+def _may_be_in_part(path: Path, config: pytest.Config) -> bool:
+    area, file, source = config.getoption("--area"), file_of(path), path.read_text(encoding="utf-8")
     tier, (shard, shards) = config.getoption("--tier"), _shard(config)
     is_in_shard = tiers.is_split_by_test(area, tier) or tiers.shard_of(file, area, shards) == shard
-    return None if is_in_shard and tiers.may_contain(file, source, area, tier) else True
+    return is_in_shard and tiers.may_contain(file, source, area, tier)
 
 
 def _shard(config: pytest.Config) -> tuple[int, int]:

@@ -6,6 +6,7 @@ anywhere.
 
 import enum
 import hashlib
+import re
 from collections.abc import Container
 
 
@@ -90,7 +91,8 @@ def may_contain(file: str, source: str, area: str, tier: Tier) -> bool:
     """Whether a file can have such tests, judged by its text: importing all files is slow."""
     names = ("process", "kube", "quick", "alone", "full")
     present = [name for name in names if f"mark.{name}" in source]
-    subsets: list[set[str]] = [set()]
+    of_module = "".join(re.findall(r"\npytestmark = [^#\n]*", source))
+    subsets = [{name for name in present if f"mark.{name}" in of_module}]
     for name in present:
         subsets += [subset | {name} for subset in subsets]
     if tier is Tier.FULL:  # fixtures with parameters add this marker from other files
