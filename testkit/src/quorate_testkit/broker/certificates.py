@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 import pathlib
 import subprocess
 from collections.abc import Iterable
@@ -86,6 +87,8 @@ def _sign(
 
 def _openssl(*arguments: str | pathlib.Path) -> None:
     command = ["openssl", *map(str, arguments)]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    # `openssl x509` would spend most of its time on parsing the public CAs.
+    variables = os.environ | {"SSL_CERT_FILE": os.devnull}
+    done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
     if done.returncode:
         raise RuntimeError(f"{' '.join(command)}: {done.stderr}")

@@ -140,7 +140,7 @@ class SimDisk:
     def pread(self, handle: int, size: int, at: int) -> bytes:
         path, file = self._file(handle)
         self._before("pread", path)
-        data = bytes(file.content[at : at + size])
+        data = bytes(memoryview(file.content)[at : at + size])
         wrong = self.misread(path, len(data)) if self.misread is not None and data else None
         if wrong is None:
             return data
@@ -216,9 +216,9 @@ class SimDisk:
     def next_data(self, handle: int, at: int) -> int | None:
         path, file = self._file(handle)
         self._before("next_data", path)
-        rest = bytes(file.content[at:])
-        data = rest.lstrip(b"\0")
-        return at + len(rest) - len(data) if data else None
+        if file.content.endswith(bytes(max(0, len(file.content) - at))):
+            return None  # comparing is much faster than stripping
+        return len(file.content) - len(file.content[at:].lstrip(b"\0"))
 
     # --------------------------------------------------------------------------------- names
 
@@ -249,7 +249,7 @@ class SimDisk:
         self._before("listdir", path)
         if path not in self._folders:
             raise _error(errno.ENOENT, path)
-        below = {*self._names, *self._folders} - {path}
+        below = {name for name in (*self._names, *self._folders) if name.startswith(path)} - {path}
         return sorted(posixpath.basename(name) for name in below if posixpath.dirname(name) == path)
 
     def mkdirs(self, path: str) -> None:
