@@ -27,6 +27,12 @@ from quorate_testkit.broker.harnesses import real_node
 PARTITIONS = 8
 
 
+@pytest.fixture
+def short_files(monkeypatch):
+    """Shortens the journal's files for the tests that copy them and read them to the end."""
+    monkeypatch.setattr(environment, "MAX_JOURNAL_FILE_BYTES", 4 << 20)
+
+
 def run(folder, test, *settings):
     """`test` gets a producer whose partitions and connection are lent."""
 
@@ -115,6 +121,7 @@ def test_a_long_batch_is_written_only_to_its_segment(tmp_path):
     run(tmp_path, test)
 
 
+@pytest.mark.usefixtures("short_files")
 def test_inspect_and_the_next_start_find_what_only_the_journal_has(tmp_path):
     async def test(broker, producer):
         root, copy = find_root(tmp_path), tmp_path / "copy"
@@ -133,6 +140,7 @@ def test_inspect_and_the_next_start_find_what_only_the_journal_has(tmp_path):
 
 
 @pytest.mark.parametrize(("number", "is_corrupt"), [(-1, False), (-2, True), (0, True)])
+@pytest.mark.usefixtures("short_files")
 def test_only_damage_before_a_valid_block_is_corruption(tmp_path, caplog, number, is_corrupt):
     async def test(broker, producer):
         await write_to_journal(broker, producer, 5)

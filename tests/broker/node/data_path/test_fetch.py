@@ -8,7 +8,7 @@ import pytest
 
 from quorate_broker.errors import ErrorCode
 from quorate_broker.wire import batch
-from quorate_broker.wire.messages import delete_records, fetch
+from quorate_broker.wire.messages import delete_records, fetch, produce
 from quorate_testkit.broker.clients.busy_clients import VERSION, BusyConsumer, BusyProducer
 from quorate_testkit.broker.clients.kafka_client import (
     fetch_request,
@@ -44,14 +44,20 @@ class Model:
         self.in_session = {}
         """By partition: what the broker was asked, and the high watermark that it has named."""
 
-    async def produce(self, client):
+    async def produce(self, client, times=1):
+        await client.ask_all([self._make_produce_request() for _ in range(times)], VERSION)
+
+    def _make_produce_request(self):
+        request = produce_request("t")
+        partitions = request.topic_data[0].partition_data
         indexes = self.dice.sample(range(PARTITIONS), self.dice.randint(1, PARTITIONS))
         for index in indexes:
             values = [self.dice.randbytes(self.dice.choice((5, 3_000)))] * self.dice.randint(1, 3)
             made = some_batch(*values)
-            await client.ask(produce_request("t", made, partition=index), VERSION)
+            partitions.append(produce.PartitionProduceData(index=index, records=made))
             self.batches[index][self.ends[index]] = bytes(made[16:])
             self.ends[index] += len(values)
+        return request
 
     async def fetch(self, client):
         dice, (session_id, epoch) = self.dice, self.session
@@ -116,8 +122,7 @@ def test_every_response_has_the_next_batches_within_its_limits(
 ):
     async def test(broker, producer, consumer):
         model = Model(random.Random(version), producer.topic, version, has_session)
-        for _ in range(300):  # it is behind at first, and at the end of the log later
-            await model.produce(producer.client)
+        await model.produce(producer.client, 300)  # the consumer is behind at first
         for _ in range(250):
             await model.produce(producer.client)
             for _ in range(2):
@@ -172,8 +177,7 @@ def test_a_fetch_without_a_record_is_answered_after_its_wait(tmp_path, has_tls):
 
 async def fill(broker, producer, count=100):
     """A log that is not lent any more."""
-    for _ in range(count):
-        await producer.produce()
+    await producer.fill(count)
     await broker.end_idle_loans()
 
 
@@ -284,8 +288,7 @@ def test_a_request_behind_a_fetch_that_waits_gives_its_connection_back(tmp_path,
 @plain_and_tls
 def test_a_consumer_that_asks_on_without_reading_goes_back_to_python(tmp_path, has_tls):
     async def test(broker, producer, consumer):
-        for _ in range(120):
-            await producer.produce(some_batch(bytes(300_000)))
+        await producer.fill(120, bytes(300_000))
         await broker.end_idle_loans()
         await consumer.become_lent()
         consumer.client.writer.transport.pause_reading()

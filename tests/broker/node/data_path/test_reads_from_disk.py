@@ -72,19 +72,18 @@ def test_batches_of_any_size_arrive_whole_and_in_order(tmp_path, is_direct, seed
     async def test(broker, producer):
         dice, written, ends = random.Random(seed), {}, [0, 0, 0]
 
-        async def write():
+        def make_request():
             index, size = dice.randrange(3), dice.choice((1, 4_000, 4_096, 60_000, 200_000))
             made = some_batch(dice.randbytes(size))
-            await producer.client.ask(produce_request("t", made, partition=index), VERSION)
             written[index, ends[index]] = bytes(made[16:])
             ends[index] += 1
+            return produce_request("t", made, partition=index)
 
-        for _ in range(300):
-            await write()
+        await producer.client.ask_all([make_request() for _ in range(300)], VERSION)
         client, read, offsets = await broker.connect(), {}, [0, 0, 0]
         while offsets != ends:
             if dice.random() < 0.5:
-                await write()
+                await producer.client.ask(make_request(), VERSION)
             drop_pages(tmp_path)
             read |= await fetch_some(client, dice, offsets)
         assert read == written
@@ -94,8 +93,7 @@ def test_batches_of_any_size_arrive_whole_and_in_order(tmp_path, is_direct, seed
 
 
 async def fill(broker, producer):
-    for _ in range(BATCHES):
-        await producer.produce(some_batch(bytes(BATCH_BYTES)))
+    await producer.fill(BATCHES, bytes(BATCH_BYTES))
     await broker.end_idle_loans()
 
 

@@ -44,8 +44,7 @@ def test_python_sees_no_record_of_a_lent_connection(tmp_path, monkeypatch):
                 NativeRecords, name, lambda *it, m=method: calls.append(1) or m(*it)
             )
         consumer = BusyConsumer(broker, await broker.connect(), producer.topic)
-        for _ in range(400):
-            await producer.produce()
+        await producer.fill(400)
         for client, ask in ((producer, producer.produce), (consumer, consumer.fetch)):
             for _ in range(5):  # a loan may end at any time
                 await client.become_lent()

@@ -29,6 +29,11 @@ class BusyProducer:
         request = produce_request(self.topic.name, content or some_batch(VALUE))
         return (await self.client.ask(request, VERSION)).responses[0].partition_responses[0]
 
+    async def fill(self, count: int, value: bytes = VALUE) -> None:
+        """Produces `count` equal batches."""
+        request = produce_request(self.topic.name, some_batch(value))
+        await self.client.ask_all([request] * count, VERSION)
+
     async def become_lent(self) -> int:
         """Produces until the native data path answers. Returns the log's next offset."""
         while True:

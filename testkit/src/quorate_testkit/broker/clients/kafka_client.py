@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import ssl
 import struct
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from quorate_broker import config
@@ -22,6 +22,7 @@ from quorate_broker.wire.messages import alter_client_quotas, fetch, produce
 from quorate_testkit.broker.fakes.stub_node import LISTENER, StubNode
 from quorate_testkit.waiting import until as until
 
+PIPELINED = 25
 _SIZE = struct.Struct(">i")
 
 
@@ -81,6 +82,15 @@ class KafkaClient:
         """Sends one request and waits for its response."""
         self.send(message, version)
         return await self.receive()
+
+    async def ask_all(self, messages: Sequence[object], version: int) -> list[Any]:
+        """Pipelines requests with short responses, so that they share wake-ups and syncs."""
+        responses = []
+        for first in range(0, len(messages), PIPELINED):
+            several = messages[first : first + PIPELINED]
+            self.writer.write(b"".join(self.encoded(one, version) for one in several))
+            responses += [await self.receive() for _ in several]
+        return responses
 
     async def frame(self) -> bytes:
         """One complete response without its size field."""
