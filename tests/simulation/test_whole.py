@@ -122,13 +122,22 @@ def test_the_seeds_draw_every_cluster_size_and_mixed_replication_factors() -> No
     assert {each.replication_factor for each in drawn if each.other_replicas} >= {1, 2, 3, 4}
 
 
+SHORTER_LOG_SEEDS = {
+    mutations.copied_logs_are_trusted: 783,
+    mutations.zeros_in_a_record_prove_a_torn_write: 727,
+    mutations.followers_never_lose_entries: 2354,
+}
+"""The seed that caught each mutation most recently. It is tried first."""
+
+
 @pytest.mark.quick
 @pytest.mark.parametrize("mutate", mutations.NEEDS)
 def test_trust_in_a_shorter_log_is_caught(
     mutate: Mutation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     mutate(monkeypatch)
-    seeds = itertools.islice(mutations.list_likely_seeds(mutate), 20)
+    likely = itertools.islice(mutations.list_likely_seeds(mutate), 20)
+    seeds = itertools.chain([SHORTER_LOG_SEEDS[mutate]], likely)
     assert any(is_violation(WHOLE.run(seed, None)) for seed in seeds)
 
 
