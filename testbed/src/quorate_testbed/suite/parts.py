@@ -64,7 +64,7 @@ class Part:
     needs: tuple[Need, ...] = ()
     on_images_python: Python = Python.NOTHING
     checks: tuple[tuple[str, ...], ...] = ()
-    """Other commands, which run before pytest."""
+    """Other commands, which run before pytest, always on this machine's Python."""
     variables: Mapping[str, str] = field(default_factory=dict)
     shard: int = 0
     may_be_empty: bool = False
@@ -110,8 +110,8 @@ NEEDS: dict[str, tuple[Need, ...]] = {
 WITHOUT_LONG_TESTS = ("tooling", "charts", "lint")
 """The areas whose part in `make test-full` may be empty. Any other empty part fails."""
 WITH_BROKERS = ("chaos", "availability", "processes", "packages", "conformance")
-ON_IMAGES_PYTHON = ("unit", "simulation")
-"""The areas that run the product in pytest's process. The images' Python is also an optimized
+ON_IMAGES_PYTHON = ("unit", "simulation", "lint")
+"""The areas that import the product into pytest's process. The images' Python is also an optimized
 build, which needs a third less time than, for example, a pyenv build."""
 SHOW_LEAKS = ("-W", "default::pytest.PytestUnraisableExceptionWarning")
 """Where brokers are separate processes, resources left open in the tests' process are leaks of

@@ -163,7 +163,7 @@ class Runner:
 
     def _run_commands(self, part: Part, place: Place, log: Path, durations: Path) -> list[str]:
         """Runs the part's commands, and returns the names of those that failed."""
-        failed = [" ".join(one) for one in part.checks if self._execute(part, place, one, log)]
+        failed = [" ".join(one) for one in part.checks if self._execute(part, Place(), one, log)]
         tests = ("python", "-m", "pytest", *part.options, *self._options)
         code = self._execute(part, place, (*tests, f"--durations-file={durations}"), log)
         if code != 0 and not (code == NO_TESTS and part.may_be_empty):
