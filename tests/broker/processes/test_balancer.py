@@ -28,7 +28,8 @@ def load(cluster, **placement):
     servers = {"bootstrap.servers": cluster.bootstrap}
     admin = AdminClient(servers)
     admin.create_topics([NewTopic("t", PARTITIONS, **placement)])["t"].result(60)
-    producer = confluent_kafka.Producer(servers | {"enable.idempotence": True})
+    # Each batch counts as load. Without a linger, a busier broker would get fewer batches.
+    producer = confluent_kafka.Producer(servers | {"enable.idempotence": True, "linger.ms": 100})
     consumer = confluent_kafka.Consumer(servers | {"group.id": "g", "enable.auto.commit": False})
     consumer.assign([confluent_kafka.TopicPartition("t", i, 0) for i in range(PARTITIONS)])
     ended, results, read = threading.Event(), [], []
@@ -89,6 +90,7 @@ def test_the_replicas_of_a_dead_cluster_leader_are_replaced(tmp_path):
 
 def test_busy_leaders_spread_over_the_brokers(tmp_path):
     settings = (*SETTINGS, "balancer.load.window.ms=2000", "balancer.load.min.bytes.per.second=9")
+    settings += ("balancer.load.threshold.percent=10",)  # a fifth leader adds at most 25%
     with (
         processes.cluster(tmp_path, settings=settings) as cluster,
         load(cluster, replica_assignment=[[1, 2, 3]] * PARTITIONS),
