@@ -24,7 +24,7 @@ Run = Callable[..., tuple[int, str]]
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    tuned = ("background.threads=10",)
+    tuned = ("background.threads=10", "log.retention.hours=1000000")  # records are dated 1970
     with cluster(tmp_path_factory.mktemp("tools"), nodes=1, settings=tuned) as one:
         yield one
 

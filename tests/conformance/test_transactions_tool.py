@@ -29,7 +29,8 @@ Run = Callable[..., str]
 def two(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Without the verification that keeps transactions from hanging."""
     unverified = "transaction.partition.verification.enable=false"
-    made = Cluster(tmp_path_factory.mktemp("transactions"), nodes=2, settings=(unverified,))
+    settings = (unverified, "log.retention.ms=-1")  # the hanging records are years old
+    made = Cluster(tmp_path_factory.mktemp("transactions"), nodes=2, settings=settings)
     try:
         made.start()
         made.wait_ready()

@@ -26,6 +26,7 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
+from quorate_broker.clock import SystemClock
 from quorate_broker.log.append_journal import blocks
 from quorate_testbed import native
 from quorate_testkit.broker import repository, usage
@@ -40,6 +41,8 @@ TIMEOUT_S = 60
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "20000", "retention.ms": "-1"}
 GROUP = "readers"
+YESTERDAY_MS = SystemClock().wall_ms() - 86_400_000
+"""Retention would delete much older records, once a broker has run for half a minute."""
 
 
 def case(version: str, *others: str) -> Any:
@@ -127,7 +130,7 @@ def write(bootstrap: str, topic: str, values: list[bytes], **config: Any) -> Non
             key=b"k%d" % (number % 7),
             partition=0,
             headers=[("n", b"%d" % number)],
-            timestamp=1_700_000_000_000 + number,
+            timestamp=YESTERDAY_MS + number,
             on_delivery=lambda error, _: errors.append(error),
         )
         if number % 20 == 19:
