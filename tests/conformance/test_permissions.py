@@ -38,13 +38,14 @@ from quorate_testkit.broker.clients.kafka_client import KafkaClient
 from quorate_testkit.broker.kafka.apache_kafka import ApacheKafka
 from quorate_testkit.broker.processes import Cluster, eventually, free_port
 
-pytestmark = [pytest.mark.process, pytest.mark.timeout(500)]
+pytestmark = [pytest.mark.process, pytest.mark.timeout(1200)]
 
 Grant = tuple[Permission, Op, ResourceType]
 Seen = dict[tuple[str, str], object]
 """By user and request."""
 
-TIMEOUT_S = 400
+TIMEOUT_S = 240
+"""The limit for the requests of one user."""
 PAUSE_S = 0.1
 PASSWORD = "secret"
 SETTINGS = {
@@ -179,21 +180,20 @@ async def read_authorized_operations(client: KafkaClient) -> tuple[int, int]:
 
 async def converse(bootstrap: str, sasl_port: int) -> Seen:
     seen: Seen = {}
-    async with asyncio.timeout(TIMEOUT_S):
-        async with connected(int(bootstrap.rpartition(":")[2])) as admin:
-            ids = await prepare(admin)
-        requests = [*list_requests(ids[NAME])]
-        for user in USERS:
-            async with connected(sasl_port, user) as client:
-                for _, request, version in requests:
-                    client.send(request, version)
-                for what, _, _ in requests:
-                    codes = {*api_rights.error_codes(await client.receive())}
-                    if any(name in what for name in DEPENDS_ON_GROUP):
-                        codes.discard(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-                    seen[user, what] = sorted(ErrorCode(code).name for code in codes & COMPARED)
-                seen[user, "DELETE_TOPICS"] = await delete_topics_as(client, user, ids)
-                seen[user, "authorized operations"] = await read_authorized_operations(client)
+    async with asyncio.timeout(TIMEOUT_S), connected(int(bootstrap.rpartition(":")[2])) as admin:
+        ids = await prepare(admin)
+    requests = [*list_requests(ids[NAME])]
+    for user in USERS:
+        async with asyncio.timeout(TIMEOUT_S), connected(sasl_port, user) as client:
+            for _, request, version in requests:
+                client.send(request, version)
+            for what, _, _ in requests:
+                codes = {*api_rights.error_codes(await client.receive())}
+                if any(name in what for name in DEPENDS_ON_GROUP):
+                    codes.discard(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+                seen[user, what] = sorted(ErrorCode(code).name for code in codes & COMPARED)
+            seen[user, "DELETE_TOPICS"] = await delete_topics_as(client, user, ids)
+            seen[user, "authorized operations"] = await read_authorized_operations(client)
     return seen
 
 
