@@ -34,6 +34,9 @@ providers.is_local_module_file = lambda _: False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
+# The runner chooses an allocator only for pytest. Programs that tests start use the default one.
+os.environ.pop("PYTHONMALLOC", None)
+
 # `nohup` and `&` leave signals ignored, and child processes would inherit that. A handler that
 # does nothing has the same effect here, and is reset to the default in each child.
 for number in (signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGTERM):

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from quorate_testbed import base, binaries, cluster, images, native, paths
 from quorate_testbed.progress import BedError
-from quorate_testbed.shell import run
+from quorate_testbed.shell import CommandError, run
 
 NAME = "python-here"
 STARTER = """#!/bin/sh
@@ -29,6 +29,16 @@ def of_brokers() -> Path:
 def of_tests() -> Path:
     """The programs of an environment in which tests run."""
     return _environment("tests")
+
+
+def select_mimalloc(scripts: Path) -> dict[str, str]:
+    """Returns the variables that select mimalloc, or none if this Python was built without it."""
+    variables = {"PYTHONMALLOC": "mimalloc", "MIMALLOC_ALLOW_LARGE_OS_PAGES": "1"}
+    try:
+        run([scripts / "python", "-c", "pass"], environment={**os.environ, **variables})
+    except CommandError:
+        return {}
+    return variables
 
 
 def _environment(name: str, *options: str) -> Path:

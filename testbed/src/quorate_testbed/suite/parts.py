@@ -70,6 +70,8 @@ class Part:
     may_be_empty: bool = False
     shares_cluster: bool = False
     """Whether the part runs on one Kubernetes cluster together with other parts."""
+    prefers_mimalloc: bool = False
+    """Whether pytest uses this allocator, which saves about a tenth of the unit tests' CPU time."""
 
     @property
     def label(self) -> str:
@@ -162,6 +164,7 @@ def _area(name: str, tier: Tier, track: Track, *minutes: int) -> list[Part]:
 def _units(*minutes: int) -> list[Part]:
     """Returns the shards of the unit tests. The last one waits for real disks and timeouts."""
     *computing, waiting = _area("unit", Tier.TEST, Track.BACKGROUND, *minutes)
+    computing = [dataclasses.replace(one, prefers_mimalloc=True) for one in computing]
     return [*computing, dataclasses.replace(waiting, track=Track.PROCESSES)]
 
 

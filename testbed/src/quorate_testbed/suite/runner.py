@@ -188,7 +188,8 @@ class Runner:
                 place = Place(variables=variables, note=f"brokers {ON_IMAGES_PYTHON}")
             if Python.TESTS in part.on_images_python:
                 scripts = self._provide_python(image_python.of_tests)
-                place = Place(scripts, place.variables, ON_IMAGES_PYTHON)
+                allocator = image_python.select_mimalloc(scripts) if part.prefers_mimalloc else {}
+                place = Place(scripts, {**place.variables, **allocator}, ON_IMAGES_PYTHON)
         except (BedError, CommandError) as error:
             return Place(note=f"NOT {ON_IMAGES_PYTHON}: {str(error).splitlines()[-1]}")
         return place
