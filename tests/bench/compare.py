@@ -309,7 +309,8 @@ def measure_restarts(chosen: argparse.Namespace, file: pathlib.Path | None) -> R
         print(f"results: {file}, with {len(found.samples)} measurements so far", flush=True)
         sizes = chosen.partitions or timeline.PARTITIONS
         names = list(dict.fromkeys(chosen.event or events.EVENTS))
-        series.Series(found, file, sizes, names, chosen.limit).measure_all(create)
+        is_default = not (chosen.partitions or chosen.event)
+        series.Series(found, file, sizes, names, chosen.limit, is_default).measure_all(create)
     print_tables(report.charts(found), found)
     print(*report.caveats(found), sep="\n")
     return found

@@ -9,13 +9,18 @@ import time
 from collections.abc import Mapping, Sequence
 
 from comparison import results
-from comparison.restarts import events, harness, report
+from comparison.restarts import events, harness, report, timeline
 from comparison.results import Results, Sample
 from comparison.runs import Create
 
 LIMIT_S = 120
 WARM_UP_S = {"kafka": 90}
 """The time under load before the first event, for the systems that compile code while they run."""
+OF_OTHER_SYSTEMS = tuple(
+    report.case(timeline.PARTITIONS[0], event)
+    for event in ("none", "sigterm", "kill-one", "kill-all")
+)
+"""The default cases of Kafka and the previous release, which need minutes for each harder case."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -27,6 +32,8 @@ class Series:
     partitions: Sequence[int]
     events: Sequence[str]
     limit_s: int
+    is_default: bool
+    """Whether the user has chosen neither partitions nor events."""
 
     def measure_all(self, create: Mapping[str, Create]) -> None:
         for partitions, system in itertools.product(self.partitions, create):
@@ -53,8 +60,11 @@ class Series:
 
     def _missing(self, system: str, partitions: int) -> list[tuple[int, str]]:
         rounds = range(1, self.found.header.scope.rounds + 1)
+        names = self.events
+        if self.is_default and system != report.SYSTEMS[0]:
+            names = [one.event for one in OF_OTHER_SYSTEMS if one.partitions == partitions]
         return [
             (number, event)
-            for number, event in itertools.product(rounds, self.events)
+            for number, event in itertools.product(rounds, names)
             if not self.found.has(number, report.case(partitions, event), system)
         ]
