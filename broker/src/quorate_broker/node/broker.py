@@ -155,8 +155,7 @@ class Broker:
         self._membership_reconciler = MembershipReconciler(
             parts, self._dns, replicas.events.replicas_changed
         )
-        seed_ids = [seed.node_id for seed in resources.settings.seeds]
-        self._peer_addresses = PeerAddresses(peers, seed_ids)
+        self._peer_addresses = PeerAddresses(peers, [seed.node_id for seed in parts.settings.seeds])
         self.transfers: Transfers = Transfers(manager, peers, clock, leaders)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
         self._leader_balancer = LeaderBalancer(parts, self._dns)
