@@ -21,6 +21,10 @@ pytestmark = pytest.mark.process
 PARTITIONS = 3
 STEP = 3_000
 PATIENCE_S = 120
+BATCH_RECORDS = 12
+"""The producer queues one batch for each partition. librdkafka sends no second batch of this size
+before the first is acknowledged, and polls in a busy loop while one is waiting."""
+SLOW_PAUSE_S = 0.05
 
 
 class Load:
@@ -33,6 +37,8 @@ class Load:
         self._settings = settings | {"log_level": 0}
         self._codec = codec
         self._is_writing = self._is_reading = True
+        self._full_speed = threading.Event()
+        self._full_speed.set()
         self._threads = [threading.Thread(target=run) for run in (self._write, self._read)]
         for thread in self._threads:
             thread.start()
@@ -41,12 +47,19 @@ class Load:
         own = {"enable.idempotence": True, "batch.size": 4_096, "compression.type": self._codec}
         producer = confluent_kafka.Producer(self._settings | own)
         while self._is_writing:
-            if len(producer) < 300:
+            for _ in range(PARTITIONS * BATCH_RECORDS):
                 number, index = divmod(self.sent, PARTITIONS)
                 producer.produce("t", b"%-300d" % number, None, index, self._delivered)
                 self.sent += 1
-            producer.poll(0 if len(producer) < 300 else 0.01)
-        producer.flush(PATIENCE_S)
+            producer.flush(PATIENCE_S)
+            self._full_speed.wait(SLOW_PAUSE_S)
+
+    @contextlib.contextmanager
+    def slowed(self):
+        """Leaves the CPU to the brokers while a test waits for them."""
+        self._full_speed.clear()
+        yield
+        self._full_speed.set()
 
     def _delivered(self, error, _):
         self.acked += error is None
@@ -196,8 +209,9 @@ def test_no_record_is_lost_or_repeated_when_brokers_die_hang_and_stop(tmp_path, 
         cluster.kill(killed)
         wait_until_lent(cluster, cluster.running)
         load.go_on()
-        cluster.start(killed)
-        cluster.wait_ready(killed)
+        with load.slowed():
+            cluster.start(killed)
+            cluster.wait_ready(killed)
         wait_until_lent(cluster, cluster.brokers)
         stopped = cluster.partition_leader("t")
         cluster.signal(stopped, signal.SIGSTOP)

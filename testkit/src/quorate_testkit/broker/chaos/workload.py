@@ -7,10 +7,12 @@ run. Read next: `judge`.
 
 from __future__ import annotations
 
+import functools
 import itertools
 import logging
 import threading
 import time
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from typing import Any
 
@@ -38,6 +40,10 @@ ADMIN_EVERY_S = 2.0
 READ_S = 60.0
 SHORTEST_POLL_S = 0.001
 """librdkafka rounds a shorter timeout down to zero, and returns immediately."""
+MAX_QUEUED = 2_000
+MAX_IN_FLIGHT = 5
+"""With this many records of a partition in flight, librdkafka sends no more of them. If more are
+queued, it polls in a busy loop, which takes a core from the brokers."""
 _IMPATIENT = {
     "socket.timeout.ms": 6000,
     "reconnect.backoff.max.ms": 1000,
@@ -152,7 +158,6 @@ class Workload:
             linger_ms=5,
             message_timeout_ms=0,
             request_timeout_ms=5000,
-            queue_buffering_max_messages=2000,
         )
         config["retry.backoff.max.ms"] = 500
         return Writer(config, f"producer-{next(self._lives)}", self)
@@ -322,28 +327,38 @@ class Writer:
         self._producer = confluent_kafka.Producer(config)
         self._name = name
         self._workload = workload
+        self._unanswered: Counter[int] = Counter()
+        self._held: defaultdict[int, list[Send]] = defaultdict(list)
+        """By partition, the values that wait here because of `MAX_IN_FLIGHT`."""
         self.fatal = False
 
     def write(self, partition: int) -> Send | None:
-        """Returns None when the client's queue is full or the producer has failed."""
+        """Returns None when the queue is full or the producer has failed."""
         send = self._workload.send(self._name, partition)
-        topic, index = self._workload.load.locate(partition)
-        try:
-            self._producer.produce(
-                topic,
-                (b"%d" % send.value).ljust(VALUE_BYTES),
-                key=b"key-%d" % partition,
-                partition=index,
-                on_delivery=lambda error, message: self._delivered(send, error, message),
-            )
-        except BufferError:
+        if self._unanswered.total() + sum(map(len, self._held.values())) >= MAX_QUEUED:
             send.ended_s, send.error = self._workload.now_s(), "queue full"
             return None
-        except confluent_kafka.KafkaException as error:
-            send.ended_s, send.error = self._workload.now_s(), str(error)
-            self.fatal = True
-            return None
-        return send
+        self._held[partition].append(send)
+        if self._unanswered[partition] < MAX_IN_FLIGHT:
+            self._release(partition)
+        return send if send.error is None else None
+
+    def _release(self, partition: int) -> None:
+        topic, index = self._workload.load.locate(partition)
+        for send in self._held.pop(partition, ()):
+            try:
+                self._producer.produce(
+                    topic,
+                    (b"%d" % send.value).ljust(VALUE_BYTES),
+                    key=b"key-%d" % partition,
+                    partition=index,
+                    on_delivery=functools.partial(self._delivered, send),
+                )
+            except confluent_kafka.KafkaException as error:
+                send.ended_s, send.error = self._workload.now_s(), str(error)
+                self.fatal = True
+            else:
+                self._unanswered[partition] += 1
 
     def _delivered(self, send: Send, error: Any, message: Any) -> None:
         if error is None:
@@ -351,6 +366,9 @@ class Writer:
         else:
             send.ended_s, send.error = self._workload.now_s(), str(error)
             self.fatal = self.fatal or error.fatal() or error.code() == _FATAL
+        self._unanswered[send.partition] -= 1
+        if self._unanswered[send.partition] < MAX_IN_FLIGHT:
+            self._release(send.partition)
 
     def poll(self, seconds: float) -> None:
         """Serves the client's callbacks for this long."""
@@ -363,6 +381,8 @@ class Writer:
                 self._producer.poll(left)
 
     def close(self) -> None:
+        for partition in list(self._held):
+            self._release(partition)
         self._producer.flush(READ_S / 2)
         self._producer.purge()
         self._producer.flush(1)
