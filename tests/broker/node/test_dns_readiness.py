@@ -27,13 +27,15 @@ class Node:
         self.up = {1, 2}
         self.known = {"host-1"}
         self.clock = ManualClock()
-        self.names = DnsReadiness(cast(Any, self), cast(Any, self), self.clock, self.finds)
+        self.address, self.has_java_clients = "10.0.0.1", False
+        self.controller = self.peers = self
+        self.names = DnsReadiness(cast(Any, self), self.finds, lambda: self.has_java_clients)
 
     def alive(self, node_id: int) -> bool:
         return node_id in self.up
 
-    async def finds(self, host: str, port: int) -> bool:
-        return host in self.known
+    async def finds(self, host: str, port: int) -> str | None:
+        return self.address if host in self.known else None
 
     def knows(self, after_ms: int = 0) -> bool:
         """Whether broker 2's name counts as resolvable at that time."""
@@ -74,6 +76,23 @@ def test_a_restart_between_two_checks_is_noticed() -> None:
     assert not node.knows()
 
 
+@pytest.mark.parametrize("has_java_clients", [False, True])
+@pytest.mark.parametrize("has_moved", [False, True])
+def test_a_new_address_counts_once_java_clients_have_forgotten_the_old_one(
+    has_moved, has_java_clients
+):
+    node = Node()
+    node.has_java_clients = has_java_clients
+    node.known.add("host-2")
+    assert node.knows()
+    node.names.forget(2)
+    if has_moved:
+        node.address = "10.0.0.2"
+    is_cached = has_moved and has_java_clients
+    assert node.knows() is node.knows(29_999) is (not is_cached)
+    assert node.knows(1)
+
+
 @pytest.mark.parametrize("records", [[], ["old"], ["new"], ["old", "new"]], ids=str)
 def test_a_name_is_current_only_if_it_has_the_new_address(records):
     with socket.socket() as old, socket.create_server(("127.0.0.1", 0)) as new:
@@ -85,4 +104,5 @@ def test_a_name_is_current_only_if_it_has_the_new_address(records):
                 raise socket.gaierror("Name or service not known")
             return [addresses[record] for record in records]
 
-        assert asyncio.run(Lookup("pod", 1, resolve).is_current()) is ("new" in records)
+        found = asyncio.run(Lookup("pod", 1, resolve).find_current())
+        assert found == ("127.0.0.1" if "new" in records else None)

@@ -151,7 +151,7 @@ class Broker:
             lambda: parts.settings, self.schema_topic.make_service, environment.make_schema_engine
         )
         self.replica_reconciler = ReplicaReconciler(parts, self.context, datadir, disks)
-        self._dns = DnsReadiness(controller, peers, clock, environment.resolves)
+        self._dns = DnsReadiness(parts, environment.resolves, self._view.has_java_clients)
         self._membership_reconciler = MembershipReconciler(
             parts, self._dns, replicas.events.replicas_changed
         )

@@ -6,35 +6,46 @@ because it can open the connections to the other brokers itself. Clients, howeve
 Leadership transfers and replica moves therefore avoid a broker until its name resolves to an
 address that accepts connections. The operator also waits for this before it restarts the next
 broker.
+
+A JVM caches an address for 30 s, whatever the record's TTL. If a broker's address has changed and
+Java clients are connected, the name therefore counts as resolved only after that time.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
-from quorate_broker.clock import Clock
 from quorate_broker.cluster.image import Image
-from quorate_broker.net.peers.peers import Peers
+from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.environment import Resolves
-from quorate_broker.node.metadata.controller import Controller
 
 CHECK_INTERVAL_S = 1.0
 UNKNOWN_MS = 300_000
 """How long to wait for a broker's name to resolve. After this time the name is assumed to resolve,
 so that a DNS outage does not block leadership transfers forever."""
+JVM_CACHE_MS = 30_000
+"""The default of Java's `networkaddress.cache.ttl`."""
 
 
 class DnsReadiness:
     """Tracks whether the DNS names of the brokers resolve. `run` is the background task."""
 
-    def __init__(self, controller: Controller, peers: Peers, clock: Clock, finds: Resolves) -> None:
-        self._controller = controller
-        self._peers = peers
-        self._clock = clock
+    def __init__(
+        self, parts: BrokerComponents, finds: Resolves, has_java_clients: Callable[[], bool]
+    ) -> None:
+        self._controller = parts.controller
+        self._peers = parts.peers
+        self._clock = parts.clock
         self._resolves = finds
+        self._has_java_clients = has_java_clients
         self._alive_since: dict[int, int] = {}
         """When each live broker became reachable, by node id."""
         self._resolved: set[int] = set()
+        self._addresses: dict[int, str] = {}
+        """The IP address that each broker's name has last resolved to."""
+        self._cached_until_ms: dict[int, int] = {}
+        """Until when Java clients may use a broker's previous address."""
 
     def is_resolvable(self, node_id: int) -> bool:
         """Whether clients can resolve the broker's name, judging by this broker's own lookups."""
@@ -66,5 +77,13 @@ class DnsReadiness:
         self._resolved.intersection_update(alive)
         pending = {one: image.brokers[one] for one in alive if one not in self._resolved}
         for node_id, broker in pending.items():
-            if await self._resolves(broker.rpc_host, broker.rpc_port):
-                self._resolved.add(node_id)
+            if address := await self._resolves(broker.rpc_host, broker.rpc_port):
+                self._record(node_id, address)
+
+    def _record(self, node_id: int, address: str) -> None:
+        now_ms = self._clock.monotonic_ms()
+        if self._addresses.get(node_id, address) != address:
+            self._cached_until_ms[node_id] = now_ms + JVM_CACHE_MS
+        self._addresses[node_id] = address
+        if now_ms >= self._cached_until_ms.get(node_id, now_ms) or not self._has_java_clients():
+            self._resolved.add(node_id)

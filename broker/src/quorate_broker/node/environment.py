@@ -38,7 +38,8 @@ if TYPE_CHECKING:
 
 MIN_RESERVE_BYTES = 1 << 20
 MAX_JOURNAL_FILE_BYTES = 32 << 20
-Resolves = Callable[[str, int], Awaitable[bool]]
+Resolves = Callable[[str, int], Awaitable[str | None]]
+"""Returns the IP address at which a host accepts connections on a port, or None."""
 OpenStore = Callable[[StoreLocation, random.Random], "ObjectStore"]
 OpenSource = Callable[["Source", str, random.Random], "Transport"]
 
@@ -55,8 +56,8 @@ def open_mirror_source(source: Source, cluster_id: str, nonces: random.Random) -
     return open_source(source, cluster_id, nonces)
 
 
-async def _resolves_all(host: str, port: int) -> bool:
-    return True
+async def _resolves_all(host: str, port: int) -> str:
+    return host
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,8 +120,8 @@ def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | No
     )
 
 
-async def _resolves_by_dns(host: str, port: int) -> bool:
-    return await Lookup(host, port).is_current()
+async def _resolves_by_dns(host: str, port: int) -> str | None:
+    return await Lookup(host, port).find_current()
 
 
 def system_environment(

@@ -191,6 +191,9 @@ class NodeView:
             return []
         return self._leader_balancer.list_waiting(self._parts.clock.monotonic_ms())
 
+    def has_java_clients(self) -> bool:
+        return any(server.has_java_clients() for server in self.servers)
+
     def security(self) -> SecurityStatus:
         return self._security.status(self.servers)
 

@@ -84,7 +84,8 @@ MESSAGES: Final = {
     Reason.NO_LEADER: "the cluster has no leader",
     Reason.LEADERLESS: "partition {} has no leader",
     Reason.UNDER_REPLICATED: "partition {} has an out-of-sync replica",
-    Reason.DNS: "the DNS record of {} is missing or outdated, so clients cannot reach it yet",
+    Reason.DNS: "the DNS record of {} is missing, or clients may still have the old one, so they"
+    " cannot reach it yet",
     Reason.LEADERSHIP: "{} is still taking back the leadership of its partitions",
     Reason.UNANSWERED: "cluster leader {} did not answer the safety check that precedes a restart"
     " or removal",

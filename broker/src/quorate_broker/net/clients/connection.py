@@ -81,7 +81,7 @@ class Connection(asyncio.BufferedProtocol):
         self._loan = ConnectionLoan(server.context, server.lending, self._returned)
         self._transport: asyncio.Transport
         self._session: Session
-        self._software = ""
+        self.software = ""
         self._number = next(_numbers)
         self._authentication_deadline: asyncio.TimerHandle | None = None
         self.peer_host = ""
@@ -437,13 +437,13 @@ class Connection(asyncio.BufferedProtocol):
         header, request = decode(frame)
         if type(request) is ApiVersionsRequest:
             software = f"{request.client_software_name} {request.client_software_version}"
-            self._software = software[:_MAX_SOFTWARE_LENGTH]
+            self.software = software[:_MAX_SOFTWARE_LENGTH]
         call = Call(
             header.api_version,
             header.client_id,
             self._server.listener.name,
             client=self._session.client,
-            software=self._software,
+            software=self.software,
             connection=self._number,
             port=self._peer_port,
         )

@@ -89,6 +89,9 @@ class Server:
     def connections(self) -> int:
         return len(self._connections)
 
+    def has_java_clients(self) -> bool:
+        return any(one.software.startswith("apache-kafka-java ") for one in self._connections)
+
     async def open(self) -> None:
         """Bind the port and start accepting connections."""
         loop = asyncio.get_running_loop()

@@ -64,18 +64,18 @@ class Lookup:
         assert self._under_way is not None
         return await asyncio.shield(self._under_way)
 
-    async def is_current(self) -> bool:
-        """Whether the name resolves to an address that accepts connections.
+    async def find_current(self) -> str | None:
+        """Return the name's first IP address that accepts connections, or None.
 
         After a pod has restarted, resolvers may still return its old address from their caches.
         """
         if _is_address(self._host):
-            return True
+            return self._host
         with contextlib.suppress(OSError):
-            for address in await self.addresses():
-                if await _accepts_connections(*address):
-                    return True
-        return False
+            for address, port in await self.addresses():
+                if await _accepts_connections(address, port):
+                    return address
+        return None
 
     def _begin(self) -> None:
         loop = asyncio.get_running_loop()
