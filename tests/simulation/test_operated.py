@@ -371,7 +371,7 @@ class AdminCalls(Caller):
         try:
             members = await self._get(host, "/v1/brokers")
             health = await self._get(host, "/v1/cluster/health_overview")
-            partitions = await self._get(host, "/v1/partitions")
+            partitions = await self._get(host, "/v1/partitions?at_risk=true")
             drains = {
                 one["node_id"]: await self._get(host, f"/v1/brokers/{one['node_id']}/decommission")
                 for one in members

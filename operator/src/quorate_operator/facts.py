@@ -267,6 +267,7 @@ class Survey:
     """The node ids of all brokers that are members of the cluster."""
     nodes_down: tuple[int, ...]
     partitions: tuple[Partition, ...]
+    """Partitions with a leader and three or more replicas, all in sync, may be omitted."""
     stuck: Mapping[int, str]
     """Why a draining broker's replicas cannot be moved, by node id."""
     departed: tuple[int, ...] | None = ()

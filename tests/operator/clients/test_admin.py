@@ -28,7 +28,7 @@ ANSWERS: dict[str, tuple[int, Any]] = {
         200,
         {"controller_id": 1, "term": 4, "cluster_id": "id-1", "nodes_down": [2], "departed": [4]},
     ),
-    "GET /v1/partitions": (
+    "GET /v1/partitions?at_risk=true": (
         200,
         [
             {

@@ -74,7 +74,12 @@ from quorate_broker.node.mirroring.loader import MirrorLoader
 from quorate_broker.node.replicas import partition_health, quorum_recovery
 from quorate_broker.node.replicas.leader_balancer import LeaderBalancer
 from quorate_broker.node.replicas.leadership_transfer import Transfers
-from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, ReplicaManager, group_name
+from quorate_broker.node.replicas.replica_manager import (
+    METADATA_GROUP,
+    ReplicaManager,
+    group_name,
+    group_names,
+)
 from quorate_broker.node.security.security_status import SecurityState
 from quorate_broker.node.security.users import Users
 from quorate_broker.node.tiering import usage as tiered_usage
@@ -199,6 +204,9 @@ class NodeView:
 
     def partitions(self) -> Sequence[PartitionState]:
         return tuple(self._partition_states())
+
+    def partitions_at_risk(self) -> Sequence[PartitionState]:
+        return tuple(self._partition_states(only_at_risk=True))
 
     def load(self) -> tuple[int, int]:
         parts = self._parts
@@ -526,7 +534,7 @@ class NodeView:
         same = parts.peers.incarnation(voter.node_id) == voter.incarnation
         return same and parts.peers.alive(voter.node_id)
 
-    def _partition_states(self) -> Iterator[PartitionState]:
+    def _partition_states(self, *, only_at_risk: bool = False) -> Iterator[PartitionState]:
         parts = self._parts
         if parts is None:
             return
@@ -554,12 +562,20 @@ class NodeView:
             internal=True,
         )
         for topic in controller.image.topics.values():
-            yield from self._topic_states(parts, topic)
+            yield from self._topic_states(parts, topic, only_at_risk=only_at_risk)
 
-    def _topic_states(self, parts: BrokerComponents, topic: Topic) -> Iterator[PartitionState]:
+    def _topic_states(
+        self, parts: BrokerComponents, topic: Topic, *, only_at_risk: bool = False
+    ) -> Iterator[PartitionState]:
         members = frozenset(parts.controller.image.members)
-        for info in topic.partitions:
-            lead = parts.leaders.get(group_name(topic.id, info.index))
+        groups = group_names(topic.id, len(topic.partitions))
+        for info, group in zip(topic.partitions, groups, strict=True):
+            lead = parts.leaders.get(group)
+            in_sync = partition_health.in_sync_with_current_disk(lead.isr, info.voters, members)
+            if only_at_risk and not partition_health.is_at_risk(
+                lead.leader_id, info.replicas, in_sync
+            ):
+                continue
             local = parts.replica_manager.get(topic.id, info.index)
             yield PartitionState(
                 namespace="kafka",
@@ -569,7 +585,7 @@ class NodeView:
                 leader_id=lead.leader_id,
                 term=lead.epoch,
                 replicas=info.replicas,
-                in_sync=partition_health.in_sync_with_current_disk(lead.isr, info.voters, members),
+                in_sync=in_sync,
                 lacking=partition_health.count_missing(lead.isr, info, members),
                 status="done" if info.target is None else "in_progress",
                 high_watermark=local.state.high_watermark if local is not None else -1,

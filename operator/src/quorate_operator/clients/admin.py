@@ -149,7 +149,7 @@ class HttpAdmin:
             async with asyncio.timeout(TIMEOUT_S):
                 members = await self._get(host, "/v1/brokers")
                 health = await self._get(host, "/v1/cluster/health_overview")
-                partitions = await self._get(host, "/v1/partitions")
+                partitions = await self._get(host, "/v1/partitions?at_risk=true")
                 leaving = [
                     one["node_id"] for one in members if one["membership_status"] == "draining"
                 ]

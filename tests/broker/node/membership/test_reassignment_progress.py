@@ -92,6 +92,25 @@ def test_a_broker_in_maintenance_mode_leads_nothing_and_stays_a_replica() -> Non
     run(test)
 
 
+@pytest.mark.parametrize("risk", ["no leader", "out of sync", "two replicas"])
+def test_the_list_of_partitions_at_risk_omits_only_healthy_ones(risk: str) -> None:
+    async def test(admin: Admin) -> None:
+        path = "/v1/partitions?at_risk=true"
+        (metadata,) = await admin.until(path, lambda found: len(found) == 1)
+        assert metadata["topic"] == "controller"
+        if risk == "two replicas":
+            replicas = [{"node_id": node_id, "core": 0} for node_id in (1, 2)]
+            await admin.ask(1, "POST", "/v1/partitions/kafka/t/0/replicas", replicas)
+            await admin.until("/v1/partitions/kafka/t/0", lambda one: len(one["replicas"]) == 2)
+        else:
+            leader, in_sync = (-1, (1, 2, 3)) if risk == "no leader" else (1, (1, 2))
+            claim = LeaderClaim(admin.cluster.replicas("t")[1].group, 100, leader, in_sync)
+            admin.cluster.nodes[1].broker.parts.leaders.update_from_leader(claim)
+        assert await admin.get(1, path) == await admin.get(1, "/v1/partitions")
+
+    run(test)
+
+
 def test_a_partition_that_moves_shows_how_many_bytes_are_there() -> None:
     async def test(admin: Admin) -> None:
         cluster = admin.cluster

@@ -5,6 +5,7 @@ Read next: `moving`, for reassignments.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Protocol
 
 import msgspec
@@ -26,6 +27,11 @@ class Toggle(msgspec.Struct):
 class View(ClusterView, Protocol):
     """What these routes need from the broker."""
 
+    def partitions_at_risk(self) -> Sequence[PartitionState]:
+        """Return the metadata group, and the partitions that have no leader, a replica that is out
+        of sync, or fewer than three replicas. This is much cheaper than listing all partitions."""
+        ...
+
     async def transfer_leadership(self, group_id: int, target: int | None) -> None:
         """Transfer the leadership of a Raft group to `target`, or to the most up-to-date follower.
 
@@ -39,8 +45,9 @@ def routes(view: View) -> list[Endpoint]:
     handlers = _Handlers(view)
     target = Query("target", int, "The new leader. The default is the most up-to-date follower.")
     disabled = Query("disabled", bool, "List only disabled partitions, of which there are none.")
+    at_risk = Query("at_risk", bool, "Omit healthy partitions with three or more replicas.")
     return [
-        Endpoint("GET /v1/partitions", handlers.all, "List all partitions"),
+        Endpoint("GET /v1/partitions", handlers.all, "List all partitions", query=[at_risk]),
         Endpoint(
             "GET /v1/partitions/local_summary",
             handlers.local_summary,
@@ -96,7 +103,9 @@ class _Handlers:
         self._view = view
 
     async def all(self, request: Request) -> list[responses.Partition]:
-        return [shapes.partition(state) for state in self._view.partitions()]
+        only_at_risk = requests.flag(request, "at_risk", False)
+        states = self._view.partitions_at_risk() if only_at_risk else self._view.partitions()
+        return [shapes.partition(state) for state in states]
 
     async def of_cluster(self, request: Request) -> list[responses.ClusterPartition]:
         """List all partitions, or those of one topic. Partitions are never disabled."""

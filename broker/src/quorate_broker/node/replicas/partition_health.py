@@ -119,6 +119,11 @@ def in_sync_with_current_disk(
     return tuple(node_id for node_id in in_sync if node_id in sound)
 
 
+def is_at_risk(leader_id: int, replicas: Collection[int], in_sync: Iterable[int]) -> bool:
+    """Whether a partition has to be considered before a broker is stopped or its disk deleted."""
+    return leader_id == NO_LEADER or len(replicas) < 3 or not set(in_sync).issuperset(replicas)
+
+
 def count_missing(
     in_sync: Collection[int], info: PartitionInfo, members: Collection[Member]
 ) -> int:

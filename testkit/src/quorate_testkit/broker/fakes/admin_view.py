@@ -47,6 +47,7 @@ from quorate_broker.cluster.records import Member
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.mirroring.progress import Progress
 from quorate_broker.mirroring.shapes import Mirrors, SkippedTopic
+from quorate_broker.node.replicas.partition_health import is_at_risk
 from quorate_broker.node.security.users import Users
 from quorate_testkit.broker.fakes.stub_node import StubNode
 
@@ -202,6 +203,9 @@ class FakeView:
 
     def partitions(self) -> Sequence[PartitionState]:
         return self.states
+
+    def partitions_at_risk(self) -> Sequence[PartitionState]:
+        return [one for one in self.states if is_at_risk(one.leader_id, one.replicas, one.in_sync)]
 
     def mirrors(self) -> Mirrors:
         raise KafkaError(ErrorCode.NOT_CONTROLLER, "this broker is still starting")
