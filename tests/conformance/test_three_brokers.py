@@ -208,7 +208,13 @@ def test_a_share_group_processes_each_record_while_a_broker_is_killed(
     with ThreadPoolExecutor(1) as threads:
         arguments = (three.bootstrap, "workers", "jobs", str(2 * RECORDS))
         processed = threads.submit(java, "Sharing.java", *arguments)
-        eventually(lambda: start_of(three, java, "workers") > 0, "the group is at work", TIMEOUT_S)
+        # The wait includes compiling the program, which frequent checks would slow down.
+        eventually(
+            lambda: start_of(three, java, "workers") > 0,
+            "the group is at work",
+            3 * TIMEOUT_S,
+            every_s=1,
+        )
         three.kill(3)
         try:
             write(RECORDS)
