@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from quorate_broker.log.batched_sync import TEMPORARY
 from quorate_broker.log.disk import OsDisk
 from quorate_broker.log.errors import JournalError
 from quorate_broker.log.vote_journal import StateJournal, TermAndVote, Vote
@@ -162,6 +163,28 @@ def test_the_file_is_rewritten_before_it_grows(disk: SimDisk) -> None:
     disk.crash()
     states = StateJournal.open(disk, PATH).states
     assert states == {f"group-{group}": TermAndVote(599, ME) for group in range(100)}
+
+
+@pytest.mark.parametrize("unopened", [PATH + TEMPORARY, PATH])
+def test_a_rewrite_waits_for_a_free_file_descriptor(disk: SimDisk, unopened: str) -> None:
+    journal, group = StateJournal.open(disk, PATH), "g" * 100_000
+    for term in range(1, 6):
+        journal.put(group, term, ME)
+        sync(journal)
+    journal.put(group, 6, ME)
+    job = journal.take_job()
+    disk.fault = lambda *call: errno.EMFILE if call == ("open", unopened) else None
+    with pytest.raises(OSError, match="Too many open files"):
+        job.run()
+    assert journal.failed is None
+
+    disk.fault = None
+    job.run()
+    journal.job_done(job)
+    journal.put("later", 1, YOU)
+    sync(journal)
+    disk.crash()
+    assert StateJournal.open(disk, PATH).states == {group: (6, ME), "later": (1, YOU)}
 
 
 @settings(max_examples=150)

@@ -26,7 +26,7 @@ import msgspec
 from crc32c import crc32c
 
 from quorate_broker.log.batched_sync import replace_file
-from quorate_broker.log.disk import FULL, Disk, read_if_there, reserve
+from quorate_broker.log.disk import FULL, NO_DESCRIPTOR, Disk, read_if_there, reserve
 from quorate_broker.log.errors import JournalError
 
 _MAGIC = b"QVJ1"
@@ -74,8 +74,8 @@ class JournalJob:
     def run(self) -> None:
         """Append and sync, or rewrite. Raises OSError, which stops the journal permanently.
 
-        A full disk does not stop the journal if the error occurs before the sync. `error` then
-        stays None, and the job can be run again later.
+        A lack of file descriptors does not stop the journal, nor does a full disk before the sync.
+        `error` then stays None, and the job can be run again later.
         """
         assert not self.done, "a job runs once"
         assert self.error is None, "a failed job never runs again"
@@ -88,7 +88,8 @@ class JournalJob:
                 self._may_run_again = False
                 self.disk.sync(self.handle)
         except OSError as error:
-            if not (self._may_run_again and error.errno in FULL):
+            is_full = self._may_run_again and error.errno in FULL
+            if not (is_full or error.errno in NO_DESCRIPTOR):
                 self.error = error
             raise
         self.done = True

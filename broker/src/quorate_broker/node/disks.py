@@ -197,7 +197,7 @@ class Disks:
 
     def _journal_written(self, job: JournalJob, error: OSError | None) -> None:
         assert self._journal is not None
-        if error is not None and job.error is None:  # the disk is full, so retry later
+        if error is not None and job.error is None:  # disk space or file descriptors ran out
             self._loop.call_later(RETRY_DELAY_S, self._enqueue_journal, job)
             return
         if error is not None:
