@@ -103,22 +103,23 @@ class LeaderBalancer:
         If another broker stopped now, it would have to hand over those leaderships as well as its
         own. The operator therefore waits until this list is empty.
         """
-        if not self._parts.settings.auto_leader_rebalance_enable:
+        image = self._parts.controller.image
+        returned = {
+            one
+            for one in image.members
+            if now_ms - self._alive_since.get(one.node_id, now_ms) < MAX_RETURN_MS
+            and self._is_eligible(one)
+        }
+        if not (returned and self._parts.settings.auto_leader_rebalance_enable):
             return []
         missing: Counter[Member] = Counter()
-        for topic in self._parts.controller.image.topics.values():
+        for topic in image.topics.values():
             groups = group_names(topic.id, len(topic.partitions))
             for info, group in zip(topic.partitions, groups, strict=True):
                 leader_id = self._parts.leaders.get(group).leader_id
                 if info.target is None and leader_id != info.wanted[0].node_id:
                     missing[info.wanted[0]] += 1
-        return sorted(
-            one.node_id
-            for one, count in missing.items()
-            if count > FEW_LEADERSHIPS
-            and now_ms - self._alive_since.get(one.node_id, now_ms) < MAX_RETURN_MS
-            and self._is_eligible(one)
-        )
+        return sorted(one.node_id for one in returned if missing[one] > FEW_LEADERSHIPS)
 
     def _start(self, preferred: Member, partition: Partition) -> None:
         """Begins a transfer, unless the situation has changed while the partition waited."""
