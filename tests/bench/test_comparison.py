@@ -100,6 +100,10 @@ def test_a_row_has_median_range_and_ratio() -> None:
     ]
 
 
+def test_a_small_ratio_is_not_rounded_to_zero() -> None:
+    assert page.compare({"a": Spread(1, 1, 1), "b": Spread(240, 240, 240)}, "a", "b") == "0.004 ×"
+
+
 def test_a_ratio_says_where_ranges_overlap() -> None:
     row = {"a": Spread(1, 3, 5), "b": Spread(4, 6, 7)}
     assert page.compare(row, "a", "b") == "0.50 × (ranges overlap)"

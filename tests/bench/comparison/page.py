@@ -218,7 +218,8 @@ def compare(row: Mapping[str, Spread], one: str, other: str) -> str:
     if one not in row or other not in row or not row[other].median:
         return ""
     overlap = " (ranges overlap)" * row[one].overlaps(row[other])
-    return f"{row[one].median / row[other].median:.2f} ×{overlap}"
+    ratio = row[one].median / row[other].median
+    return f"{ratio:{'.1g' if ratio < 0.01 else '.2f'}} ×{overlap}"
 
 
 def write(found: Results, folder: pathlib.Path) -> pathlib.Path:
