@@ -486,7 +486,7 @@ def test_a_compaction_that_ends_too_late_leaves_no_files(make: Make, why: str) -
 
 
 def test_a_failed_log_that_is_closed_twice_closes_each_descriptor_once(make: Make) -> None:
-    """Each attempt to reopen a replica closes its log. By then, other files have those numbers."""
+    """Each attempt to reopen a replica closes its log, whose descriptors may have been reused."""
     bench = make(1)
     bench.append()
     bench.disk.fault = lambda operation, _: errno.EMFILE if operation == "sync_dir" else None

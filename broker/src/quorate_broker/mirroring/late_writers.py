@@ -24,7 +24,7 @@ class LateWriters:
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._written_back: dict[tuple[str, int], int] = {}
-        """The end offsets that the way back was seen to reach, by topic id and partition."""
+        """The source's end offsets after this cluster's own writes, by topic id and partition."""
 
     async def find(
         self, name: str, state: TopicMirror, source: SourceTopic, source_ends: tuple[int, ...]

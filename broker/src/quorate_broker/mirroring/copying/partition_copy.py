@@ -197,7 +197,7 @@ class PartitionCopy:
             self._empty_since_ms = self._clock.monotonic_ms()
 
     def describe_stall(self) -> str:
-        """Return an empty string, unless the source has long returned nothing below its end."""
+        """Return a message if fetches below the source's end have been empty for `STALL_MS`."""
         since_ms = self._empty_since_ms
         if since_ms is None or self._clock.monotonic_ms() - since_ms < STALL_MS:
             return ""

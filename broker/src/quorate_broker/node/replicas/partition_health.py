@@ -21,6 +21,8 @@ from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_n
 from quorate_broker.partition.replica_state import NO_LEADER
 
 BUCKETS: Final = (1000, 100, 10, 1, 0)
+MAJORITY_WITHOUT_ONE: Final = 3
+"""The fewest replicas that still have a majority when one of them is lost."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -121,7 +123,8 @@ def in_sync_with_current_disk(
 
 def is_at_risk(leader_id: int, replicas: Collection[int], in_sync: Iterable[int]) -> bool:
     """Whether a partition has to be considered before a broker is stopped or its disk deleted."""
-    return leader_id == NO_LEADER or len(replicas) < 3 or not set(in_sync).issuperset(replicas)
+    has_few_replicas = len(replicas) < MAJORITY_WITHOUT_ONE
+    return leader_id == NO_LEADER or has_few_replicas or not set(in_sync).issuperset(replicas)
 
 
 def count_missing(
