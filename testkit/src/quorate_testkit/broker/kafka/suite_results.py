@@ -24,7 +24,7 @@ Many Kafka client libraries have their own integration tests. This page shows th
 these test suites against Apache Kafka {kafka} and against Quorate. The suite `kafka-tools` is part
 of Quorate, and [checks Kafka's command-line tools](../../tests/suites/tools.toml).
 
-Both systems run on the same machine, one after the other, with the same settings. Sarama's tests
+Both systems run on the same machine, with the same settings. Sarama's tests
 use five brokers, and all other suites use one broker. A test counts as failed if it fails twice.
 To repeat the tests, see [Run the client suites](../../tests/suites/README.md).
 
