@@ -71,7 +71,7 @@ class Part:
     shares_cluster: bool = False
     """Whether the part runs on one Kubernetes cluster together with other parts."""
     prefers_mimalloc: bool = False
-    """Whether pytest uses this allocator, which saves about a tenth of the unit tests' CPU time."""
+    """Whether pytest uses this allocator, which saves about a tenth of the CPU time."""
 
     @property
     def label(self) -> str:
@@ -146,6 +146,7 @@ def _area(name: str, tier: Tier, track: Track, *minutes: int) -> list[Part]:
         on_images_python=Python.TESTS if name in ON_IMAGES_PYTHON else python,
         checks=CHECKS if (name, tier) == ("lint", Tier.TEST) else (),
         may_be_empty=tier is Tier.FULL and name in WITHOUT_LONG_TESTS,
+        prefers_mimalloc=(name, tier) == ("simulation", Tier.TEST),
     )
     if len(minutes) == 1:
         return [whole]
