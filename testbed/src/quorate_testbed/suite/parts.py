@@ -71,7 +71,7 @@ class Part:
     shares_cluster: bool = False
     """Whether the part runs on one Kubernetes cluster together with other parts."""
     prefers_mimalloc: bool = False
-    """Whether pytest uses this allocator, which saves about a tenth of the CPU time."""
+    """Whether pytest uses the mimalloc allocator, which saves about a tenth of the CPU time."""
 
     @property
     def label(self) -> str:

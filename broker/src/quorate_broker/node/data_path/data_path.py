@@ -21,7 +21,6 @@ impossible for a lent log, because the extension reports its writes only afterwa
 from __future__ import annotations
 
 import asyncio
-import errno
 import functools
 import logging
 import os
@@ -31,7 +30,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from quorate_broker import native
 from quorate_broker.api.groups.coordination import GROUP_ERRORS
 from quorate_broker.cluster import records
-from quorate_broker.log.disk import FULL
+from quorate_broker.log.disk import FULL, NO_DESCRIPTOR
 from quorate_broker.log.disk_layers.ballast import BallastDisk
 from quorate_broker.log.disk_layers.sync_timer import SyncTimer
 from quorate_broker.log.jobs import Job
@@ -72,7 +71,7 @@ HUNG_DISK_MS = 2_000
 """The disk counts as hung if the extension is still writing to a log this long after Python has
 recalled that log."""
 MAX_AUTOMATIC_THREADS = 16
-RETRIED = frozenset({*FULL, errno.EMFILE, errno.ENFILE})
+RETRIED = FULL | NO_DESCRIPTOR
 """If a write of the extension fails with one of these errors, Python repeats the write."""
 
 
