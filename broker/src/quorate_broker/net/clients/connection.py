@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING, Any
 from quorate_broker.api import dispatch
 from quorate_broker.api.context import Call, CloseAfterResponse, Pending
 from quorate_broker.errors import ErrorCode, KafkaError
-from quorate_broker.net.clients import orphaned_requests, receive_buffer
+from quorate_broker.net.clients import long_polls, orphaned_requests, receive_buffer
 from quorate_broker.net.clients.connection_loan import ConnectionLoan
 from quorate_broker.net.clients.connection_server import ConnectionServer
 from quorate_broker.net.clients.session import NotAuthenticated, Session
@@ -82,6 +82,7 @@ class Connection(asyncio.BufferedProtocol):
         self._transport: asyncio.Transport
         self._session: Session
         self.software = ""
+        self._previous_api_key = -1
         self._number = next(_numbers)
         self._authentication_deadline: asyncio.TimerHandle | None = None
         self.peer_host = ""
@@ -361,13 +362,8 @@ class Connection(asyncio.BufferedProtocol):
         return receive_buffer.api_key(frame)
 
     def _end_long_poll_before(self, frame: memoryview | None) -> None:
-        """Answer a waiting Fetch request now if an OffsetForLeaderEpoch request follows it. The
-        consumer has then found partitions whose leadership has moved to this broker."""
-        if frame is None or self._api_key(frame) != ApiKey.OFFSET_FOR_LEADER_EPOCH:
-            return
-        for slot in self._slots:
-            if slot.header.api_key == ApiKey.FETCH and slot.stop is not None:
-                slot.stop()
+        if frame is not None:
+            long_polls.end_before(self._api_key(frame), self._slots)
 
     def _may_start(self, api_key: int) -> bool:
         if self._writing_paused or self._server.closing or self._throttle.is_paused:
@@ -447,8 +443,14 @@ class Connection(asyncio.BufferedProtocol):
             connection=self._number,
             port=self._peer_port,
         )
+        is_changed = long_polls.skip_after(self._previous_api_key, request)
+        self._previous_api_key = header.api_key
         if handle is None and (lending := self._server.lending) is not None:
-            if self._loan.count(call, request, len(frame)) and self._lend(request):
+            if (
+                self._loan.count(call, request, len(frame))
+                and not is_changed
+                and self._lend(request)
+            ):
                 return
             lending.count_python_request(self._loan, header.api_key, request, self._transport)
         if self._quotas.is_active and handle is None and self._session.is_open:

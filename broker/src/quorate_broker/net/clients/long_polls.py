@@ -1,0 +1,40 @@
+"""Keeps a consumer's long polls from delaying its move to a new leader or coordinator.
+
+A connection answers its requests in order. Each step of such a move could therefore wait for
+`fetch.max.wait.ms` behind a Fetch request that names only the consumer's other partitions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from quorate_broker.net.clients.slot import Slot
+from quorate_broker.wire.apis import ApiKey
+from quorate_broker.wire.messages.fetch import FetchRequest
+
+_LOOKUPS = frozenset({ApiKey.METADATA, ApiKey.FIND_COORDINATOR})
+
+
+def end_before(api_key: int, slots: Iterable[Slot]) -> None:
+    """Answer a waiting Fetch request now, if the request behind it may be part of a move.
+
+    Clients also look up brokers routinely, so a lookup does not override `fetch.min.bytes`.
+    """
+    for slot in slots:
+        if type(slot.request) is FetchRequest and slot.stop is not None:
+            is_lookup = api_key in _LOOKUPS and slot.request.min_bytes <= 1
+            if is_lookup or api_key == ApiKey.OFFSET_FOR_LEADER_EPOCH:
+                slot.stop()
+
+
+def skip_after(previous_api_key: int, request: object) -> bool:
+    """Remove the wait of a Fetch request that follows OffsetForLeaderEpoch, and return True if so.
+
+    The consumer has often sent that Fetch request too early to include the moved partitions.
+    """
+    if previous_api_key != ApiKey.OFFSET_FOR_LEADER_EPOCH or type(request) is not FetchRequest:
+        return False
+    if request.min_bytes > 1:
+        return False
+    request.max_wait_ms = 0
+    return True
