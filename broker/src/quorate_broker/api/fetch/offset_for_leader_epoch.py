@@ -37,7 +37,13 @@ async def handle(
             return _result(one.partition, _UNKNOWN, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
         return await _answer(context, known.get(wanted.topic), one)
 
-    found = await lookup.each_partition(request.topics, answer)
+    if any(_may_wait(one) for wanted in request.topics for one in wanted.partitions):
+        found = await lookup.each_partition(request.topics, answer)
+    else:  # a task for each partition would delay the consumer's move to a new leader
+        found = [
+            (wanted, [await answer(wanted, one) for one in wanted.partitions])
+            for wanted in request.topics
+        ]
     return messages.OffsetForLeaderEpochResponse(
         topics=[
             messages.OffsetForLeaderTopicResult(topic=wanted.topic, partitions=answers)
@@ -58,6 +64,11 @@ def failed(
             for wanted in request.topics
         ]
     )
+
+
+def _may_wait(one: messages.OffsetForLeaderPartition) -> bool:
+    """Whether the epoch may be newer than the leader's, which must be `current_leader_epoch`."""
+    return one.leader_epoch > one.current_leader_epoch
 
 
 async def _answer(
