@@ -37,7 +37,6 @@ from quorate_broker.partition.empty_batches import read_past_empty
 from quorate_broker.partition.ports import Ports
 from quorate_broker.partition.ports import Traffic as Traffic
 from quorate_broker.partition.replica import CorruptReplica, Replica
-from quorate_broker.partition.replica_state import ReplicaState
 from quorate_broker.partition.running_io import RunningIo
 from quorate_broker.partition.verifications import Verification, Verifications
 from quorate_broker.partition.waiters import AppendResult as AppendResult
@@ -67,7 +66,7 @@ class Partition:
         self, replica: Replica, ports: Ports[Partition], names: Callable[[str], str] = str
     ) -> None:
         """`names` returns the display name of a group, for log and error messages."""
-        self.replica = replica
+        self.replica, self.state, self.group = replica, replica.state, replica.member.group
         self._names = names
         self._ports = ports
         self._loop = asyncio.get_running_loop()
@@ -90,14 +89,6 @@ class Partition:
         self._awaits_lent_write = False
 
     # -- state
-
-    @property
-    def state(self) -> ReplicaState:
-        return self.replica.state
-
-    @property
-    def group(self) -> str:
-        return self.replica.member.group
 
     @property
     def name(self) -> str:
@@ -456,7 +447,7 @@ class Partition:
         assert self.replica.error is not None, "only a failed replica may be replaced"
         replica.pause_writes(self.state.is_paused)
         replica.set_write_caching(self.replica.write_caching)
-        self.replica = replica
+        self.replica, self.state = replica, replica.state
         self._known_term = replica.state.term
         self._in_sync = frozenset()
         self._notify_watchers()

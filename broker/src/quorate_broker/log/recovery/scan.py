@@ -19,7 +19,7 @@ from quorate_broker.wire import batch
 from quorate_broker.wire.batch import HEADER_SIZE, BatchHeader
 
 _STEP = 1 << 20
-_MIN_STEP = 64 << 10
+_MIN_STEP = 16 << 10
 SECTOR = 512
 """The unit that a disk writes atomically."""
 _NOTHING = bytes(SECTOR)
@@ -50,7 +50,7 @@ def data_end(disk: Disk, handle: int, begin: int) -> int:
     """Returns a position after which the file has only zeros.
 
     The position is an estimate: it may be up to a quarter farther from `begin` than the end of the
-    data, or 64 KiB if that is more.
+    data, or 16 KiB if that is more.
 
     Call this function before reading the file. It looks for holes (never written ranges), and the
     kernel stops reporting a range as a hole once that range is in the page cache.
