@@ -10,8 +10,10 @@ import dataclasses
 import pytest
 
 from quorate_broker.net.peers.mesh import Mesh
+from quorate_broker.node.data_path.data_path import DataPath
 from quorate_broker.node.replicas import election_gate, leadership_transfer, scheduler, turns
 from quorate_broker.partition.partition import Partition
+from quorate_broker.raft import election
 from quorate_broker.raft.lending import RaftLoan
 from quorate_broker.raft.state import Role
 from quorate_broker.wire import batch
@@ -25,6 +27,8 @@ COUNTED = {
     "messages": (Mesh, "send"),
     "passes": (Partition, "_drive"),
     "recalls": (RaftLoan, "end"),
+    "offers": (DataPath, "lend"),
+    "pre-votes": (election, "start_pre_vote"),
 }
 
 
@@ -160,6 +164,43 @@ def test_each_event_costs_a_partition_only_a_few_messages_passes_and_recalls(
             assert 0 < brokers.seen["small writes together"] < partitions * 3
 
     Brokers(partitions, native, story).run()
+
+
+def test_one_follower_replaces_a_killed_leader_without_waiting_for_a_timer(counts, monkeypatch):
+    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
+    monkeypatch.setattr(election_gate.ElectionGate, "review", lambda *_: None)
+
+    def story(brokers):
+        brokers.wait(4)
+        first, *others = brokers.machines
+        lost = sum(one.is_leader for one in first.parts.replica_manager)
+        counts.clear()
+        first.kill()
+        brokers._pass(30_000)
+        assert len(brokers.leaders()) == brokers.count
+        assert counts["pre-votes"] <= lost + 1  # both followers of the metadata group may ask
+        assert counts["offers"] <= 2 * lost
+        for machine in others:
+            assert len(brokers.leaders(machine)) > brokers.count // 3
+            assert not machine.parts.replica_manager.scheduler.election_gate.is_closed
+
+    Brokers(45, 1, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_the_other_follower_takes_over_if_the_best_candidate_is_too_early(monkeypatch):
+    def story(brokers):
+        first, second, _ = brokers.machines
+        late = second.parts.replica_manager.scheduler
+        notice = late.peer_lost
+        monkeypatch.setattr(
+            late, "peer_lost", lambda one: second.loop.call_later(0.05, notice, one)
+        )
+        first.kill()
+        brokers._pass(600_000)
+        assert len(brokers.leaders(second)) == 2 * brokers.count // 3
+
+    Brokers(45, 0, story).run()
 
 
 @pytest.mark.usefixtures("counts")

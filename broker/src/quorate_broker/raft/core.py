@@ -284,7 +284,7 @@ class Raft:
                 shared_heartbeats.resume(state, state.leading)  # the others may be needed now
                 leading.on_disconnected(state, state.leading, peer)
         elif peer == state.leader:
-            election.expedite_election(state)
+            election.leader_lost(state)
         elif peer in state.peers:
             election.wake(state)
 

@@ -11,7 +11,11 @@
 - A follower that loses its connection to the leader ends the lease and starts its pre-vote early.
   When a leader crashes, all followers do this at about the same time, which could split the vote
   and cost another election timeout. A member therefore abandons its own pre-vote when it receives
-  one from a better candidate (`_precedes`).
+  one from a better candidate (`_precedes`). A broker's partitions avoid most of that work: the
+  follower that would win a tie starts at once, and the others start later (`leader_lost`).
+- A member that has just voted refuses the pre-votes of other candidates for `election_min_ms`. A
+  late candidate would otherwise depose the winner, and then lose, because it lacks the winner's
+  first entry.
 - A member starts an election only if its own log lists it as a voter. It answers every candidate,
   though, because its log may lack the newest membership.
 - A replica that has lost its log is *recovering* until it has caught up again. It may lack entries
@@ -52,6 +56,8 @@ from quorate_broker.raft.progress import NEVER_MS
 from quorate_broker.raft.state import FOREVER_MS, Role, State
 
 MAX_DOUBLINGS = 3
+HEAD_START_HEARTBEATS = 2
+"""The number of heartbeat intervals by which the best candidate precedes the others."""
 
 
 def deadline_ms(state: State) -> int:
@@ -101,21 +107,43 @@ def take_turn(state: State) -> None:
         state.restart_timer()
 
 
-def expedite_election(state: State) -> None:
+def leader_lost(state: State) -> None:
     """Shorten the election timeout, because the connection to the leader is lost."""
-    state.quiesced = False
-    state.stop_sharing()
-    state.leader_contact_ms = NEVER_MS
-    soon = state.now_ms + state.random.randint(0, state.settings.heartbeat_ms)
+    if not state.queues_elections:
+        expedite_election(state)
+        return
+    own = _rank(state, state.me)
+    rivals = (one for one in state.other_voters if one != state.leader and state.is_reachable(one))
+    if any(_rank(state, one) < own for one in rivals):
+        expedite_election(state, HEAD_START_HEARTBEATS * state.settings.heartbeat_ms)
+    else:
+        _end_leases(state)
+        _make_due(state)
+
+
+def expedite_election(state: State, delay_ms: int = 0) -> None:
+    """Start an election within a heartbeat interval after `delay_ms`."""
+    _end_leases(state)
+    soon = state.now_ms + delay_ms + state.random.randint(0, state.settings.heartbeat_ms)
     if not state.awaits_turn:
         state.set_timer(min(soon, state.election_ms))
+
+
+def _end_leases(state: State) -> None:
+    state.quiesced = False
+    state.stop_sharing()
+    state.leader_contact_ms = state.last_vote_ms = NEVER_MS
 
 
 def end_timeout(state: State) -> None:
     """Make an election due now, unless this member knows a leader."""
     if state.leader is None:
-        state.set_timer(state.now_ms)
-        state.awaits_turn = state.queues_elections and is_due(state)
+        _make_due(state)
+
+
+def _make_due(state: State) -> None:
+    state.set_timer(state.now_ms)
+    state.awaits_turn = state.queues_elections and is_due(state)
 
 
 def wake(state: State) -> None:
@@ -147,7 +175,8 @@ def start_election(state: State, transfer: bool = False) -> None:
     state.enter(HardState(state.term + 1, state.me))
     state.become(Role.CANDIDATE)
     state.leader = None
-    state.votes, state.voted_ms = {}, state.now_ms
+    state.votes = {}
+    state.voted_ms = state.last_vote_ms = state.now_ms
     state.restart_timer()
     request = Vote(state.term, state.log.last_index, state.log.last_term, transfer)
     for peer in state.other_voters:
@@ -184,6 +213,7 @@ def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
     granted = (
         message.term > state.term
         and not _has_leader(state)
+        and not _awaits_winner(state, sender)
         and _is_electable(state, sender, message)
     )
     caveat = trust.find_caveat(state, message, granted)
@@ -192,6 +222,14 @@ def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
         state.follow(state.term, None)
     elif state.queues_elections and not _has_leader(state) and not state.timeout_ms:
         _give_way(state, message, granted)
+
+
+def _awaits_winner(state: State, candidate: Peer) -> bool:
+    """Whether this member has just voted for another candidate, which may be about to win."""
+    vote = state.hard.vote
+    if vote is None or state.now_ms >= state.last_vote_ms + state.settings.election_min_ms:
+        return False
+    return vote != candidate and (vote == state.me or state.is_reachable(vote))
 
 
 def _give_way(state: State, message: PreVote, is_granted: bool) -> None:
@@ -211,11 +249,11 @@ def _precedes(state: State, candidate: Peer, message: PreVote) -> bool:
     """
     if (message.last_term, message.last_index) != (state.log.last_term, state.log.last_index):
         return True
+    return _rank(state, candidate) < _rank(state, state.me)
 
-    def rank(peer: Peer) -> tuple[int, Peer]:
-        return crc32c(f"{state.group} {peer.node_id}".encode()), peer
 
-    return rank(candidate) < rank(state.me)
+def _rank(state: State, peer: Peer) -> tuple[int, Peer]:
+    return crc32c(f"{state.group} {peer.node_id}".encode()), peer
 
 
 def on_pre_vote_reply(state: State, sender: Peer, message: PreVoteReply) -> None:
@@ -246,7 +284,8 @@ def on_vote(state: State, sender: Peer, message: Vote) -> None:
         and _is_electable(state, sender, message)
     )
     if granted:
-        state.hard, state.voted_ms = HardState(state.term, sender), state.now_ms
+        state.hard = HardState(state.term, sender)
+        state.voted_ms = state.last_vote_ms = state.now_ms
         state.restart_timer()
     caveat = trust.find_caveat(state, message, granted)
     state.send(sender, VoteReply(state.term, granted and not caveat, caveat))

@@ -30,7 +30,7 @@ from quorate_broker.raft.messages import (
     SnapshotReply,
     VoteReply,
 )
-from quorate_broker.raft.progress import Mode, Sharing
+from quorate_broker.raft.progress import NEVER_MS, Mode, Sharing
 from quorate_broker.raft.state import State
 
 if TYPE_CHECKING:
@@ -268,7 +268,8 @@ def is_steady(state: State) -> bool:
     ):
         return False
     if (leader := state.leading) is None:
-        return state.matched == state.log.last_index and not state.quiesced
+        is_connected = state.leader_contact_ms != NEVER_MS
+        return is_connected and state.matched == state.log.last_index and not state.quiesced
     is_changing = (
         len(state.voter_sets) != 1
         or not state.is_voter

@@ -95,6 +95,8 @@ class State:
     failed_elections = 0
     """The number of this member's elections that have timed out since it last had a leader."""
     voted_ms = NEVER_MS
+    """When this member cast a vote that is not on disk yet."""
+    last_vote_ms = NEVER_MS
 
     def __init__(
         self,

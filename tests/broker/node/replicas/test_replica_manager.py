@@ -7,6 +7,7 @@ import dataclasses
 import errno
 import pathlib
 import random
+import uuid
 from collections.abc import Iterator
 from typing import Any, cast
 
@@ -21,8 +22,9 @@ from quorate_broker.node.disks import Disks
 from quorate_broker.node.replicas import replica_manager as replica_managers
 from quorate_broker.partition.partition import Partition
 from quorate_broker.partition.replica import CorruptReplica
-from quorate_broker.raft.messages import Message, Peer
+from quorate_broker.raft.messages import Message, Peer, Vote
 from quorate_broker.raft.settings import RaftSettings
+from quorate_broker.raft.state import Role
 from quorate_testkit.broker.fakes.simdisk import SimDisk
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
 from quorate_testkit.broker.harnesses.single_node import InlineWorkers
@@ -113,6 +115,27 @@ def test_the_only_voter_starts_an_election_at_once_even_in_an_existing_group() -
             await stage.replica_manager.close()
         stage.disks.close()
         stage.datadir.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("has_begun", [False, True])
+def test_a_preferred_leader_that_opens_late_does_not_disturb_an_election(has_begun) -> None:
+    async def main() -> None:
+        stage, topic = ManagerHarness(), uuid.UUID(int=7)
+        founders = stage.wanted.founders[::-1]
+        wanted = dataclasses.replace(
+            stage.wanted, topic_id=topic, founders=founders, is_preferred=True
+        )
+        if has_begun:
+            group = replica_managers.group_name(topic, 0)
+            stage.replica_manager.receive(Peer(2, "disk-2"), group, Vote(1, -1, 0, False))
+        partition = await stage.replica_manager.open(wanted)
+        for _ in range(10):  # turns of the loop: no time passes
+            await asyncio.sleep(0)
+            partition.tick(stage.replica_manager.clock.monotonic_ms())
+        assert partition.state.role is (Role.FOLLOWER if has_begun else Role.PRE_CANDIDATE)
+        await stage.close()
 
     asyncio.run(main())
 

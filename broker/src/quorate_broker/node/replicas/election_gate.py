@@ -7,6 +7,7 @@ Read next: `api.request_gate`.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection
 
 from quorate_broker.api.request_gate import RequestGate
@@ -44,6 +45,12 @@ class ElectionGate(RequestGate):
         """`elections` is the number of this broker's elections that run or wait."""
         if elections >= MANY_ELECTIONS:
             self.close()
+
+    def elections_ended(self, now_ms: int) -> None:
+        """Opens the gate before the next `review`, if all partitions have a leader again."""
+        if not self.leaderless:
+            self.is_closed, self._admitted_ms = False, now_ms
+            asyncio.get_running_loop().call_soon(self.resume_waiting)
 
     def review(self, elections: int, timeout_factor: int, now_ms: int) -> None:
         """Opens the gate, or lets the waiting requests pass if they are overdue."""

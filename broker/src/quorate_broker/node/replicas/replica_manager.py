@@ -159,6 +159,8 @@ class ReplicaManager:
     def __init__(self, parts: ReplicaResources, listener: ReplicaListener) -> None:
         self._parts = parts
         self._listener = listener
+        self._random = random.Random(parts.random.getrandbits(128))
+        """The source of the election timeouts. `parts.random` needs a system call for each one."""
         self._partitions: dict[str, Partition] = {}
         self._by_place: dict[tuple[int, int], Partition] = {}
         """The partitions by `topic_id.int` and index. Hashing the UUID itself is slow."""
@@ -262,6 +264,11 @@ class ReplicaManager:
         partition = self._partitions[group] = Partition(replica, self, self.names)
         self._by_place[wanted.topic_id.int, wanted.index] = partition
         self.scheduler.add(partition, self.is_internal(partition))
+        # The timer starts before the buffered messages arrive, so that the preferred leader does
+        # not disturb an election that has begun without it.
+        if not replica.state.elects_itself:
+            start_timer = replica.expedite_election if wanted.is_preferred else replica.tick
+            partition.feed(start_timer, self.clock.monotonic_ms())
         self._drop_old_messages()
         for sender, message in self._early.pop(group, ()):
             partition.receive(sender, message)
@@ -269,8 +276,6 @@ class ReplicaManager:
         first = _peer(wanted.founders[0]) if wanted.founders else None
         if replica.state.elects_itself or (is_new and first == self._parts.me):
             partition.campaign()
-        elif wanted.is_preferred:
-            replica.expedite_election(self.clock.monotonic_ms())
         partition.kick()  # this schedules its first deadline
         partition.report_failure()
         return partition
@@ -311,7 +316,7 @@ class ReplicaManager:
         if group != METADATA_GROUP:
             contacts = self.scheduler.contacts
             member = dataclasses.replace(member, contacts=contacts, queues_elections=True)
-        replica = Replica(member, opened, parts.disks.hard_state(group), wanted.raft, parts.random)
+        replica = Replica(member, opened, parts.disks.hard_state(group), wanted.raft, self._random)
         if group != METADATA_GROUP:
             replica.require_store(lambda: self._sees_store)
             replica.checkpoints.count_logs = self._partitions.__len__

@@ -72,6 +72,8 @@ class Scheduler:
             self.election_gate.election_queued(len(self.elections))
         else:
             self.elections.cancel(partition)
+            if self.election_gate.is_closed and not self.elections:
+                self.election_gate.elections_ended(self._clock.monotonic_ms())
 
     def enqueue(self, turns: Turns, partition: Partition, start: Start) -> None:
         """Calls `start` when it is the partition's turn."""
