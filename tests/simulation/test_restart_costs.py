@@ -33,10 +33,10 @@ COUNTED = {
 
 
 class Brokers(WholeSimulation):
-    """Three brokers without faults. `story` replaces the run of the seed."""
+    """Brokers without faults. `story` replaces the run of the seed."""
 
-    def __init__(self, partitions, native, story):
-        self.count, self.native, self.story = partitions, native, story
+    def __init__(self, partitions, native, story, size=3):
+        self.count, self.native, self.story, self.size = partitions, native, story, size
         super().__init__(0)
 
     def _adapt(self, drawn):
@@ -51,11 +51,11 @@ class Brokers(WholeSimulation):
             "work_high_us": 3_000,
         }
         sizes = {"segment_bytes": 1 << 20, "journal_bytes": 1 << 20, "scrub_ms": 86_400_000}
-        return dataclasses.replace(calm, nodes=3, native=self.native, **times, **sizes)
+        return dataclasses.replace(calm, nodes=self.size, native=self.native, **times, **sizes)
 
     def _run(self):
         self.start(*self.machines)
-        made = self._client(self._admin.make(TOPIC, self.count, 3))
+        made = self._client(self._admin.make(TOPIC, self.count, self.size))
         self._until(made.done, 30 * SECOND, "no topic")
         self.wait(15)
         self.write()
@@ -188,19 +188,51 @@ def test_one_follower_replaces_a_killed_leader_without_waiting_for_a_timer(count
 
 
 @pytest.mark.usefixtures("counts")
-def test_the_other_follower_takes_over_if_the_best_candidate_is_too_early(monkeypatch):
+@pytest.mark.parametrize("native", [0, 1])
+def test_a_follower_that_notices_a_crash_late_answers_the_pre_vote_again(native, monkeypatch):
     def story(brokers):
-        first, second, _ = brokers.machines
+        first, second, third = brokers.machines
         late = second.parts.replica_manager.scheduler
         notice = late.peer_lost
         monkeypatch.setattr(
-            late, "peer_lost", lambda one: second.loop.call_later(0.05, notice, one)
+            late, "peer_lost", lambda one: second.loop.call_later(0.02, notice, one)
         )
         first.kill()
-        brokers._pass(600_000)
+        brokers._pass(60_000)
+        assert len(brokers.leaders()) == brokers.count
+        assert len(brokers.leaders(third)) > brokers.count // 3
+
+    Brokers(45, native, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_the_follower_with_the_longer_log_does_not_wait_for_the_other(monkeypatch):
+    def story(brokers):
+        first, second, third = brokers.machines
+        manager = third.parts.replica_manager
+        receive = manager.receive
+        monkeypatch.setattr(
+            manager, "receive", lambda peer, *rest: peer.node_id == 1 or receive(peer, *rest)
+        )
+        brokers.write()
+        first.kill()
+        brokers._pass(60_000)
         assert len(brokers.leaders(second)) == 2 * brokers.count // 3
 
     Brokers(45, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+@pytest.mark.parametrize("gap_us", [900, 3_000])
+def test_five_replicas_replace_a_crashed_candidate_before_the_election_timeout(gap_us):
+    def story(brokers):
+        for machine in brokers.machines[:2]:
+            machine.kill()
+            brokers._pass(gap_us)
+        brokers._pass(500_000)
+        assert len(brokers.leaders()) == brokers.count
+
+    Brokers(60, 0, story, size=5).run()
 
 
 @pytest.mark.usefixtures("counts")

@@ -285,6 +285,8 @@ class Raft:
                 leading.on_disconnected(state, state.leading, peer)
         elif peer == state.leader:
             election.leader_lost(state)
+        elif state.role is Role.FOLLOWER and election.waits_for(state, peer.node_id):
+            election.expedite_election(state)
         elif peer in state.peers:
             election.wake(state)
 
@@ -294,8 +296,9 @@ class Raft:
         if state.contacts is None or state.quiesced:
             return True
         if state.leading is None:
-            is_led = state.leader is not None and state.leader.node_id == node_id
-            return is_led and state.leader_contact_ms != NEVER_MS
+            if state.leader is not None and state.leader.node_id == node_id:
+                return state.leader_contact_ms != NEVER_MS
+            return election.waits_for(state, node_id)
         return any(
             (follower.probe_sent_ms, follower.heartbeat_ms) != (NEVER_MS, FOREVER_MS)
             for peer, follower in state.leading.followers.items()

@@ -116,9 +116,25 @@ def leader_lost(state: State) -> None:
     rivals = (one for one in state.other_voters if one != state.leader and state.is_reachable(one))
     if any(_rank(state, one) < own for one in rivals):
         expedite_election(state, HEAD_START_HEARTBEATS * state.settings.heartbeat_ms)
+        _reconsider_pre_vote(state)
     else:
         _end_leases(state)
         _make_due(state)
+
+
+def _reconsider_pre_vote(state: State) -> None:
+    """Answer the last pre-vote again, because its sender may have noticed the crash earlier."""
+    if state.last_pre_vote is None:
+        return
+    sender, message = state.last_pre_vote
+    if message.term > state.term and not _answer_pre_vote(state, sender, message):
+        _give_way(state, message, is_granted=False)
+
+
+def waits_for(state: State, node_id: int) -> bool:
+    """Whether this member has no leader, and the latest candidate is on this broker."""
+    asked = state.last_pre_vote
+    return asked is not None and asked[0].node_id == node_id and not _has_leader(state)
 
 
 def expedite_election(state: State, delay_ms: int = 0) -> None:
@@ -210,6 +226,16 @@ def _has_stepped_down(state: State, sender: Peer, message: PreVote) -> bool:
 def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
     if _has_stepped_down(state, sender, message):
         expedite_election(state)
+    state.last_pre_vote = sender, message
+    granted = _answer_pre_vote(state, sender, message)
+    if granted and state.role is Role.PRE_CANDIDATE and _precedes(state, sender, message):
+        state.follow(state.term, None)
+    elif state.queues_elections and not _has_leader(state) and not state.timeout_ms:
+        _give_way(state, message, granted)
+
+
+def _answer_pre_vote(state: State, sender: Peer, message: PreVote) -> bool:
+    """Send the reply, and return whether the pre-vote is granted."""
     granted = (
         message.term > state.term
         and not _has_leader(state)
@@ -218,10 +244,7 @@ def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
     )
     caveat = trust.find_caveat(state, message, granted)
     state.send(sender, PreVoteReply(state.term, message.term, granted and not caveat, caveat))
-    if granted and state.role is Role.PRE_CANDIDATE and _precedes(state, sender, message):
-        state.follow(state.term, None)
-    elif state.queues_elections and not _has_leader(state) and not state.timeout_ms:
-        _give_way(state, message, granted)
+    return granted
 
 
 def _awaits_winner(state: State, candidate: Peer) -> bool:
@@ -237,7 +260,7 @@ def _give_way(state: State, message: PreVote, is_granted: bool) -> None:
     if is_granted and state.role is Role.FOLLOWER:
         state.restart_timer(is_scaled=False)
     elif not _is_up_to_date(state, message.last_term, message.last_index):
-        end_timeout(state)
+        _make_due(state)
 
 
 def _precedes(state: State, candidate: Peer, message: PreVote) -> bool:

@@ -24,7 +24,7 @@ from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.leader_state import LeaderState
 from quorate_broker.raft.membership import Membership, VoterSets
-from quorate_broker.raft.messages import LOST_VOTES, Caveat, HardState, Message, Peer
+from quorate_broker.raft.messages import LOST_VOTES, Caveat, HardState, Message, Peer, PreVote
 from quorate_broker.raft.ports import RaftLog, RandomSource
 from quorate_broker.raft.progress import NEVER_MS
 from quorate_broker.raft.settings import RaftSettings
@@ -97,6 +97,8 @@ class State:
     voted_ms = NEVER_MS
     """When this member cast a vote that is not on disk yet."""
     last_vote_ms = NEVER_MS
+    last_pre_vote: tuple[Peer, PreVote] | None = None
+    """The latest pre-vote that this member has received, with its sender."""
 
     def __init__(
         self,

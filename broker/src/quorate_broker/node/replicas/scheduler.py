@@ -133,6 +133,7 @@ class Scheduler:
             if partition.state.relies_on(node_id):
                 if partition.state.leader_id == node_id:
                     leaderless.append(partition)
+                    partition.kick()  # it may answer a pre-vote that it has refused
                 partition.peer_lost(node_id)
             elif partition.state.awaits_turn:
                 self.update(partition)  # its catch-up may have become an election
