@@ -164,6 +164,17 @@ def test_a_quiesced_follower_is_woken_when_its_leader_no_longer_reports_the_grou
     run(test)
 
 
+def test_a_new_leader_has_time_to_report_its_group_unless_its_replica_has_failed() -> None:
+    async def test(scene: Scene) -> None:
+        for group, elected_ms in {"new": -4_999, "failed": -1, "overdue": -5_000}.items():
+            scene.replica_manager.append(Part(group, 4, 2))
+            scene.leaders.update_from_replica(group, 4, 2, elected_ms)
+        scene.receive(2, lost=("failed",))
+        assert [part.woken for part in scene.replica_manager] == [0, 1, 1]
+
+    run(test)
+
+
 def test_a_quiesced_leader_is_woken_when_a_follower_has_lost_its_replica() -> None:
     async def test(scene: Scene) -> None:
         led, followed, sound = (Part(group, 4, 1) for group in ("l", "f", "s"))

@@ -147,18 +147,25 @@ class GossipService:
             self._leaders.clock_offsets_ms[sender] = gossip.wall_ms - manager.clock.monotonic_ms()
         manager.health.require_factor(gossip.timeout_factor, manager.clock.monotonic_ms())
         if gossip.full:
-            self._wake_unclaimed(sender, gossip.leads)
+            self._wake_unclaimed(sender, gossip)
             self._wake_leaders(gossip.lost)
         self._flanking_nodes.update_from_leader(gossip.flanking, gossip.term)
         return gossip.address
 
-    def _wake_unclaimed(self, sender: int, leads: Iterable[LeaderClaim]) -> None:
-        claimed = {lead.group: lead.term for lead in leads}
+    def _wake_unclaimed(self, sender: int, gossip: Gossip) -> None:
+        claimed, lost = {lead.group: lead.term for lead in gossip.leads}, set(gossip.lost)
         for partition in self._replica_manager:
-            state = partition.state
+            group, state = partition.group, partition.state
             is_led = state.leader_id == sender and state.quiesced
-            if is_led and claimed.get(partition.group, -1) < state.term:
+            is_unclaimed = is_led and claimed.get(group, -1) < state.term
+            if is_unclaimed and (group in lost or not self._is_just_elected(group)):
                 partition.wake()
+
+    def _is_just_elected(self, group: str) -> bool:
+        """Whether the leader may still be committing its first entry, which precedes its claim."""
+        began_ms = self._leaders.get(group).election_ms
+        now_ms = self._replica_manager.clock.monotonic_ms()
+        return began_ms is not None and now_ms - began_ms < FULL_GOSSIP_ROUNDS * INTERVAL_MS
 
     def _wake_leaders(self, lost: tuple[str, ...]) -> None:
         for partition in map(self._replica_manager.by_group, lost):

@@ -27,6 +27,17 @@ def test_a_voter_holds_requests_until_the_other_broker_has_won_most_elections():
     assert closed == [True, True, False]
 
 
+def test_requests_do_not_compete_with_the_last_elections_unless_those_stall():
+    gate = ElectionGate(0)
+    gate.leaders_lost(range(50), 0)
+    for partition in range(40):
+        gate.leader_found(partition, 100)
+    gate.review(10, 1, 599)
+    assert gate.is_closed
+    gate.review(10, 1, 600)
+    assert not gate.is_closed
+
+
 def test_a_few_elections_hold_no_request():
     gate = ElectionGate(0)
     gate.leaders_lost(range(47), 0)

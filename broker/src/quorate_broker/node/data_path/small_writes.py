@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import itertools
 from collections import deque
 from typing import NamedTuple
 
@@ -19,7 +20,9 @@ from quorate_broker.node.disks import Disks, Done
 from quorate_broker.node.workers import WorkQueue
 
 MAX_WRITE_BYTES = 12 << 10
-MAX_SEPARATE, MAX_TOGETHER = 2, 40
+MAX_SEPARATE, MAX_TOGETHER = 2, 512
+MAX_TOGETHER_BYTES = 40 * MAX_WRITE_BYTES
+"""With the names of their segments, so many bytes still fit into one block of the journal."""
 
 
 class _Waiting(NamedTuple):
@@ -61,7 +64,9 @@ class SmallWrites:
         done(error)
 
     def _write_next(self) -> None:
-        taken = [self._waiting.popleft() for _ in range(min(len(self._waiting), MAX_TOGETHER))]
+        sizes = (len(one.write.data) for one in itertools.islice(self._waiting, MAX_TOGETHER))
+        count = sum(total <= MAX_TOGETHER_BYTES for total in itertools.accumulate(sizes))
+        taken = [self._waiting.popleft() for _ in range(count)]
         self._is_writing = bool(taken)
         if taken:
             work = functools.partial(self._journal.write_together, [one.write for one in taken])

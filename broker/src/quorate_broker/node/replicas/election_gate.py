@@ -14,7 +14,7 @@ from quorate_broker.api.request_gate import RequestGate
 from quorate_broker.partition.partition import Partition
 
 MANY_ELECTIONS = 48
-"""The gate is closed while so many partitions wait for a leader."""
+"""The gate closes when so many partitions wait for a leader."""
 HOLD_MS, MAX_HOLD_MS = 2_000, 4_000
 """The longest wait of a request, without and with an overloaded event loop."""
 STALL_MS = 500
@@ -55,7 +55,8 @@ class ElectionGate(RequestGate):
     def review(self, elections: int, timeout_factor: int, now_ms: int) -> None:
         """Opens the gate, or lets the waiting requests pass if they are overdue."""
         is_stalled = now_ms - self._progress_ms >= STALL_MS * timeout_factor
-        if elections < MANY_ELECTIONS and (is_stalled or len(self.leaderless) < MANY_ELECTIONS):
+        is_over = not elections and len(self.leaderless) < MANY_ELECTIONS
+        if is_over or (is_stalled and elections < MANY_ELECTIONS):
             self._admitted_ms = now_ms
             self.leaderless.clear()
             self.open()
