@@ -332,9 +332,9 @@ def test_the_gate_closes_before_the_first_election_and_opens_even_without_a_majo
 
 
 @pytest.mark.usefixtures("counts")
-def test_a_broker_with_more_leaderships_stops_in_larger_waves(monkeypatch):
+def test_a_broker_with_little_time_stops_in_larger_waves(monkeypatch):
     monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
-    monkeypatch.setattr(turns, "WAVES", 3)
+    monkeypatch.setattr(scheduler, "TRANSFER_WAVES", turns.Waves(rest=0.5, total_ms=50))
 
     def story(brokers):
         replicas = brokers.replicas(brokers.machines[0])
@@ -343,7 +343,7 @@ def test_a_broker_with_more_leaderships_stops_in_larger_waves(monkeypatch):
             brokers._pass(1_000) or sum(one.state.is_transferring for one in replicas)
             for _ in range(500)
         )
-        assert max(waves) == 5
+        assert 2 < max(waves) < brokers.count // 3
 
     Brokers(45, 0, story).run()
 

@@ -54,6 +54,24 @@ def test_a_fetch_waits_for_the_election_and_names_the_new_leader():
     virtual_time.run(main())
 
 
+def test_a_metadata_request_does_not_wait_for_the_next_wave_of_transfers():
+    async def main():
+        node = StubNode(brokers=3)
+        node.topic("t", partitions=2, replicas=3)
+        node.clock, topic_id = virtual_time.LoopClock(), node.image.topics["t"].id
+        node.leaders[topic_id, 0] = Leadership(-1, 7, (), node.clock.monotonic_ms())
+        node.leaders[topic_id, 1] = Leadership(1, 6, (1,))
+        asking = asyncio.create_task(ask(node, metadata.MetadataRequest(topics=None), 12))
+        await virtual_time.advance(0.1)
+        node.leaders[topic_id, 0] = Leadership(2, 7, (2,))
+        node.leaders[topic_id, 1] = Leadership(-1, 7, (), node.clock.monotonic_ms())
+        await virtual_time.advance(0.02)
+        found = asking.result().topics[0].partitions
+        assert [(one.leader_id, one.leader_epoch) for one in found] == [(2, 7), (1, 6)]
+
+    virtual_time.run(main())
+
+
 def test_an_election_without_a_winner_delays_only_the_first_responses():
     async def main():
         node = StubNode(brokers=3)

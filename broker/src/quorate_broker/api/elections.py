@@ -33,6 +33,23 @@ def list_running(context: PartitionContext, response: MetadataResponse) -> list[
     ]
 
 
+def keep_former_leaders(
+    context: PartitionContext, response: MetadataResponse, first: MetadataResponse
+) -> None:
+    """Hide the transfers that began after the request arrived, when its response was `first`.
+
+    The request would otherwise wait for each further wave of transfers too.
+    """
+    former = {topic.topic_id: topic.partitions for topic in first.topics}
+    live = context.live_brokers
+    for topic in response.topics:
+        if len(before := former.get(topic.topic_id, ())) == len(topic.partitions):
+            topic.partitions = [
+                old if new.leader_id < 0 and old.leader_id in live else new
+                for old, new in zip(before, topic.partitions, strict=True)
+            ]
+
+
 def wait(
     context: PartitionContext, partitions: list[PartitionId], deadline_ms: int
 ) -> asyncio.Future[bool]:

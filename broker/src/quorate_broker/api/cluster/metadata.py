@@ -17,8 +17,9 @@ Next: `create_topics`.
 
 from __future__ import annotations
 
+import functools
 import uuid
-from collections.abc import Collection, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 
 from quorate_broker.api import elections, metadata_commands
 from quorate_broker.api.audited import Audited
@@ -54,8 +55,11 @@ def handle(
     if creatable:
         return _create_first(context, call, request, creatable, refusals)
     response = _response(context, call, request, refusals)
-    if running := _elections_to_await(context, response):
-        return _respond_after(running, context, call, request, refusals)
+    if isinstance(response, CloseAfterResponse):
+        return response
+    if running := elections.list_running(context, response):
+        respond = functools.partial(_response, context, call, request, refusals)
+        return _respond_after(running, context, response, respond)
     return response
 
 
@@ -73,27 +77,20 @@ def failed(
 # ------------------------------------------------------------------------------------ elections
 
 
-def _elections_to_await(
-    context: MetadataContext, response: Response
-) -> list[elections.PartitionId]:
-    if isinstance(response, CloseAfterResponse):
-        return []
-    return elections.list_running(context, response)
-
-
 async def _respond_after(
     running: list[elections.PartitionId],
     context: MetadataContext,
-    call: Call,
-    request: metadata.MetadataRequest,
-    refusals: Refusals,
+    first: metadata.MetadataResponse,
+    respond: Callable[[], Response],
 ) -> Response:
-    """Wait for these elections, and for those that begin meanwhile."""
+    """Wait for these elections, and for later ones of partitions that had no leader at `first`."""
     deadline_ms = context.clock.monotonic_ms() + elections.MAX_DELAY_MS
     for _ in range(_MAX_WAITS):
         has_time = await elections.wait(context, running, deadline_ms)
-        response = _response(context, call, request, refusals)
-        if not has_time or not (running := _elections_to_await(context, response)):
+        if isinstance(response := respond(), CloseAfterResponse):
+            break
+        elections.keep_former_leaders(context, response, first)
+        if not has_time or not (running := elections.list_running(context, response)):
             break
     return response
 
