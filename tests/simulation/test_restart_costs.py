@@ -11,7 +11,7 @@ import pytest
 
 from quorate_broker.net.peers.mesh import Mesh
 from quorate_broker.node.data_path.data_path import DataPath
-from quorate_broker.node.replicas import election_gate, leadership_transfer, scheduler, turns
+from quorate_broker.node.replicas import election_gate, leadership_transfer, scheduler
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft import election
 from quorate_broker.raft.lending import RaftLoan
@@ -334,7 +334,7 @@ def test_the_gate_closes_before_the_first_election_and_opens_even_without_a_majo
 @pytest.mark.usefixtures("counts")
 def test_a_broker_with_little_time_stops_in_larger_waves(monkeypatch):
     monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
-    monkeypatch.setattr(scheduler, "TRANSFER_WAVES", turns.Waves(rest=0.5, total_ms=50))
+    monkeypatch.setattr(scheduler, "TRANSFER_PACE", scheduler.TRANSFER_PACE._replace(total_ms=50))
 
     def story(brokers):
         replicas = brokers.replicas(brokers.machines[0])

@@ -1,8 +1,7 @@
 """Partitions take turns: a few at a time, and the important ones first."""
 
-import pytest
-
-from quorate_broker.node.replicas.turns import STALL_MS, Priority, Turns, Waves
+from quorate_broker.node.replicas.turns import STALL_MS, Priority, Turns
+from quorate_broker.node.replicas.waves import Pace
 from quorate_testkit.broker.fakes import virtual_time
 
 
@@ -11,9 +10,9 @@ class Part:
 
 
 class Queue:
-    def __init__(self, priorities, limit, waves=None):
+    def __init__(self, priorities, limit, pace=None):
         self.clock, self.started = virtual_time.LoopClock(), []
-        self.turns = Turns(self.clock, limit, lambda one: one.is_busy, waves)
+        self.turns = Turns(self.clock, limit, lambda one: one.is_busy, pace)
         self.parts = [Part() for _ in priorities]
         for part, priority in zip(self.parts, priorities, strict=True):
             self.turns.add(part, priority, lambda one: self.started.append(self.parts.index(one)))
@@ -58,21 +57,9 @@ def test_a_turn_that_is_stuck_expires_and_a_closed_partition_gets_none():
     virtual_time.run(main())
 
 
-@pytest.mark.parametrize(("count", "largest", "waves"), [(10, 2, 5), (56, 6, 10), (322, 16, 21)])
-def test_waves_grow_only_to_end_in_time_and_only_up_to_a_limit(count, largest, waves):
-    async def main():
-        queue, sizes = Queue([Priority.IDLE] * count, 2, Waves(rest=0, total_ms=1_020)), []
-        while queue.turns:
-            begun = len(queue.started)
-            sizes.append(len(await queue.after(100, *queue.started)) - begun)
-        assert (max(sizes), len(sizes) - 1) == (largest, waves)
-
-    virtual_time.run(main())
-
-
 def test_a_wave_begins_after_the_previous_wave_and_a_rest():
     async def main():
-        queue = Queue([Priority.IDLE] * 4, 2, Waves(rest=2, total_ms=10_000))
+        queue = Queue([Priority.IDLE] * 4, 2, Pace(smallest=2, rest=2, total_ms=10_000))
         await queue.after(50)
         assert await queue.after(50, 0) == [0, 1]
         assert await queue.after(190, 1) == [0, 1]

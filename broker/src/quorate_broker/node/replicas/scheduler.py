@@ -14,16 +14,17 @@ from quorate_broker.clock import Clock
 from quorate_broker.node.replicas.deadlines import Deadlines
 from quorate_broker.node.replicas.election_gate import ElectionGate
 from quorate_broker.node.replicas.group_names import METADATA_GROUP
-from quorate_broker.node.replicas.turns import Priority, Start, Turns, Waves
+from quorate_broker.node.replicas.turns import Priority, Start, Turns
+from quorate_broker.node.replicas.waves import Pace
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.state import Role
 
 MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 384, 16, 16
-TRANSFER_WAVES = Waves(rest=0.5, total_ms=20_000)
+TRANSFER_PACE = Pace(smallest=4, rest=0.5, total_ms=20_000)
 """The waves of a stopping broker end before `leadership_transfer.MAX_HAND_OVER_MS`."""
-BALANCING_WAVES = Waves(rest=2, total_ms=40_000)
+BALANCING_PACE = Pace(smallest=2, rest=2, total_ms=40_000)
 ACTIVE_MS = 120_000
 """A partition with an append in this time probably has clients."""
 
@@ -40,8 +41,8 @@ class Scheduler:
         self._ordinary = Deadlines(clock, self.tick)
         self._deadlines: dict[Partition, Deadlines] = {}
         self.elections = Turns(clock, MAX_ELECTIONS, _is_campaigning)
-        self.transfers = Turns(clock, MAX_TRANSFERS, _is_changing_leader, TRANSFER_WAVES)
-        self.balancing = Turns(clock, MAX_TRANSFERS // 2, _is_changing_leader, BALANCING_WAVES)
+        self.transfers = Turns(clock, MAX_TRANSFERS, _is_changing_leader, TRANSFER_PACE)
+        self.balancing = Turns(clock, MAX_TRANSFERS // 2, _is_changing_leader, BALANCING_PACE)
         """The transfers to preferred leaders, which are in no hurry."""
         self.catch_ups = Turns(clock, MAX_CATCH_UPS, _is_catching_up)
         self._queues = (self.elections, self.transfers, self.balancing, self.catch_ups)

@@ -11,20 +11,16 @@ from __future__ import annotations
 
 import asyncio
 import enum
-import math
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import NamedTuple
 
 from quorate_broker.clock import Clock
+from quorate_broker.node.replicas.waves import Pace, Waves
 from quorate_broker.partition.partition import Partition
 
 STALL_MS, MAX_TURN_MS = 1_000, 5_000
 """A turn expires when no turn has ended for `STALL_MS`, or else after `MAX_TURN_MS`. Its work
 continues, but no longer keeps the other partitions waiting."""
-MAX_REST_MS = 500
-MAX_WAVE_FACTOR = 8
-"""A wave has at most this many times its usual size."""
 
 Start = Callable[[Partition], object]
 
@@ -40,26 +36,20 @@ class Priority(enum.IntEnum):
     IDLE = 4
 
 
-class Waves(NamedTuple):
-    """The pace of a queue whose turns begin in waves."""
-
-    rest: float
-    """After each wave, the clients get the CPU for this multiple of the wave's duration."""
-    total_ms: int
-    """Small waves delay clients least, so they grow only to empty the queue within this time."""
-
-
 class Turns:
-    """A queue of partitions. At most `limit` of them have a turn, which lasts while `is_busy`."""
+    """A queue of partitions. At most `limit` of them have a turn, which lasts while `is_busy`.
+
+    With a `pace`, the turns begin in `waves`, and `limit` is their usual size.
+    """
 
     def __init__(
         self,
         clock: Clock,
         limit: int,
         is_busy: Callable[[Partition], bool],
-        waves: Waves | None = None,
+        pace: Pace | None = None,
     ) -> None:
-        self._waves = waves
+        self._pace = pace
         self._clock, self._limit, self._is_busy = clock, limit, is_busy
         self._loop = asyncio.get_running_loop()
         self._queues: list[OrderedDict[Partition, Start]] = [OrderedDict() for _ in Priority]
@@ -68,8 +58,7 @@ class Turns:
         """The time at which each turn began."""
         self._began_ms = self._ended_ms = clock.monotonic_ms()
         self._is_scheduled = False
-        self._first_wave_ms = self._wave_count = 0
-        """When the waves began, and how many have begun since the queue was last empty."""
+        self._waves: Waves | None = None
 
     def __len__(self) -> int:
         return len(self._waiting) + len(self._running)
@@ -80,8 +69,8 @@ class Turns:
     def add(self, partition: Partition, priority: Priority, start: Start) -> None:
         """Calls `start` when it is the partition's turn. A waiting partition keeps its place."""
         self._running.pop(partition, None)
-        if not self._waiting:
-            self._wave_count = 0
+        if self._pace and not self._waiting:
+            self._waves = Waves(self._pace, self._limit, self._clock.monotonic_ms())
         self._queues[self._waiting.setdefault(partition, priority)][partition] = start
         self._schedule()
 
@@ -114,33 +103,24 @@ class Turns:
             self._schedule()
 
     def _schedule(self) -> None:
-        has_room = len(self._running) < (1 if self._waves else self._limit)
+        has_room = len(self._running) < (1 if self._pace else self._limit)
         if not (self._waiting and has_room) or self._is_scheduled:
             return
         self._is_scheduled = True
-        rest = self._waves.rest if self._waves else 0
-        rest_ms = min(rest * (self._ended_ms - self._began_ms), MAX_REST_MS)
+        rest_ms = self._pace.choose_rest_ms(self._ended_ms - self._began_ms) if self._pace else 0
         delay_ms = max(self._ended_ms + rest_ms - self._clock.monotonic_ms(), 0)
         self._loop.call_later(delay_ms / 1000, self._start_turns)
 
     def _start_turns(self) -> None:
-        self._is_scheduled, self._began_ms = False, self._clock.monotonic_ms()
-        if not self._wave_count:
-            self._first_wave_ms = self._began_ms
-        for _ in range(min(self._find_limit() - len(self._running), len(self._waiting))):
+        limit, now_ms = self._limit, self._clock.monotonic_ms()
+        if self._waves is not None:
+            limit = self._waves.begin(len(self._waiting), self._ended_ms - self._began_ms, now_ms)
+        self._is_scheduled, self._began_ms = False, now_ms
+        for _ in range(min(limit - len(self._running), len(self._waiting))):
             partition, start = next(filter(None, self._queues)).popitem(last=False)
             del self._waiting[partition]
             if not partition.is_stopped:
                 start(partition)
                 if self._is_busy(partition):
                     self._running[partition] = self._began_ms
-        self._wave_count += 1
         self._schedule()
-
-    def _find_limit(self) -> int:
-        if self._waves is None or not self._wave_count:
-            return self._limit
-        elapsed_ms = self._began_ms - self._first_wave_ms
-        left_ms = max(self._waves.total_ms - elapsed_ms, 1)
-        size = math.ceil(len(self._waiting) * elapsed_ms / self._wave_count / left_ms)
-        return min(max(size, self._limit), MAX_WAVE_FACTOR * self._limit)

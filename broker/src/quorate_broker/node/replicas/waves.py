@@ -1,0 +1,50 @@
+"""Chooses the size of each wave of leadership transfers. This module does no I/O.
+
+A partition accepts no records during its transfer, so short waves delay clients least. Large waves
+end a restart sooner. Read next: `turns`.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import NamedTuple
+
+SHORT_WAVE_MS = 100
+"""The clients' default `retry.backoff.ms`. After a shorter wave, their first retry succeeds."""
+MAX_REST_MS = 500
+MAX_WAVE_FACTOR = 8
+"""To end in time, a wave may have this many times its usual size."""
+
+
+class Pace(NamedTuple):
+    """The limits for one kind of transfer."""
+
+    smallest: int
+    rest: float
+    """After each wave, the clients get the CPU for this multiple of the wave's duration."""
+    total_ms: int
+    """The time in which all waves should end."""
+
+    def choose_rest_ms(self, wave_ms: int) -> float:
+        return min(self.rest * wave_ms, MAX_REST_MS)
+
+
+class Waves:
+    """The waves that empty a queue. They grow to their `usual` size while they stay short."""
+
+    def __init__(self, pace: Pace, usual: int, now_ms: int) -> None:
+        self._pace, self._usual, self._began_ms = pace, usual, now_ms
+        self._size = min(pace.smallest, usual)
+        self._count = 0
+
+    def begin(self, waiting: int, last_wave_ms: int, now_ms: int) -> int:
+        """Returns the size of the next wave. The previous wave took `last_wave_ms`."""
+        ended, self._count = self._count, self._count + 1
+        if not ended:
+            return self._size
+        wanted = self._size + 1 if last_wave_ms <= SHORT_WAVE_MS else self._size // 2
+        self._size = min(max(wanted, self._pace.smallest), self._usual)
+        elapsed_ms = now_ms - self._began_ms
+        left_ms = max(self._pace.total_ms - elapsed_ms, 1)
+        needed = math.ceil(waiting * elapsed_ms / ended / left_ms)
+        return max(self._size, min(needed, MAX_WAVE_FACTOR * self._usual))
