@@ -8,6 +8,7 @@ Most Raft groups send no heartbeats of their own (`raft.shared_heartbeats`, `raf
 These groups rely on the full state to detect a failed replica:
 
 - If the leader's broker no longer lists the group, the followers restart their election timers.
+  A newly elected leader has five seconds to list its group.
 - If a follower's broker reports that its replica has failed or is empty, the leader resumes its
   heartbeats.
 
