@@ -36,9 +36,9 @@ def list_running(context: PartitionContext, response: MetadataResponse) -> list[
 def keep_former_leaders(
     context: PartitionContext, response: MetadataResponse, first: MetadataResponse
 ) -> None:
-    """Hide the transfers that began after the request arrived, when its response was `first`.
+    """Give each leaderless partition of `response` its leader from `first`, if that one is alive.
 
-    The request would otherwise wait for each further wave of transfers too.
+    `first` was built when the request arrived. The request thus waits for no later transfer.
     """
     former = {topic.topic_id: topic.partitions for topic in first.topics}
     live = context.live_brokers

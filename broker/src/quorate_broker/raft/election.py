@@ -132,7 +132,7 @@ def _reconsider_pre_vote(state: State) -> None:
 
 
 def waits_for(state: State, node_id: int) -> bool:
-    """Whether this member has no leader, and the latest candidate is on this broker."""
+    """Whether this member has no leader, and its latest pre-vote came from broker `node_id`."""
     asked = state.last_pre_vote
     return asked is not None and asked[0].node_id == node_id and not _has_leader(state)
 

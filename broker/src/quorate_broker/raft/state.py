@@ -97,6 +97,7 @@ class State:
     voted_ms = NEVER_MS
     """When this member cast a vote that is not on disk yet."""
     last_vote_ms = NEVER_MS
+    """When this member last voted. It then refuses other pre-votes for `election_min_ms`."""
     last_pre_vote: tuple[Peer, PreVote] | None = None
     """The latest pre-vote that this member has received, with its sender."""
 

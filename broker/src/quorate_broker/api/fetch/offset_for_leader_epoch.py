@@ -67,7 +67,7 @@ def failed(
 
 
 def _may_wait(one: messages.OffsetForLeaderPartition) -> bool:
-    """Whether the epoch may be newer than the leader's, which must be `current_leader_epoch`."""
+    """Whether the broker may have to confirm its leadership before it answers."""
     return one.leader_epoch > one.current_leader_epoch
 
 

@@ -1,7 +1,7 @@
 """Chooses the size of each wave of leadership transfers. This module does no I/O.
 
-A partition accepts no records during its transfer, so short waves delay clients least. Large waves
-end a restart sooner. Read next: `turns`.
+A *wave* is a set of transfers that begin together. A partition accepts no records during its
+transfer, so short waves delay clients least. Large waves end a restart sooner. Read next: `turns`.
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ MAX_WAVE_FACTOR = 8
 
 
 class Pace(NamedTuple):
-    """The limits for one kind of transfer."""
+    """How fast a broker transfers its leaderships."""
 
     smallest: int
+    """The minimum number of transfers in a wave."""
     rest: float
     """After each wave, the clients get the CPU for this multiple of the wave's duration."""
     total_ms: int
@@ -30,7 +31,7 @@ class Pace(NamedTuple):
 
 
 class Waves:
-    """The waves that empty a queue. They grow to their `usual` size while they stay short."""
+    """Sizes the waves of queued transfers. Quick waves grow to `usual` transfers each."""
 
     def __init__(self, pace: Pace, usual: int, now_ms: int) -> None:
         self._pace, self._usual, self._began_ms = pace, usual, now_ms
