@@ -43,17 +43,23 @@ class CheckpointSchedule:
         """The index that the last checkpoint covers."""
         self.count_logs: Callable[[], int] = lambda: 1
         """Returns the number of logs on this broker."""
+        self._adapt_to(1)
 
     @property
     def due_ms(self) -> int:
         """The time at which the checkpoint interval ends."""
-        wait_ms, logs = self._settings.checkpoint_ms, max(self.count_logs(), 1)
-        share_bytes = min(max(SHARED_BYTES // logs, MIN_SHARE_BYTES), MAX_SHARE_BYTES)
-        if self._log.bytes_since_checkpoint < share_bytes:
-            half_ms = min(logs * MS_PER_LOG, MAX_WAIT_MS) // 2
-            if 2 * half_ms > max(wait_ms, MS_PER_LOG):
-                wait_ms = max(wait_ms, half_ms + self._hash % half_ms)
-        return self._last_ms + wait_ms
+        if (logs := self.count_logs()) != self._logs:
+            self._adapt_to(logs)
+        is_slow = self._log.bytes_since_checkpoint < self._share_bytes
+        return self._last_ms + (self._long_wait_ms if is_slow else self._settings.checkpoint_ms)
+
+    def _adapt_to(self, logs: int) -> None:
+        self._logs = logs
+        self._share_bytes = min(max(SHARED_BYTES // max(logs, 1), MIN_SHARE_BYTES), MAX_SHARE_BYTES)
+        self._long_wait_ms = self._settings.checkpoint_ms
+        half_ms = min(logs * MS_PER_LOG, MAX_WAIT_MS) // 2
+        if 2 * half_ms > max(self._long_wait_ms, MS_PER_LOG):
+            self._long_wait_ms = max(self._long_wait_ms, half_ms + self._hash % half_ms)
 
     def is_due_by_time(self, now_ms: int) -> bool:
         """Whether the checkpoint interval has ended.

@@ -42,9 +42,9 @@ from quorate_broker.wire import batch as batches
 from quorate_broker.wire import transaction_marker
 from quorate_broker.wire.transaction_marker import TransactionMarker
 
-LOAD_BYTES_PER_TURN = 1 << 16
-"""How many bytes are replayed in one iteration of the event loop. This is about 500 offset commits,
-which take 10 ms. A new leader may load many logs concurrently, and must still send the heartbeats
+LOAD_BYTES_PER_TURN = 1 << 14
+"""How many bytes are replayed in one iteration of the event loop. This is about 125 offset commits,
+which take 3 ms. A new leader may load many logs concurrently, and must still send the heartbeats
 of its other partitions."""
 RELOAD_S = 0.05
 _NO_TICKET = 0

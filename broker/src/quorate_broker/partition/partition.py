@@ -326,14 +326,14 @@ class Partition:
         self.kick()
 
     def feed_quietly(self, method: Callable[[*Ts], object], *arguments: *Ts) -> None:
-        """Like `feed`, for an input that causes no I/O before the next deadline, unless it recalls
-        the loan. This is cheap enough to be called for all partitions at once."""
+        """Like `feed`, for an input that causes no I/O in most partitions. This is cheap enough to
+        be called for all partitions at once."""
         loan = self.state.loan
         try:
             method(*arguments)
         except Exception as error:  # noqa: BLE001 - take only this replica offline
             self.fail(error)
-        if self.state.loan is not loan:
+        if self.state.has_messages or not (self.state.loan is loan or self.state.is_orphaned):
             self.kick()
         self._ports.deadline_moved(self)
 
@@ -576,7 +576,7 @@ class Partition:
 
     def _let_followers_read(self) -> None:
         """Lets the state machines read their records before a new log start offset deletes them."""
-        if self.replica.log.starts:
+        if self._watchers and self.replica.log.starts:
             self._notify_watchers()
 
     def _apply_effects(self, effects: Effects) -> None:

@@ -54,6 +54,16 @@ class ReplicaState:
         return self._raft.awaits_turn
 
     @property
+    def has_messages(self) -> bool:
+        return self._raft.has_messages
+
+    @property
+    def is_orphaned(self) -> bool:
+        """Whether this follower has lost its connection to the leader, and has nothing to write."""
+        is_written = self._log.synced_index == self._log.last_index and self.writing_loan is None
+        return is_written and self._raft.has_lost_leader
+
+    @property
     def is_electing(self) -> bool:
         """Whether the replica campaigns with a chance to win, or still catches up with a leader."""
         return self._raft.is_electing

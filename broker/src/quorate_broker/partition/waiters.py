@@ -58,14 +58,12 @@ class Waiters:
         self._tie = itertools.count()
         self.deadline_ms = FOREVER_MS
         """The time at which `expire` has to be called. No request times out before this time."""
-
-    @property
-    def waiting(self) -> bool:
-        return bool(self._heap)
+        self.waiting = False
 
     def add(self, index: int, waiter: Waiter) -> None:
         heapq.heappush(self._heap, (index, next(self._tie), waiter))
         self.deadline_ms = min(self.deadline_ms, waiter.deadline_ms)
+        self.waiting = True
 
     def reached(self, index: int) -> None:
         """Completes the requests that wait for `index` or for an earlier index."""
@@ -75,11 +73,13 @@ class Waiters:
             if not waiter.future.done():
                 waiter.future.set_result(waiter.appended)
         if not heap:
-            self.deadline_ms = FOREVER_MS
+            self.deadline_ms, self.waiting = FOREVER_MS, False
 
     def fail(self, error: Callable[[], KafkaError]) -> None:
+        if not self.waiting:
+            return
         heap, self._heap = self._heap, []
-        self.deadline_ms = FOREVER_MS
+        self.deadline_ms, self.waiting = FOREVER_MS, False
         for _, _, waiter in heap:
             if not waiter.future.done():
                 waiter.future.set_exception(error())
@@ -94,7 +94,7 @@ class Waiters:
         self._heap = [entry for entry in self._heap if not entry[2].future.done()]
         heapq.heapify(self._heap)
         left = (entry[2].deadline_ms for entry in self._heap)
-        self.deadline_ms = min(left, default=FOREVER_MS)
+        self.deadline_ms, self.waiting = min(left, default=FOREVER_MS), bool(self._heap)
 
 
 def as_write_error(error: BaseException) -> KafkaError:

@@ -517,6 +517,15 @@ class Raft:
         return self._state.awaits_turn and not self._state.failed
 
     @property
+    def has_messages(self) -> bool:
+        return self._state.has_messages
+
+    @property
+    def has_lost_leader(self) -> bool:
+        """Whether this follower's connection to its leader has broken."""
+        return self._state.leading is None and self._state.leader_contact_ms == NEVER_MS
+
+    @property
     def is_election_due(self) -> bool:
         return election.is_due(self._state)
 

@@ -76,8 +76,8 @@ def is_due(state: State) -> bool:
 
 
 def reaches_majority(state: State) -> bool:
-    votes = {peer: state.is_reachable(peer) for peer in state.other_voters} | {state.me: True}
-    return quorum.joint_vote_result(state.voter_sets, votes) is quorum.Outcome.WON
+    reached = {state.me, *filter(state.is_reachable, state.other_voters)}
+    return quorum.is_joint_majority(state.voter_sets, reached)
 
 
 def tick(state: State) -> None:
@@ -124,7 +124,8 @@ def leader_lost(state: State) -> None:
 
 def _reconsider_pre_vote(state: State) -> None:
     """Answer the last pre-vote again, because its sender may have noticed the crash earlier."""
-    if state.last_pre_vote is None:
+    oldest_ms = state.now_ms - state.scale(state.settings.election_min_ms)
+    if state.last_pre_vote is None or state.pre_vote_ms < oldest_ms:
         return
     sender, message = state.last_pre_vote
     if message.term > state.term and not _answer_pre_vote(state, sender, message):
@@ -226,7 +227,7 @@ def _has_stepped_down(state: State, sender: Peer, message: PreVote) -> bool:
 def on_pre_vote(state: State, sender: Peer, message: PreVote) -> None:
     if _has_stepped_down(state, sender, message):
         expedite_election(state)
-    state.last_pre_vote = sender, message
+    state.last_pre_vote, state.pre_vote_ms = (sender, message), state.now_ms
     granted = _answer_pre_vote(state, sender, message)
     if granted and state.role is Role.PRE_CANDIDATE and _precedes(state, sender, message):
         state.follow(state.term, None)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Set
 from enum import Enum
 
 from quorate_broker.raft.membership import VoterSets
@@ -25,8 +25,8 @@ def majority(members: int) -> int:
 
 def count_votes(voters: frozenset[Peer], votes: Mapping[Peer, bool]) -> Outcome:
     """Return the outcome of an election. Votes from peers outside `voters` are ignored."""
-    granted = sum(1 for voter in voters if votes.get(voter) is True)
-    refused = sum(1 for voter in voters if votes.get(voter) is False)
+    answers = list(map(votes.get, voters))
+    granted, refused = answers.count(True), answers.count(False)
     needed = majority(len(voters))
     if granted >= needed:
         return Outcome.WON
@@ -41,6 +41,11 @@ def joint_vote_result(voter_sets: VoterSets, votes: Mapping[Peer, bool]) -> Outc
     if Outcome.LOST in outcomes:
         return Outcome.LOST
     return Outcome.OPEN if Outcome.OPEN in outcomes else Outcome.WON
+
+
+def is_joint_majority(voter_sets: VoterSets, members: Set[Peer]) -> bool:
+    """Whether `members` includes a majority of every voter set."""
+    return all(2 * len(voters & members) > len(voters) for voters in voter_sets)
 
 
 def majority_value(values: Iterable[int]) -> int:

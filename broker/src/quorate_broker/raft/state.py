@@ -77,29 +77,17 @@ class Incoming:
 class State:
     """The state of one member. Only the functions of this package change it."""
 
-    caches_writes = False
-    """Whether write caching is on, so that followers also acknowledge entries before syncing."""
-    timeout_ms = 0
-    """The length of the current election timeout, which `scale` multiplies while a broker is
-    overloaded. It is 0 if the timeout must not be extended.
-    """
-    paused = False
-    """Whether this follower rejects records because its disk is full."""
-    accepts_uncommitted = False
-    """Whether to accept uncommitted entries while paused, because the leader's disk is full."""
-    quiesced = False
-    """Whether this follower expects no heartbeats because the group is idle (`quiescence`)."""
-    shares_heartbeats = False
-    """Whether this follower counts each frame from its leader's broker as a heartbeat."""
-    awaits_turn = False
-    failed_elections = 0
-    """The number of this member's elections that have timed out since it last had a leader."""
-    voted_ms = NEVER_MS
-    """When this member cast a vote that is not on disk yet."""
-    last_vote_ms = NEVER_MS
-    """When this member last voted. It then refuses other pre-votes for `election_min_ms`."""
-    last_pre_vote: tuple[Peer, PreVote] | None = None
-    """The latest pre-vote that this member has received, with its sender."""
+    # Without slots, an object with more than 30 attributes has a large and slow dictionary.
+    __slots__ = (
+        "_members_content", "_nonce", "_outbox", "accepts_uncommitted", "ack_due", "acked",
+        "announced", "awaits_turn", "caches_writes", "commit_index", "contacts", "deadline_ms",
+        "durable", "failed", "failed_elections", "group", "hard", "health", "incoming",
+        "is_replaced", "is_voter", "last_pre_vote", "last_vote_ms", "leader", "leader_commit",
+        "leader_contact_ms", "leading", "log", "matched", "me", "members", "members_index",
+        "now_ms", "other_voters", "paused", "peers", "pre_vote_ms", "queues_elections", "quiesced",
+        "random", "recovery_index", "role", "settings", "shares_heartbeats", "surviving_voter",
+        "throttle", "timeout_ms", "voted_ms", "voter_sets", "votes",
+    )  # fmt: skip
 
     def __init__(
         self,
@@ -153,13 +141,12 @@ class State:
         """The index that a replica must reach to finish recovering from a lost log."""
 
         self.now_ms = NEVER_MS
-        self.deadline_ms: int | None = None
-        """When to start an election if no broker is overloaded; None until the first tick."""
-        self.leader_contact_ms = NEVER_MS
-        """When the leader's last message arrived. Votes are then refused for `election_min_ms`."""
-        self.votes: dict[Peer, Caveat | None] = {}
-        """The answers to this member's election or pre-vote. None is a refusal."""
+        self.leading: LeaderState | None = None
+        self._outbox: deque[tuple[HardState, Peer, Message]] = deque()
+        self._init_following()
+        self._init_elections()
 
+    def _init_following(self) -> None:
         self.matched = -1
         """The last index at which this follower's log is known to match the current leader's
         log."""
@@ -169,8 +156,38 @@ class State:
         count, because their commit index is capped at the follower's own progress."""
         self.ack_due = False
         self.incoming: Incoming | None = None
-        self.leading: LeaderState | None = None
-        self._outbox: deque[tuple[HardState, Peer, Message]] = deque()
+        self.caches_writes = False
+        """Whether write caching is on, so that followers also reply before syncing."""
+        self.paused = False
+        """Whether this follower rejects records because its disk is full."""
+        self.accepts_uncommitted = False
+        """Whether to accept uncommitted entries while paused, because the leader's disk is full."""
+        self.quiesced = False
+        """Whether this follower expects no heartbeats because the group is idle (`quiescence`)."""
+        self.shares_heartbeats = False
+        """Whether this follower counts each frame from its leader's broker as a heartbeat."""
+
+    def _init_elections(self) -> None:
+        self.deadline_ms: int | None = None
+        """When to start an election if no broker is overloaded; None until the first tick."""
+        self.leader_contact_ms = NEVER_MS
+        """When the leader's last message arrived. Votes are then refused for `election_min_ms`."""
+        self.votes: dict[Peer, Caveat | None] = {}
+        """The answers to this member's election or pre-vote. None is a refusal."""
+        self.timeout_ms = 0
+        """The length of the current election timeout, which `scale` multiplies while a broker is
+        overloaded. It is 0 if the timeout must not be extended.
+        """
+        self.awaits_turn = False
+        self.failed_elections = 0
+        """The number of this member's elections that have timed out since it last had a leader."""
+        self.voted_ms = NEVER_MS
+        """When this member cast a vote that is not on disk yet."""
+        self.last_vote_ms = NEVER_MS
+        """When this member last voted. It then refuses other pre-votes for `election_min_ms`."""
+        self.last_pre_vote: tuple[Peer, PreVote] | None = None
+        """The latest pre-vote that this member has received, with its sender."""
+        self.pre_vote_ms = NEVER_MS
 
     @property
     def term(self) -> int:
@@ -336,6 +353,10 @@ class State:
 
     def send(self, to: Peer, message: Message) -> None:
         self._outbox.append((self.hard, to, message))
+
+    @property
+    def has_messages(self) -> bool:
+        return bool(self._outbox)
 
     def release(self) -> list[tuple[Peer, Message]]:
         """Removes and returns the messages that may be sent now, in order."""

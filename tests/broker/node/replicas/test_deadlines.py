@@ -117,3 +117,17 @@ def test_the_timer_fires_at_the_first_deadline() -> None:
 
     (late_ms,) = asyncio.run(main())
     assert late_ms >= -1  # the loop rounds
+
+
+def test_an_outdated_entry_does_not_visit_its_partition() -> None:
+    async def test(bedside: Bedside) -> None:
+        one = Sleeper(10)
+        bedside.moved(one)
+        one.deadline_ms = 20
+        bedside.moved(one)
+        del one.deadline_ms
+        assert bedside.due(10) == []
+        one.deadline_ms = 20
+        assert bedside.due(20) == [one]
+
+    run(test)

@@ -23,6 +23,8 @@ from quorate_broker.partition.partition import Partition
 RESOLUTION_MS = 10
 MAX_DUE = 48
 """The number of partitions that run at one time. Sockets are served before the next ones run."""
+MAX_TIMEOUT_MS = 60_000
+"""Later deadlines are almost all for checkpoints, which an overload does not postpone."""
 NO_DEADLINE_MS = 2**61
 """A time at or after this value means that there is no deadline."""
 
@@ -42,25 +44,32 @@ class Deadlines:
         self._tie = itertools.count()
         self._entered: dict[Partition, int] = {}
         """The time of each partition's valid heap entry. Its other entries are stale."""
+        self._latest: dict[Partition, int] = {}
+        """Each partition's deadline at its last `update`. Computing it again would be slow."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_ms = NO_DEADLINE_MS
 
     def update(self, partition: Partition) -> None:
         """Reschedules a partition whose deadline may have changed."""
-        due_ms = partition.deadline_ms
-        if due_ms >= NO_DEADLINE_MS or due_ms >= self._entered.get(partition, NO_DEADLINE_MS):
-            return
+        due_ms = self._latest[partition] = partition.deadline_ms
+        if due_ms < self._entered.get(partition, NO_DEADLINE_MS):
+            self._enter(partition, due_ms)
+            if due_ms < self._timer_ms or self._timer is None:
+                self._arm()
+
+    def _enter(self, partition: Partition, due_ms: int) -> None:
         self._entered[partition] = due_ms
         heapq.heappush(self._heap, (due_ms, next(self._tie), partition))
-        self._arm()
 
     def update_all(self) -> None:
-        """Reschedules all partitions that have a deadline, because their timeouts have shrunk."""
-        for partition in tuple(self._entered):
+        """Reschedules the partitions that may wait for a timeout, because timeouts have shrunk."""
+        end_ms = self._clock.monotonic_ms() + MAX_TIMEOUT_MS
+        for partition in [one for one, due_ms in self._entered.items() if due_ms <= end_ms]:
             self.update(partition)
 
     def remove(self, partition: Partition) -> None:
         self._entered.pop(partition, None)
+        self._latest.pop(partition, None)
 
     def pop_due(self, now_ms: int) -> list[Partition]:
         """Remove and return partitions that are due. Call `update` to schedule them again."""
@@ -70,10 +79,12 @@ class Deadlines:
             if self._entered.get(partition) != entry_ms:
                 continue  # the partition was closed, or rescheduled to an earlier time
             del self._entered[partition]
-            if partition.deadline_ms <= now_ms:
+            if (due_ms := self._latest[partition]) <= now_ms:
+                due_ms = partition.deadline_ms
+            if due_ms <= now_ms:
                 found.append(partition)
-            else:
-                self.update(partition)
+            elif due_ms < NO_DEADLINE_MS:
+                self._enter(partition, due_ms)
         return found
 
     def close(self) -> None:
@@ -81,6 +92,7 @@ class Deadlines:
             self._timer.cancel()
         self._heap.clear()
         self._entered.clear()
+        self._latest.clear()
 
     def _arm(self) -> None:
         if not self._heap:
