@@ -1,10 +1,20 @@
-"""Metadata and Fetch responses during elections, on virtual time."""
+"""Metadata, Fetch and Produce responses during elections."""
 
 import asyncio
+from dataclasses import replace
 
-from quorate_broker.api import elections
+import pytest
+
+from quorate_broker.api import current_leaders, elections
 from quorate_broker.api.context import Leadership
+from quorate_broker.errors import ErrorCode
 from quorate_broker.wire.messages import fetch, metadata
+from quorate_testkit.broker.clients.kafka_client import (
+    KafkaClient,
+    produce_request,
+    serving,
+    some_batch,
+)
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.stub_node import StubNode, ask
 from quorate_testkit.broker.harnesses.tiered_cluster import on_tiered_cluster
@@ -84,3 +94,82 @@ def test_an_election_without_a_winner_delays_only_the_first_responses():
             assert 0 <= node.clock.monotonic_ms() - began_ms - elections.MAX_DELAY_MS < 10
 
     virtual_time.run(main())
+
+
+def make_electing_node():
+    """Returns a node whose partition t-0 elects a successor of broker 2, and that partition."""
+    node = StubNode(brokers=3)
+    node.topic("t", partitions=2, replicas=3)
+    place = node.image.topics["t"].id, 0
+    node.leaders[place] = Leadership(-1, 7, (), node.clock.monotonic_ms(), Leadership(2, 6, (1, 2)))
+    return node, place
+
+
+@pytest.mark.parametrize(("version", "expected"), [(9, (3, 7)), (10, (2, 6))])
+def test_only_a_client_that_follows_leaders_gets_the_former_leader(version, expected, monkeypatch):
+    node, place = make_electing_node()
+    node.topic("other")
+    wait = elections.wait
+
+    def elect(*arguments):
+        node.leaders[place] = Leadership(3, 7, (3,))
+        return wait(*arguments)
+
+    async def main():
+        async with serving(node) as server:
+            client = await KafkaClient.connect(server.port)
+            await client.ask(produce_request("other", some_batch()), version)
+            response = await client.ask(metadata.MetadataRequest(topics=None), 12)
+            await client.close()
+        return response.topics[0].partitions[0]
+
+    monkeypatch.setattr(elections, "MAX_DELAY_MS", 60_000)
+    monkeypatch.setattr(elections, "wait", elect)
+    found = asyncio.run(main())
+    assert (found.error_code, found.leader_id, found.leader_epoch) == (0, *expected)
+
+
+def test_the_former_leader_is_named_only_while_the_election_is_young():
+    async def main():
+        node, place = make_electing_node()
+        node.clock, found = virtual_time.LoopClock(), []
+        node.leaders[place] = replace(node.leaders[place], election_ms=node.clock.monotonic_ms())
+        for _ in range(2):
+            request = metadata.MetadataRequest(topics=None)
+            response = await ask(node, request, 12, follows_leaders=True)
+            found.append(response.topics[0].partitions[0].leader_id)
+            await virtual_time.advance(0.6)
+        assert found == [2, -1]
+
+    virtual_time.run(main())
+
+
+@pytest.mark.parametrize(
+    ("version", "topics", "waits"), [(10, "t", True), (9, "t", False), (10, "tu", False)]
+)
+def test_a_refused_produce_waits_for_the_new_leader_unless_it_has_written_records(
+    version, topics, waits
+):
+    async def main():
+        node, place = make_electing_node()
+        node.topic("u")
+        node.clock, view = virtual_time.LoopClock(), node.partitions[place]
+        node.leaders[place] = Leadership(1, 6, (1,))
+        view.is_leader, view.is_transferring = False, True
+        request = produce_request("t", b"")
+        request.topic_data = [
+            produce_request(name, memoryview(some_batch())).topic_data[0] for name in topics
+        ]
+        producing = asyncio.create_task(ask(node, request, version))
+        await virtual_time.advance(0.1)
+        view.is_transferring, node.leaders[place] = False, Leadership(3, 7, (3,))
+        answer = (await producing).responses[0].partition_responses[0]
+        assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        assert (getattr(answer.current_leader, "leader_id", -1) == 3) == waits
+
+    virtual_time.run(main())
+
+
+def test_a_producer_without_acknowledgements_follows_no_leaders():
+    requests = [produce_request("t", some_batch(), acks=acks) for acks in (0, 1)]
+    assert [current_leaders.is_supported(one, 10) for one in requests] == [False, True]

@@ -23,7 +23,7 @@ import asyncio
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
 
 from quorate_broker.partition.derived_state import ProducerState as ProducerState
@@ -67,6 +67,8 @@ class Call:
     """The number of the connection. A connection that was accepted later has a higher number."""
     port: int = 0
     """The client's source port."""
+    follows_leaders: bool = False
+    """Whether the connection has carried a request whose errors name the new leader (KIP-951)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +110,8 @@ class Leadership:
     """The node ids of the in-sync replicas, including the leader."""
     election_ms: int | None = None
     """When the local replica entered this epoch, if the epoch has not had a leader yet."""
+    former: Leadership | None = field(default=None, compare=False)
+    """During an election, the leadership that was in effect when the election began."""
 
 
 class PartitionState(Protocol):
@@ -116,6 +120,11 @@ class PartitionState(Protocol):
     @property
     def in_sync(self) -> frozenset[int]:
         """On the leader, the brokers whose replicas are in sync."""
+        ...
+
+    @property
+    def is_transferring(self) -> bool:
+        """Whether this leader rejects records, because it is transferring its leadership."""
         ...
 
     def followers_with(self, offset: int) -> frozenset[int]:

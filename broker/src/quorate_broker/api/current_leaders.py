@@ -13,6 +13,17 @@ from collections.abc import Iterator
 from quorate_broker.api.context import Leadership, PartitionContext
 from quorate_broker.cluster.image import BrokerRegistration, Topic
 from quorate_broker.cluster.records import Endpoint
+from quorate_broker.wire.messages.fetch import FetchRequest
+from quorate_broker.wire.messages.produce import ProduceRequest
+
+PRODUCE_SINCE_VERSION, FETCH_SINCE_VERSION = 10, 16
+
+
+def is_supported(request: object, version: int) -> bool:
+    """Whether the request has a response that can name a leader and its address."""
+    if type(request) is ProduceRequest:
+        return request.acks != 0 and version >= PRODUCE_SINCE_VERSION
+    return type(request) is FetchRequest and version >= FETCH_SINCE_VERSION
 
 
 class CurrentLeaders:

@@ -1,19 +1,24 @@
-"""Delays a Metadata or Fetch response until the running elections have ended.
+"""Delays a Metadata, Fetch or Produce response until the running elections have ended.
 
 Kafka replaces a leader in one step, whereas a Raft group has no leader during an election, even
 in a planned transfer. If librdkafka first learns of a partition at that moment, it caches that the
 partition has no leader, and fails every query for its offsets until the cache expires. Other
 clients repeat their requests, which takes CPU time from the elections, and back off for up to a
-second. Next: `cluster.metadata`, `fetch.fetch`.
+second.
+
+A client that follows the leaders in Produce and Fetch errors (KIP-951) gets a Metadata response at
+once, with the former leaders. Waiting would block its other requests on that connection.
+Next: `cluster.metadata`, `fetch.fetch`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import copy
 import uuid
 
 from quorate_broker.api.context import PartitionContext
-from quorate_broker.wire.messages.metadata import MetadataResponse
+from quorate_broker.wire.messages.metadata import MetadataResponse, MetadataResponsePartition
 
 MAX_DELAY_MS = 500
 """The longest delay of a response. It counts from the start of the election, so a
@@ -31,6 +36,22 @@ def list_running(context: PartitionContext, response: MetadataResponse) -> list[
         for one in topic.partitions
         if one.leader_id < 0 and is_running(context, (topic.topic_id, one.partition_index))
     ]
+
+
+def name_former_leaders(context: PartitionContext, response: MetadataResponse) -> None:
+    """Give each partition that is electing a leader its former leader, if that one is alive."""
+    usable = context.live_brokers & {broker.node_id for broker in response.brokers}
+    topics = {topic.topic_id: topic for topic in response.topics}
+    copies: dict[uuid.UUID, list[MetadataResponsePartition]] = {}
+    for topic_id, index in list_running(context, response):
+        former = context.leader(topic_id, index).former
+        if former is None or former.leader_id not in usable:
+            continue
+        if topic_id not in copies:  # the original list is cached
+            topics[topic_id].partitions = copies[topic_id] = list(topics[topic_id].partitions)
+        one = copies[topic_id][index] = copy.copy(copies[topic_id][index])
+        one.error_code, one.isr_nodes = 0, former.isr
+        one.leader_id, one.leader_epoch = former.leader_id, former.epoch
 
 
 def keep_former_leaders(
@@ -58,7 +79,7 @@ def wait(
     ended: asyncio.Future[bool] = loop.create_future()
 
     def poll() -> None:
-        while left and not is_running(context, left[-1]):
+        while left and not is_moving(context, left[-1]):
             left.pop()
         if ended.done():
             return
@@ -69,6 +90,12 @@ def wait(
 
     poll()
     return ended
+
+
+def is_moving(context: PartitionContext, partition: PartitionId) -> bool:
+    """Like `is_running`, but also true while this broker's transfer precedes the election."""
+    view = context.partition(*partition)
+    return is_running(context, partition) or (view is not None and view.state.is_transferring)
 
 
 def is_running(context: PartitionContext, partition: PartitionId) -> bool:

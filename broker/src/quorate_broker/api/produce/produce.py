@@ -13,7 +13,7 @@ import functools
 import logging
 from typing import TYPE_CHECKING
 
-from quorate_broker.api import current_leaders
+from quorate_broker.api import current_leaders, elections
 from quorate_broker.api.context import AppendResult, Call, Pending, Result
 from quorate_broker.api.failures import CloseConnection
 from quorate_broker.api.produce import transactional_produce
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 _ZSTD_SINCE_VERSION = 7
-_LEADERS_SINCE_VERSION = 10
 _TOPIC_IDS_SINCE_VERSION = 13
 
 Answer = produce.PartitionProduceResponse
@@ -82,7 +81,27 @@ def _append_all(
         responses.append(_topic_response(data, answers))
     response = produce.ProduceResponse(responses=responses)
     finish = functools.partial(_finish, context, call, request.acks, response, waiting)
+    is_refused = all(future.done() and future.exception() for _, future in waiting)
+    if is_refused and (moving := _list_moving(context, call, request)):
+        end_ms = context.clock.monotonic_ms() + min(request.timeout_ms, elections.MAX_DELAY_MS)
+        return Pending((elections.wait(context, moving, end_ms),), finish)
     return Pending(tuple(future for _, future in waiting), finish) if waiting else finish()
+
+
+def _list_moving(
+    context: ProduceContext, call: Call, request: produce.ProduceRequest
+) -> list[elections.PartitionId]:
+    """Return the partitions whose error can soon name a new leader, which saves a backoff."""
+    if not current_leaders.is_supported(request, call.version):
+        return []
+    return [
+        (topic.id, one.index)
+        for data in request.topic_data
+        if (topic := lookup.find_topic(context.image, data.name, data.topic_id)) is not None
+        for one in data.partition_data
+        if 0 <= one.index < len(topic.partitions)
+        if elections.is_moving(context, (topic.id, one.index))
+    ]
 
 
 def failed(call: Call, request: produce.ProduceRequest, code: ErrorCode) -> produce.ProduceResponse:
@@ -165,7 +184,7 @@ def _finish(
             log.error("append failed", exc_info=error)
             _fail(answer, KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR))
     if acks != 0:
-        if call.version >= _LEADERS_SINCE_VERSION:
+        if call.version >= current_leaders.PRODUCE_SINCE_VERSION:
             _add_leaders(context, call, response)
         return response
     for topic in response.responses:

@@ -28,7 +28,7 @@ from collections import deque
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
-from quorate_broker.api import dispatch
+from quorate_broker.api import current_leaders, dispatch
 from quorate_broker.api.context import Call, CloseAfterResponse, Pending
 from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.clients import long_polls, orphaned_requests, receive_buffer
@@ -83,6 +83,7 @@ class Connection(asyncio.BufferedProtocol):
         self._session: Session
         self.software = ""
         self._previous_api_key = -1
+        self._follows_leaders = False
         self._number = next(_numbers)
         self._authentication_deadline: asyncio.TimerHandle | None = None
         self.peer_host = ""
@@ -434,6 +435,7 @@ class Connection(asyncio.BufferedProtocol):
         if type(request) is ApiVersionsRequest:
             software = f"{request.client_software_name} {request.client_software_version}"
             self.software = software[:_MAX_SOFTWARE_LENGTH]
+        self._follows_leaders |= current_leaders.is_supported(request, header.api_version)
         call = Call(
             header.api_version,
             header.client_id,
@@ -442,6 +444,7 @@ class Connection(asyncio.BufferedProtocol):
             software=self.software,
             connection=self._number,
             port=self._peer_port,
+            follows_leaders=self._follows_leaders,
         )
         is_changed = long_polls.skip_after(self._previous_api_key, request)
         self._previous_api_key = header.api_key

@@ -49,6 +49,7 @@ class Gossip(msgspec.Struct, frozen=True):
     - `lost`: the groups whose replica on the broker is offline or still empty. This list is filled
       only if `full` is true.
     - `stopping`: whether the broker is shutting down.
+    - `balancing`: whether the broker is returning many leaderships to their preferred leaders.
     - `starting`: whether the broker is still opening its replicas, or serves no clients yet.
     - `hung`: whether the broker's disk has stopped completing writes.
     - `timeout_factor`: the multiplier for Raft's timeouts that the broker requests.
@@ -74,6 +75,7 @@ class Gossip(msgspec.Struct, frozen=True):
     starting: bool = False
     relocated: bool | msgspec.UnsetType = msgspec.UNSET
     wall_ms: int | None = None
+    balancing: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 _NO_LEADER = Leadership()
@@ -104,6 +106,8 @@ class Leaders:
         """Brokers with low disk space: no leadership is transferred to them."""
         self.stopping: set[int] = set()
         """Brokers that are stopping. Other stopping brokers transfer no leadership to them."""
+        self.balancing: set[int] = set()
+        """The other brokers that are returning many leaderships to their preferred leaders."""
         self.starting: set[int] = set()
         """Brokers that are not ready for leaderships yet."""
         self.hung: set[int] = set()
@@ -165,7 +169,9 @@ class Leaders:
             return False
         # List only the leader as in sync, until its next claim provides the full set.
         isr = (leader,) if leader != -1 else ()
-        self._table[group] = Leadership(leader, term, isr, now_ms if term > known.epoch else None)
+        began_ms = now_ms if term > known.epoch else None
+        former = known if term > known.epoch and known.leader_id != -1 else None
+        self._table[group] = Leadership(leader, term, isr, began_ms, former)
         self.version += 1
         return True
 

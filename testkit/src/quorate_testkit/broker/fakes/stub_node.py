@@ -81,6 +81,7 @@ class MemoryPartition:
     """A list of batches that behaves like the leader of a partition with one replica."""
 
     is_leader: bool = True
+    is_transferring: bool = field(default=False, kw_only=True)
     follows: bool = False
     in_sync: frozenset[int] = frozenset()
     """The node ids of the followers that are fully caught up."""
