@@ -36,7 +36,8 @@ class Series:
     """Whether the user has chosen neither partitions nor events."""
 
     def measure_all(self, create: Mapping[str, Create]) -> None:
-        for partitions, system in itertools.product(self.partitions, create):
+        """Measures Quorate last, so that the runs that are compared follow each other closely."""
+        for partitions, system in itertools.product(self.partitions, reversed(list(create))):
             while self._missing(system, partitions):
                 name = f"{system}-{partitions}-{time.strftime('%Y%m%d-%H%M%S')}"
                 folder = self.file.parent.resolve() / name
