@@ -11,7 +11,10 @@ import pytest
 
 from quorate_broker.net.peers.mesh import Mesh
 from quorate_broker.node.data_path.data_path import DataPath
+from quorate_broker.node.gossip import GossipService
+from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.node.replicas import election_gate, leadership_transfer, scheduler
+from quorate_broker.node.replicas.partition_health import measure_health
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft import election
 from quorate_broker.raft.lending import RaftLoan
@@ -29,6 +32,9 @@ COUNTED = {
     "recalls": (RaftLoan, "end"),
     "offers": (DataPath, "lend"),
     "pre-votes": (election, "start_pre_vote"),
+    "pre-vote replies": (election, "_answer_pre_vote"),
+    "retention": (LogRetention, "apply"),
+    "full gossip": (GossipService, "send_all"),
 }
 
 
@@ -361,3 +367,108 @@ def test_the_others_elect_leaders_while_a_stopping_broker_closes_its_logs(monkey
         assert len(brokers.leaders(*others)) == brokers.count
 
     Brokers(12, 1, story).run()
+
+
+def test_a_crash_does_not_answer_the_pre_votes_of_an_earlier_restart(counts):
+    def story(brokers):
+        first, second, third = brokers.machines
+        with second.loop.entered():
+            for one in brokers.replicas(second):
+                one.campaign()  # as after its restart
+        brokers.wait(5)
+        counts.clear()
+        first.kill()
+        brokers._pass(60_000)
+        assert len(brokers.leaders(second, third)) == brokers.count
+        assert counts["pre-vote replies"] <= counts["pre-votes"] + 1
+
+    Brokers(45, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_the_gate_opens_only_when_clients_can_find_every_new_leader(monkeypatch):
+    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 1)
+
+    def story(brokers):
+        first, second, third = brokers.machines
+        third.draw_work_us = lambda: 20_000
+        first.kill()
+        brokers._pass(2_000)
+        gate = second.parts.replica_manager.scheduler.election_gate
+        brokers._until(lambda: not gate.is_closed, SECOND, "the gate stays closed")
+        found = {second.parts.leaders.get(one.group).leader_id for one in brokers.replicas(second)}
+        assert found == {2, 3}
+
+    Brokers(45, 0, story).run()
+
+
+def test_a_hand_over_holds_background_work_and_leaves_the_health_unchanged(counts, monkeypatch):
+    monkeypatch.setattr(scheduler, "MANY_REPLICAS", 10)
+    monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 1)
+
+    def story(brokers):
+        first, second, _ = brokers.machines
+        for machine in brokers.machines:
+            machine.draw_work_us = lambda: 100_000
+        first.stop()
+        brokers._pass(300_000)
+        counts.clear()
+        for _ in range(104):
+            brokers._pass(50_000)
+            assert not measure_health(second.parts).leaderless
+        assert 0 < len(brokers.leaders(first)) < brokers.count // 3
+        assert counts["retention"] == counts["full gossip"] == 0
+        brokers.wait(15)
+        assert min(counts["retention"], counts["full gossip"]) > 0
+
+    Brokers(60, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_all_brokers_hold_background_work_while_leaderships_return(monkeypatch):
+    monkeypatch.setattr(scheduler, "MANY_REPLICAS", 10)
+    monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
+
+    def story(brokers):
+        def list_held():
+            schedulers = (one.parts.replica_manager.scheduler for one in brokers.machines)
+            return [one.background_gate.is_closed for one in schedulers]
+
+        first = brokers.machines[0]
+        first.kill()
+        brokers.wait(5)
+        brokers.start(first)
+        brokers.wait(4)
+        first.draw_work_us = lambda: 50_000
+        brokers._until(lambda: len(brokers.leaders(first)) > 8, 20 * SECOND, "no balancing")
+        assert all(list_held())
+        brokers.wait(10)
+        assert not any(list_held())
+        brokers.check_normal()
+
+    Brokers(45, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_a_transfer_that_takes_long_counts_as_leaderless():
+    def story(brokers):
+        first, second, third = brokers.machines
+        first.draw_work_us = third.draw_work_us = lambda: 3 * SECOND
+        with first.loop.entered():
+            brokers.leaders(first)[0].transfer_leadership(2)
+        found = [brokers._pass(600_000) or measure_health(second.parts) for _ in range(2)]
+        assert [(len(one.leaderless), one.has_transfers) for one in found] == [(0, 1), (1, 0)]
+
+    Brokers(3, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_a_stopping_broker_stays_connected_while_its_clients_move():
+    def story(brokers):
+        first, second, _ = brokers.machines
+        first.stop()
+        brokers._until(lambda: not brokers.leaders(first), 5 * SECOND, "no hand-over")
+        contacts = second.parts.replica_manager.scheduler.contacts
+        assert [brokers._pass(90_000) or 1 in contacts.reachable for _ in range(2)] == [True, False]
+
+    Brokers(150, 0, story).run()

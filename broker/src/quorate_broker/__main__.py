@@ -24,7 +24,6 @@ import asyncio
 import enum
 import faulthandler
 import functools
-import gc
 import inspect
 import os
 import pathlib
@@ -35,7 +34,7 @@ import sys
 from collections.abc import Callable, Coroutine, Sequence
 from typing import NoReturn, TypeAlias
 
-from quorate_broker import config, logging_setup, portability
+from quorate_broker import config, garbage_collector, logging_setup, portability
 from quorate_broker.cli.printing import prepare_output, printing
 from quorate_broker.cli.version import Version
 from quorate_broker.clock import SystemClock
@@ -151,13 +150,8 @@ async def _node(dynamic_config: config.DynamicConfig) -> int:
 
         return await flanking.run(dynamic_config.file, clock, source, stop)
     portability.raise_open_file_limit()  # each partition keeps a file open
-    # Collect rarely, because a broker creates few reference cycles. The imports create a megabyte
-    # of them, so the collector must not be disabled meanwhile.
-    gc.set_threshold(10_000, 100)
-    from quorate_broker import node
-
-    gc.freeze()  # later collections skip the objects of the imported modules
-    gc.set_threshold(10_000, 10)
+    with garbage_collector.importing():
+        from quorate_broker import node
     return await node.run(dynamic_config, clock, source, stop)
 
 

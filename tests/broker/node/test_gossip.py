@@ -14,6 +14,7 @@ from quorate_broker.node.replicas.leaders import Gossip, LeaderClaim, Leaders
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.messages import Peer
 from quorate_broker.raft.state import Role
+from quorate_testkit.broker.fakes.scheduler import ImmediateScheduler
 
 
 class Voice:
@@ -70,6 +71,7 @@ class FakeReplicaManager(list[Part]):
 
     def __init__(self) -> None:
         self.health = BrokerHealth()
+        self.scheduler = ImmediateScheduler()
 
     def __iter__(self) -> Iterator[Part]:
         self.walks += 1

@@ -263,9 +263,11 @@ class Broker:
         """Run the broker's periodic work. Partitions have their own timers."""
         alive: list[int] = []
         liveness = Liveness(self.parts)
+        background = self.parts.replica_manager.scheduler.background_gate
         while True:
             now_ms = self._clock.monotonic_ms()
             liveness.tick(now_ms)
+            self._resources.environment.hold_collector(background.is_closed)
             if self._view.serving and self.replica_reconciler.has_tried_all:
                 self.parts.leaders.starting.discard(self._peers.me.node_id)
             before, alive = alive, self._alive_brokers()
@@ -383,10 +385,10 @@ class Broker:
         self._dns.forget(node_id)
         self.parts.replica_manager.scheduler.peer_lost(node_id)
 
-    async def hand_over(self, timeout_ms: int) -> None:
-        """Transfer this broker's partition leaderships to other brokers before shutdown."""
+    async def hand_over(self, timeout_ms: int) -> int:
+        """Transfer this broker's leaderships before shutdown; see `Transfers.transfer_all`."""
         self._gossip.announce_stop()
-        await self.transfers.transfer_all(timeout_ms, self._dns.is_resolvable)
+        return await self.transfers.transfer_all(timeout_ms, self._dns.is_resolvable)
 
     # -- local_replicas.Subscriber
 

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate_broker import config, native, portability
+from quorate_broker import config, garbage_collector, native, portability
 from quorate_broker.clock import Clock, SystemClock
 from quorate_broker.config.store_location import StoreLocation
 from quorate_broker.log.disk import Disk, OsDisk, supports_append_journal
@@ -103,6 +103,8 @@ class Environment:
     make_schema_engine: Callable[[], SchemaEngine] = make_worker
     memory_limit_bytes: int = 0
     """The memory limit of the process, or 0."""
+    hold_collector: Callable[[bool], None] = lambda is_held: None
+    """Postpones garbage collections while its argument is true."""
 
 
 def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | None:
@@ -146,5 +148,6 @@ def system_environment(
         resolves=_resolves_by_dns,
         ballast_bytes=BALLAST_BYTES,
         memory_limit_bytes=memory.read_limit(),
+        hold_collector=garbage_collector.hold,
         native=_make_native_environment(clock, disk) if is_native else None,
     )

@@ -58,7 +58,8 @@ class GossipService:
         self._address = address
         self._loop = asyncio.get_running_loop()
         self._changes: dict[str, LeaderClaim] = {}
-        self._turn = 0
+        self._rounds = 0
+        self._has_failure = False
         self._due_ms = 0
         self._sent_factor = 1
 
@@ -71,8 +72,10 @@ class GossipService:
         if now_ms < self._due_ms and not is_urgent:
             return
         self._due_ms = now_ms + INTERVAL_MS
-        self._turn += 1
-        if self._turn % FULL_GOSSIP_ROUNDS == 0:
+        self._rounds += 1
+        is_held = self._replica_manager.scheduler.background_gate.is_closed
+        if self._has_failure or (self._rounds >= FULL_GOSSIP_ROUNDS and not is_held):
+            self._rounds, self._has_failure = 0, False
             self.send_all()
         else:
             self._send(())
@@ -108,7 +111,7 @@ class GossipService:
     def send_all_soon(self) -> None:
         """Send the full state on the next tick. If a leader replica on this broker has failed, its
         followers learn of the failure from this message."""
-        self._turn, self._due_ms = -1, 0
+        self._has_failure, self._due_ms = True, 0
 
     def announce_stop(self) -> None:
         """Announce to the other brokers that this broker is stopping."""
@@ -126,12 +129,16 @@ class GossipService:
     def receive(self, sender: int, body: memoryview) -> tuple[str, int] | None:
         """Apply another broker's gossip, and return its address. Raises msgspec.MsgspecError."""
         gossip = msgspec.msgpack.decode(body, type=Gossip)
+        manager = self._replica_manager
         for lead in gossip.leads:
-            self._leaders.update_from_leader(lead)
+            is_new = self._leaders.update_from_leader(lead)
+            if is_new and (partition := manager.by_group(lead.group)) is not None:
+                manager.scheduler.review_leader(partition)
         for brokers, is_one in (
             (self._leaders.short, gossip.short),
             (self._leaders.stopping, gossip.stopping),
             (self._leaders.starting, gossip.starting),
+            (self._leaders.balancing, gossip.balancing is True),
             (self._leaders.hung, gossip.hung),
             (self._leaders.relocated, gossip.relocated is True),
         ):
@@ -143,7 +150,6 @@ class GossipService:
             self._leaders.store_errors[sender] = error
             self._changed()
         self._leaders.store_ids[sender] = gossip.store_id or ""
-        manager = self._replica_manager
         if gossip.wall_ms is not None:
             self._leaders.clock_offsets_ms[sender] = gossip.wall_ms - manager.clock.monotonic_ms()
         manager.health.require_factor(gossip.timeout_factor, manager.clock.monotonic_ms())
@@ -208,5 +214,6 @@ class GossipService:
             starting=me in self._leaders.starting,
             relocated=me in self._leaders.relocated or msgspec.UNSET,
             wall_ms=self._replica_manager.clock.wall_ms(),
+            balancing=self._replica_manager.scheduler.is_balancing or msgspec.UNSET,
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

@@ -141,7 +141,8 @@ class Node:
         data directory can never rejoin the cluster."""
         self._stopping = asyncio.Event()
         """Set when the broker is asked to stop, or is retired."""
-        self._has_served = False
+        self._has_served = self._has_left = False
+        self._follow_ms = 0
         self._settings = settings
         """The startup settings, which provide the node id and the listeners. All other settings
         come from `dynamic_config`."""
@@ -283,9 +284,7 @@ class Node:
             member = await self._open_broker(self._founders(genesis))
             parts = member.parts
             self._start_data_path(member, stack)
-            # Disconnect before the logs close, which can take seconds. While this broker is
-            # connected, the others elect no leader for the partitions that it still leads.
-            stack.callback(peering.cancel)
+            stack.push_async_callback(self._disconnect, peering)
             stack.push_async_callback(member.registry.close)
             for name, work in member.background_tasks().items():
                 keeper = tasks.create_task(work, name=name)
@@ -322,7 +321,21 @@ class Node:
             await self._stopping.wait()
             self._view.serving = False
             if not (self._disks.journal_lost or self._retired):
-                await member.hand_over(HAND_OVER_MS)
+                self._follow_ms = await member.hand_over(HAND_OVER_MS)
+                await asyncio.sleep(self._follow_ms / 1000)
+
+    async def _disconnect(self, peering: asyncio.Task[None]) -> None:
+        """Leave the other brokers, after the clients' connections have closed and before the logs.
+
+        The departure keeps the other brokers busy, so the clients get time to move first. The logs
+        can take seconds to close, and the partitions that this broker still leads need elections.
+        """
+        try:
+            if self._follow_ms:
+                await asyncio.sleep(self._follow_ms / 1000)
+        finally:
+            self._has_left = True
+            peering.cancel()
 
     async def _form(self) -> Genesis:
         add_plan = None if self._restorer is None else self._restorer.add_plan
@@ -508,7 +521,7 @@ class Node:
         self._view.refresh_soon()
 
     def on_lost(self, node_id: int) -> None:
-        if self.broker is not None:
+        if self.broker is not None and not self._has_left:
             self.broker.peer_lost(node_id)
         self._view.refresh_soon()
 

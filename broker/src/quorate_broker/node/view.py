@@ -464,6 +464,8 @@ class NodeView:
         controller = parts.controller
         leader_id = controller.leader_id
         found = partition_health.measure_health(parts)
+        if found.has_transfers:
+            self.refresh_soon()
         return Overview(
             version=self._overview.version,
             cluster_id=parts.peers.cluster_id,

@@ -2,9 +2,11 @@
 
 from quorate_broker.node.replicas.waves import Pace, Waves
 
+PACE = Pace(4, 0, 20_000)
 
-def list_sizes(waiting, find_duration_ms):
-    waves, sizes, now_ms, wave_ms = Waves(Pace(4, 0, 20_000), 16, 0), [], 0, 0
+
+def list_sizes(waiting, find_duration_ms, pace=PACE):
+    waves, sizes, now_ms, wave_ms = Waves(pace, 16, 0), [], 0, 0
     while sum(sizes) < waiting:
         sizes.append(waves.begin(waiting - sum(sizes), wave_ms, now_ms))
         now_ms += (wave_ms := find_duration_ms(sizes[-1]))
@@ -28,3 +30,14 @@ def test_long_waves_grow_only_to_end_in_time():
 
 def test_no_lack_of_time_starts_all_transfers_at_once():
     assert max(list_sizes(10_000, lambda _: 1_000)[0]) == 128
+
+
+def test_very_many_transfers_get_extra_time():
+    pace = Pace(4, 0, 20_000, extra_ms=15_000)
+    assert list_sizes(500, lambda _: 500, pace)[1] == 20_000
+    assert list_sizes(501, lambda _: 500, pace)[1] == 35_000
+
+
+def test_one_slow_wave_at_the_start_does_not_enlarge_the_next():
+    waves = Waves(PACE, 16, 0)
+    assert [waves.begin(330, 0, 0), waves.begin(326, 1_000, 1_000)] == [4, 4]

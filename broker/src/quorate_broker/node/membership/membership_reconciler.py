@@ -41,6 +41,7 @@ from quorate_broker.raft.messages import Peer
 
 log = logging.getLogger(__name__)
 
+MAX_HOLD_S = 5
 BUSY_INTERVAL_S = 0.1
 """The interval between passes while a membership change is in progress."""
 MIN_MOVE_LIMIT = 8
@@ -82,11 +83,16 @@ class MembershipReconciler:
         self._triggered.set()
 
     async def run(self) -> None:
+        scheduler = self._parts.replica_manager.scheduler
         while True:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(BUSY_INTERVAL_S if self._busy else None):
                     await self._triggered.wait()
-            await self._parts.replica_manager.scheduler.election_gate.wait()
+            await scheduler.election_gate.wait()
+            if not self._busy:  # one pass can handle many new leaderships
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(MAX_HOLD_S):
+                        await scheduler.background_gate.wait()
             self._triggered.clear()
             try:
                 await self._reconcile()

@@ -27,8 +27,9 @@ class ElectionGate(RequestGate):
     def __init__(self, now_ms: int) -> None:
         super().__init__()
         self.leaderless: set[Partition] = set()
-        """The partitions that have lost their connection to the leader, and have no new leader.
-        They count even before their election timers fire, and while another broker campaigns."""
+        """The partitions that have lost their connection to the leader, and have no new leader
+        that serves clients. They count even before their election timers fire."""
+        self._elected: set[Partition] = set()
         self._admitted_ms = self._progress_ms = now_ms
 
     def leaders_lost(self, partitions: Collection[Partition], now_ms: int) -> None:
@@ -36,6 +37,12 @@ class ElectionGate(RequestGate):
             self.leaderless.update(partitions)
             self._progress_ms = now_ms
             self.close()
+
+    def leader_elected(self, partition: Partition, now_ms: int) -> None:
+        """Records progress. The new leader has yet to commit its first entry."""
+        if partition not in self._elected:
+            self._elected.add(partition)
+            self._progress_ms = now_ms
 
     def leader_found(self, partition: Partition, now_ms: int) -> None:
         self.leaderless.remove(partition)
@@ -47,10 +54,9 @@ class ElectionGate(RequestGate):
             self.close()
 
     def elections_ended(self, now_ms: int) -> None:
-        """Opens the gate before the next `review`, if all partitions have a leader again."""
-        if not self.leaderless:
-            self.is_closed, self._admitted_ms = False, now_ms
-            asyncio.get_running_loop().call_soon(self.resume_waiting)
+        """Opens the gate before the next `review`, because all partitions have a leader again."""
+        self.is_closed, self._admitted_ms = False, now_ms
+        asyncio.get_running_loop().call_soon(self.resume_waiting)
 
     def review(self, elections: int, timeout_factor: int, now_ms: int) -> None:
         """Opens the gate, or lets the waiting requests pass if they are overdue."""
@@ -59,6 +65,7 @@ class ElectionGate(RequestGate):
         if is_over or (is_stalled and elections < MANY_ELECTIONS):
             self._admitted_ms = now_ms
             self.leaderless.clear()
+            self._elected.clear()
             self.open()
         elif now_ms - self._admitted_ms >= min(HOLD_MS * timeout_factor, MAX_HOLD_MS):
             self._admitted_ms = now_ms

@@ -72,7 +72,9 @@ class LeaderBalancer:
         self._track_alive(image, now_ms)
         scheduler = self._parts.replica_manager.scheduler
         is_busy = scheduler.balancing or scheduler.catch_ups or scheduler.election_gate.is_closed
-        if len(self._alive_since) < 2 or is_busy:
+        others_balance = self._parts.leaders.balancing & self._alive_since.keys()
+        is_held = scheduler.background_gate.is_closed and not others_balance
+        if len(self._alive_since) < 2 or is_busy or is_held:
             return 0
         versions = image.version, self._parts.leaders.version
         if versions == self._balanced_at and not self._asked_ms:

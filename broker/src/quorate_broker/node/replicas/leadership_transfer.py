@@ -32,8 +32,11 @@ FORWARDING_MARGIN_MS = 1_000
 """Extra time that a forwarding broker waits, so that it receives the leader's error message instead
 of timing out first."""
 POLL_INTERVAL_S = 0.02
-MAX_HAND_OVER_MS = 25_000
+MAX_HAND_OVER_MS = 40_000
 """A stopping broker gives up after this time, even if it still makes progress."""
+MAX_FOLLOW_MS = 400
+"""After a hand-over, clients get a millisecond for each leadership to follow, up to this limit.
+A broker that is silent for much longer counts as unreachable."""
 RETRY_DELAY_MS = 2_000
 """How long to wait before retrying a transfer. By then the previous attempt has ended."""
 
@@ -131,13 +134,15 @@ class Transfers:
                 partition.state.leader_id, MANUAL_TRANSFER, notice, timeout_ms=TIMEOUT_MS
             )
 
-    async def transfer_all(self, timeout_ms: int, is_resolvable: Callable[[int], bool]) -> None:
+    async def transfer_all(self, timeout_ms: int, is_resolvable: Callable[[int], bool]) -> int:
         """Transfer each leadership of this broker to an in-sync replica, if the partition has one.
 
         Each group tries one target at a time, because two candidates would split the vote. This
         broker waits until the new leader is elected, because its own vote may be needed. It prefers
         brokers whose names resolve, because in a rolling restart one follower has a new address.
         It gives up `timeout_ms` after the last partition has begun its first transfer.
+
+        Returns how many milliseconds the clients need to follow, or 0 after giving up.
         """
         scheduler = self._replica_manager.scheduler
         asked_ms: dict[str, int] = {}
@@ -154,7 +159,7 @@ class Transfers:
             if not scheduler.transfers:
                 left = [p for p in self._replica_manager if self._needs_transfer(p, asked_ms)]
                 if not left:
-                    return
+                    return min(len(asked_ms), MAX_FOLLOW_MS)
                 for partition in left:
                     again_ms = asked_ms.get(partition.group, NEVER_MS) + RETRY_DELAY_MS
                     if partition.is_leader and now_ms >= again_ms:
@@ -163,6 +168,7 @@ class Transfers:
             await asyncio.sleep(POLL_INTERVAL_S)
             now_ms = self._clock.monotonic_ms()
             progress_ms = now_ms if len(asked_ms) > begun else progress_ms
+        return 0
 
     def _choose_target(
         self, partition: Partition, is_resolvable: Callable[[int], bool], index: int

@@ -12,6 +12,7 @@ import dataclasses
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
+from quorate_broker.api.context import Leadership
 from quorate_broker.cluster.image import PartitionInfo
 from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.replicas import failure_points
@@ -20,6 +21,8 @@ from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_names
 from quorate_broker.partition.replica_state import NO_LEADER
 
+TRANSFER_MS = 1_000
+"""A partition is not unavailable during so short an election, if its former leader is alive."""
 BUCKETS: Final = (1000, 100, 10, 1, 0)
 MAJORITY_WITHOUT_ONE: Final = 3
 """The fewest replicas that still have a majority when one of them is lost."""
@@ -41,12 +44,14 @@ class PartitionHealth:
     """The number of replicas that are not in sync, by node id."""
     quorums: Mapping[Quorum, list[str]]
     """The partitions that have a leader, by the state of their replicas and as topic names."""
+    has_transfers: bool
+    """Whether some partitions count with their former leaders, so that this result will expire."""
 
 
 def measure_health(parts: BrokerComponents) -> PartitionHealth:
     quorums: dict[tuple[tuple[int, ...], int, int], list[str]] = collections.defaultdict(list)
     leaderless: list[str] = []
-    leaderless_singles = 0
+    leaderless_singles, has_transfers = 0, False
     under_replicated: list[str] = []
     unwritable: list[str] = []
     behind: collections.Counter[int] = collections.Counter()
@@ -58,6 +63,8 @@ def measure_health(parts: BrokerComponents) -> PartitionHealth:
         required = topic.effective_config(parts.settings).min_insync_replicas
         for info, group in zip(topic.partitions, groups, strict=True):
             lead = parts.leaders.get(group)
+            if lead.former is not None and _is_transfer(parts, lead.former, lead.election_ms):
+                lead, has_transfers = lead.former, True
             if lead.leader_id == NO_LEADER or (down and _lacks_majority(info, down)):
                 leaderless.append(f"kafka/{topic.name}/{info.index}")
                 leaderless_singles += len(info.voters) == 1
@@ -82,7 +89,14 @@ def measure_health(parts: BrokerComponents) -> PartitionHealth:
         tuple(unwritable),
         behind,
         {Quorum(*key): names for key, names in quorums.items()},
+        has_transfers,
     )
+
+
+def _is_transfer(parts: BrokerComponents, former: Leadership, began_ms: int | None) -> bool:
+    is_recent = began_ms is not None and parts.clock.monotonic_ms() - began_ms < TRANSFER_MS
+    is_sound = parts.peers.alive(former.leader_id) and former.leader_id not in parts.leaders.hung
+    return is_recent and is_sound
 
 
 def _lacks_majority(info: PartitionInfo, down: Collection[Member]) -> bool:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Set
 
 from quorate_broker.clock import Clock
+from quorate_broker.node.replicas.background_gate import BackgroundGate
 from quorate_broker.node.replicas.deadlines import Deadlines
 from quorate_broker.node.replicas.election_gate import ElectionGate
 from quorate_broker.node.replicas.group_names import METADATA_GROUP
@@ -22,9 +23,11 @@ from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.state import Role
 
 MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 384, 16, 16
-TRANSFER_PACE = Pace(smallest=4, rest=0.5, total_ms=20_000)
+TRANSFER_PACE = Pace(smallest=4, rest=0.5, total_ms=20_000, extra_ms=15_000)
 """The waves of a stopping broker end before `leadership_transfer.MAX_HAND_OVER_MS`."""
 BALANCING_PACE = Pace(smallest=2, rest=2, total_ms=40_000)
+MANY_REPLICAS = 250
+"""With fewer replicas, background work is too brief to delay clients."""
 ACTIVE_MS = 120_000
 """A partition with an append in this time probably has clients."""
 
@@ -44,10 +47,13 @@ class Scheduler:
         self.transfers = Turns(clock, MAX_TRANSFERS, _is_changing_leader, TRANSFER_PACE)
         self.balancing = Turns(clock, MAX_TRANSFERS // 2, _is_changing_leader, BALANCING_PACE)
         """The transfers to preferred leaders, which are in no hurry."""
+        self.is_balancing = False
+        """Whether `balancing` has had many transfers since it was last empty."""
         self.catch_ups = Turns(clock, MAX_CATCH_UPS, _is_catching_up)
         self._queues = (self.elections, self.transfers, self.balancing, self.catch_ups)
         self._timeout_factor = 1
         self.election_gate = ElectionGate(clock.monotonic_ms())
+        self.background_gate = BackgroundGate()
 
     def add(self, partition: Partition, is_internal: bool) -> None:
         self._deadlines[partition] = self._internal if is_internal else self._ordinary
@@ -67,16 +73,24 @@ class Scheduler:
         deadlines.update(partition)
         for turns in self._queues:
             turns.review(partition)
-        if partition in self.election_gate.leaderless and self._has_leader(partition):
-            self.election_gate.leader_found(partition, self._clock.monotonic_ms())
         if partition.state.awaits_turn:
             turns = self.catch_ups if self._is_led(partition) else self.elections
             self.enqueue(turns, partition, self._start_election)
             self.election_gate.election_queued(len(self.elections))
         else:
             self.elections.cancel(partition)
-            if self.election_gate.is_closed and not self.elections:
-                self.election_gate.elections_ended(self._clock.monotonic_ms())
+        if self.election_gate.is_closed:
+            self.review_leader(partition)
+
+    def review_leader(self, partition: Partition) -> None:
+        """Opens the election gate if clients can now find the last of the new leaders."""
+        gate, state = self.election_gate, partition.state
+        if partition in gate.leaderless and self._has_leader(partition):
+            is_found = state.serving or self._is_led(partition)
+            record = gate.leader_found if is_found else gate.leader_elected
+            record(partition, self._clock.monotonic_ms())
+        if gate.is_closed and not (gate.leaderless or self.elections):
+            gate.elections_ended(self._clock.monotonic_ms())
 
     def enqueue(self, turns: Turns, partition: Partition, start: Start) -> None:
         """Calls `start` when it is the partition's turn."""
@@ -116,8 +130,15 @@ class Scheduler:
         if pause_ms := self.health.take_pause_ms(now_ms):
             self.contacts.subtract_pause(pause_ms, now_ms)
 
-    def review(self, now_ms: int) -> None:
-        """Ends overdue turns, and shortens the timers after an overload. Call it regularly."""
+    def review(self, transferring: Set[int], now_ms: int) -> None:
+        """Ends overdue turns, and shortens the timers after an overload. Call it regularly.
+
+        `transferring` has the other brokers that are giving up many leaderships.
+        """
+        self.is_balancing = len(self.balancing) > (0 if self.is_balancing else MAX_TRANSFERS)
+        is_busy = self.transfers or self.is_balancing or self.election_gate.is_closed
+        is_moving = bool(is_busy or transferring & self.contacts.reachable)
+        self.background_gate.review(is_moving and len(self._deadlines) >= MANY_REPLICAS, now_ms)
         for turns in self._queues:
             turns.expire(now_ms)
         self.election_gate.review(len(self.elections), self.health.timeout_factor, now_ms)
@@ -136,7 +157,6 @@ class Scheduler:
             if partition.state.relies_on(node_id):
                 if partition.state.leader_id == node_id:
                     leaderless.append(partition)
-                    partition.kick()  # it may answer a pre-vote that it has refused
                 partition.peer_lost(node_id)
             elif partition.state.awaits_turn:
                 self.update(partition)  # its catch-up may have become an election

@@ -9,9 +9,12 @@ from __future__ import annotations
 import math
 from typing import NamedTuple
 
+MANY_TRANSFERS = 500
 SHORT_WAVE_MS = 100
 """The clients' default `retry.backoff.ms`. After a shorter wave, their first retry succeeds."""
 MAX_REST_MS = 500
+FIRST_WAVES = 8
+"""The first waves move the coordinators, and take too long to predict the later waves."""
 MAX_WAVE_FACTOR = 8
 """To end in time, a wave may have this many times its usual size."""
 
@@ -25,6 +28,8 @@ class Pace(NamedTuple):
     """After each wave, the clients get the CPU for this multiple of the wave's duration."""
     total_ms: int
     """The time in which all waves should end."""
+    extra_ms: int = 0
+    """The additional time for more than `MANY_TRANSFERS`."""
 
     def choose_rest_ms(self, wave_ms: int) -> float:
         return min(self.rest * wave_ms, MAX_REST_MS)
@@ -36,16 +41,17 @@ class Waves:
     def __init__(self, pace: Pace, usual: int, now_ms: int) -> None:
         self._pace, self._usual, self._began_ms = pace, usual, now_ms
         self._size = min(pace.smallest, usual)
-        self._count = 0
+        self._count, self._total_ms = 0, pace.total_ms
 
     def begin(self, waiting: int, last_wave_ms: int, now_ms: int) -> int:
         """Returns the size of the next wave. The previous wave took `last_wave_ms`."""
         ended, self._count = self._count, self._count + 1
         if not ended:
+            self._total_ms += self._pace.extra_ms if waiting > MANY_TRANSFERS else 0
             return self._size
         wanted = self._size + 1 if last_wave_ms <= SHORT_WAVE_MS else self._size // 2
         self._size = min(max(wanted, self._pace.smallest), self._usual)
         elapsed_ms = now_ms - self._began_ms
-        left_ms = max(self._pace.total_ms - elapsed_ms, 1)
-        needed = math.ceil(waiting * elapsed_ms / ended / left_ms)
+        left_ms = max(self._total_ms - elapsed_ms, 1)
+        needed = math.ceil(waiting * elapsed_ms / max(ended, FIRST_WAVES) / left_ms)
         return max(self._size, min(needed, MAX_WAVE_FACTOR * self._usual))

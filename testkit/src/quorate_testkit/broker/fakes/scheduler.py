@@ -16,9 +16,13 @@ class ImmediateScheduler:
     transfers: Sequence[object] = ()
     balancing: Sequence[object] = ()
     catch_ups: Sequence[object] = ()
+    is_balancing = False
 
     def __init__(self) -> None:
-        self.election_gate = RequestGate()
+        self.election_gate, self.background_gate = RequestGate(), RequestGate()
+
+    def review_leader(self, partition: object) -> None:
+        """Does nothing, because the election gate never closes by itself."""
 
     def enqueue(self, turns: object, partition: T, start: Callable[[T], object]) -> None:
         start(partition)
