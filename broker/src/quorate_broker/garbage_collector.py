@@ -23,5 +23,9 @@ def importing() -> Iterator[None]:
 
 
 def hold(is_held: bool) -> None:
-    """Postpones collections, or ends that. Garbage stays bounded meanwhile."""
-    gc.set_threshold(NEW_OBJECTS_WHILE_HELD if is_held else NEW_OBJECTS)
+    """Postpones collections, or catches up on them. Garbage stays bounded meanwhile."""
+    was_held = gc.get_threshold()[0] == NEW_OBJECTS_WHILE_HELD
+    if is_held != was_held:
+        gc.set_threshold(NEW_OBJECTS_WHILE_HELD if is_held else NEW_OBJECTS)
+    if was_held and not is_held:
+        gc.collect(1)  # or a later collection of generation 1 would visit all these objects again
