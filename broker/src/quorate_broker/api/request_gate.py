@@ -9,6 +9,8 @@ waiting request on the same connection. A broker has two gates:
   more slowly than producers write them (`node.maintenance.disk_space`).
 - The *election gate* holds Fetch and Metadata requests while many partitions wait for an election
   (`node.replicas.election_gate`).
+
+A third gate holds background tasks instead of requests (`node.replicas.background_gate`).
 """
 
 from __future__ import annotations

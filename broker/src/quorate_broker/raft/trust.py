@@ -71,5 +71,4 @@ def list_unconfirmed(state: State, leader: LeaderState, after_ms: int) -> list[P
         if follower.acked_heartbeat_ms <= after_ms and not state.is_replaced(peer)
     ]
     copies = [peer for peer, follower in followers.items() if follower.nonce & LOST_VOTES]
-    outcome = quorum.joint_vote_result(state.voter_sets, dict.fromkeys(missing + copies, True))
-    return missing if outcome is Outcome.WON else []
+    return missing if quorum.is_joint_majority(state.voter_sets, {*missing, *copies}) else []

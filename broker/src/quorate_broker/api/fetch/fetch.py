@@ -37,7 +37,6 @@ from quorate_broker.wire.messages import fetch
 _ZSTD_SINCE_VERSION = 10
 _STORAGE_ERROR_SINCE_VERSION = 6
 _SESSIONS_SINCE_VERSION = 7
-_LEADERS_SINCE_VERSION = 16
 _STALE_LEADER_ERRORS = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 Answer = fetch.PartitionData
@@ -241,7 +240,7 @@ class _ResponseBuilder:
             if (
                 topic is not None
                 and error.code in _STALE_LEADER_ERRORS
-                and self._call.version >= _LEADERS_SINCE_VERSION
+                and self._call.version >= current_leaders.FETCH_SINCE_VERSION
             ):
                 self._led_elsewhere.append((topic, answer))
             return answer

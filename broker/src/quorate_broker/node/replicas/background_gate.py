@@ -18,14 +18,14 @@ MAX_HOLD_MS, MIN_OPEN_MS = 60_000, 5_000
 
 
 class BackgroundGate(RequestGate):
-    """A gate that is closed while many leaderships move, and shortly afterwards."""
+    """Pauses background tasks while many partitions change their leader, and shortly afterwards."""
 
     def __init__(self) -> None:
         super().__init__()
         self._closed_ms = self._moved_ms = self._open_until_ms = NEVER_MS
 
     def review(self, are_leaders_moving: bool, now_ms: int) -> None:
-        """Closes or opens the gate. Call it several times a second."""
+        """Pauses or resumes the background tasks. Call it several times a second."""
         if self.is_closed and now_ms - self._closed_ms >= MAX_HOLD_MS:
             self._open_until_ms = now_ms + MIN_OPEN_MS
         if are_leaders_moving:

@@ -48,7 +48,7 @@ class Scheduler:
         self.balancing = Turns(clock, MAX_TRANSFERS // 2, _is_changing_leader, BALANCING_PACE)
         """The transfers to preferred leaders, which are in no hurry."""
         self.is_balancing = False
-        """Whether `balancing` has had many transfers since it was last empty."""
+        """Whether this broker is returning many leaderships to their preferred leaders."""
         self.catch_ups = Turns(clock, MAX_CATCH_UPS, _is_catching_up)
         self._queues = (self.elections, self.transfers, self.balancing, self.catch_ups)
         self._timeout_factor = 1
