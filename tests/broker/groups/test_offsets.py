@@ -392,3 +392,15 @@ def test_members_with_the_newer_protocol_fetch_with_their_epoch(
         assert bench.call(command) == (CommittedOffset("t", 0, -1),)
     else:
         assert refusal(bench, command) is code
+
+
+def test_a_members_many_unchanged_offsets_are_written_every_thirty_seconds(bench: Bench) -> None:
+    (member,) = bench.stable(1)
+    offsets = [CommittedOffset("t", index, 5) for index in range(64)]
+    counts = []
+    for _ in range(7):
+        before = len(bench.log)
+        bench.call(commit(*offsets, member_id=member, generation=1))
+        counts.append(len(bench.log) - before)
+        bench.pass_time(5_000)
+    assert counts == [64, 1, 1, 1, 1, 1, 63]

@@ -25,6 +25,9 @@ COPIED = -2
 """The stored leader epoch of an offset that a mirror has copied. Clients see -1 instead."""
 REWRITE_MS = 1_000
 """An unchanged offset is written again after this time, to renew the time of its commit."""
+MANY_OFFSETS, MANY_REWRITE_MS = 64, 30_000
+"""The same for a group member that commits so many offsets. A new coordinator has to replay each
+record."""
 
 
 class Offsets:
@@ -88,10 +91,12 @@ def commit(
             valid[wanted.topic, wanted.partition] = wanted
     written = list(valid)
     if command.producer is None and command.retention_ms < 0:
+        oldest_ms = result.wall_ms - _choose_rewrite_ms(command, settings)
+        recent_ms = range(oldest_ms + 1, result.wall_ms + 1)
         written = [
             where
             for where, wanted in valid.items()
-            if not _was_just_written(kept.get(where), wanted, result.wall_ms)
+            if not _was_just_written(kept.get(where), wanted, recent_ms)
             or (command.group_id, *where) in in_transactions
         ] or written[:1]
     expire_wall_ms = result.wall_ms + command.retention_ms if command.retention_ms >= 0 else -1
@@ -111,11 +116,19 @@ def commit(
     return tuple(codes)
 
 
-def _was_just_written(before: OffsetValue | None, wanted: CommittedOffset, wall_ms: int) -> bool:
+def _choose_rewrite_ms(command: OffsetCommit, settings: GroupSettings) -> int:
+    if command.generation < 0 or len(command.offsets) < MANY_OFFSETS:
+        return REWRITE_MS
+    return max(REWRITE_MS, min(MANY_REWRITE_MS, settings.offsets_retention_ms // 1_000))
+
+
+def _was_just_written(
+    before: OffsetValue | None, wanted: CommittedOffset, recent_ms: range
+) -> bool:
     return (
         before is not None
         and before.offset == wanted.offset
-        and 0 <= wall_ms - before.commit_wall_ms < REWRITE_MS
+        and before.commit_wall_ms in recent_ms
         and before.leader_epoch == wanted.leader_epoch
         and before.metadata == wanted.metadata
         and before.topic_id.int == wanted.topic_id.int
