@@ -204,8 +204,8 @@ class StateJournal:
         return _block(self._sequence, changes)
 
     def _least_size(self) -> int:
-        """Estimates the size of the file after a rewrite."""
-        return 2 * sum(len(group) + 64 for group in self.states)
+        """Estimates the size of the file after a rewrite. All groups have similar names."""
+        return 2 * len(self.states) * (len(next(reversed(self.states), "")) + 64)
 
 
 def _block(sequence: int, changes: _Changes) -> bytes:
