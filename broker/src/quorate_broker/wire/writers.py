@@ -16,12 +16,14 @@ Next: `codec`.
 
 from __future__ import annotations
 
+import functools
 import struct
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Iterable
+from typing import Any, TypeVar
 
 from quorate_broker.wire import primitives, schema
 
+T = TypeVar("T")
 Writer = Callable[[Any, bytearray, list[schema.Buffer]], bytearray]
 
 
@@ -32,6 +34,29 @@ def compile_writer(cls: type, version: int, flexible: bool) -> Writer:
     the bytearray to continue with.
     """
     return _Source(version, flexible).compile(cls)
+
+
+_find_writer = functools.cache(compile_writer)
+
+
+class SharedArray(list[T]):
+    """An array of structs that is encoded only once, although many messages contain it.
+
+    The structs must not change afterwards, and must not contain record batches.
+    """
+
+    def __init__(self, items: Iterable[T]) -> None:
+        super().__init__(items)
+        self._encoded: dict[int, bytearray] = {}
+
+    def encode(self, version: int, flexible: bool) -> bytearray:
+        if (encoded := self._encoded.get(version)) is None:
+            encoded = bytearray()
+            for item in self:
+                kind: type = type(item)
+                _find_writer(kind, version, flexible)(item, encoded, [])
+            self._encoded[version] = encoded
+        return encoded
 
 
 class _Source:
@@ -48,6 +73,7 @@ class _Source:
         self._run: list[tuple[str, str]] = []
         self._names: dict[str, object] = {
             "BUFFERS": (bytes, bytearray, memoryview),
+            "SharedArray": SharedArray,
             "uvarint": primitives.write_uvarint,
         }
 
@@ -237,6 +263,10 @@ class _Source:
             runs = self._bind("runs", primitives.ArrayCodecs(schema.FIXED[str(part.type)], "pack"))
             self._line(f"if {held}: {self._out} += {runs}[{count}](*{held})")
             return
+        if part.is_struct:
+            self._line(f"if type({held}) is SharedArray:")
+            self._line(f"    {self._out} += {held}.encode({self._version}, {self._flexible})")
+            self._line(f"    {held} = ()")
         element = self._new("x")
         self._line(f"for {element} in {held}:")
         self._depth += 1

@@ -15,6 +15,7 @@ from quorate_broker.bounded_map import BoundedMap
 from quorate_broker.cluster.image import PartitionInfo, Topic
 from quorate_broker.errors import ErrorCode
 from quorate_broker.wire.messages.metadata import MetadataResponsePartition
+from quorate_broker.wire.writers import SharedArray
 
 MAX_TOPICS = 10_000
 
@@ -46,12 +47,15 @@ class PartitionAnswers:
         partitions, known = tuple(topic.partitions), self._topics.get(topic.id)
         if known is None or (known.brokers, known.partitions) != (brokers, partitions):
             answers = [_describe(*one, brokers) for one in zip(partitions, leaders, strict=True)]
+        elif leaders == known.leaders:
+            return known.answers
         else:
             rows = zip(partitions, leaders, known.leaders, known.answers, strict=True)
             answers = [
                 answer if leader is before else _describe(partition, leader, brokers)
                 for partition, leader, before, answer in rows
             ]
+        answers = SharedArray(answers)
         self._topics[topic.id] = _Cached(brokers, partitions, leaders, answers)
         return answers
 
