@@ -42,9 +42,17 @@ class RequestGate:
         """Call `resume` when the gate opens, or at the next `resume_waiting`."""
         self._waiting.append(resume)
 
+    def cancel(self, resume: Callable[[], None]) -> None:
+        """Undo `defer`, unless `resume` has already been called."""
+        if resume in self._waiting:
+            self._waiting.remove(resume)
+
     async def wait(self) -> None:
         """Hold a background task for as long as a request would wait."""
         if self.is_closed:
             resumed = asyncio.Event()
             self.defer(resumed.set)
-            await resumed.wait()
+            try:
+                await resumed.wait()
+            finally:
+                self.cancel(resumed.set)

@@ -263,11 +263,13 @@ class Broker:
         """Run the broker's periodic work. Partitions have their own timers."""
         alive: list[int] = []
         liveness = Liveness(self.parts)
-        background = self.parts.replica_manager.scheduler.background_gate
+        scheduler = self.parts.replica_manager.scheduler
         while True:
             now_ms = self._clock.monotonic_ms()
             liveness.tick(now_ms)
-            self._resources.environment.hold_collector(background.is_closed)
+            if (collector := self._resources.environment.collector) is not None:
+                gates = scheduler.election_gate.is_closed, scheduler.background_gate.is_closed
+                collector.review(scheduler.replica_count, *gates, now_ms)
             if self._view.serving and self.replica_reconciler.has_tried_all:
                 self.parts.leaders.starting.discard(self._peers.me.node_id)
             before, alive = alive, self._alive_brokers()

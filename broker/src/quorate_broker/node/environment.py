@@ -103,8 +103,8 @@ class Environment:
     make_schema_engine: Callable[[], SchemaEngine] = make_worker
     memory_limit_bytes: int = 0
     """The memory limit of the process, or 0."""
-    hold_collector: Callable[[bool], None] = lambda is_held: None
-    """Postpones garbage collections while its argument is true."""
+    collector: garbage_collector.Collector | None = None
+    """None if several brokers share the process."""
 
 
 def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | None:
@@ -148,6 +148,6 @@ def system_environment(
         resolves=_resolves_by_dns,
         ballast_bytes=BALLAST_BYTES,
         memory_limit_bytes=memory.read_limit(),
-        hold_collector=garbage_collector.hold,
+        collector=garbage_collector.Collector(),
         native=_make_native_environment(clock, disk) if is_native else None,
     )

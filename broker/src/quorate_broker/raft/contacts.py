@@ -16,6 +16,8 @@ class BrokerContacts:
 
     def __init__(self) -> None:
         self.reachable: frozenset[int] = frozenset()
+        self.notice_ms = 0
+        """How much longer than this broker another one may need to react to a lost connection."""
         self.last_ms: defaultdict[int, int] = defaultdict(lambda: NEVER_MS)
         """When the last frame of each broker arrived, as of the last `update`."""
 

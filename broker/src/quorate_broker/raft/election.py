@@ -115,7 +115,10 @@ def leader_lost(state: State) -> None:
     own = _rank(state, state.me)
     rivals = (one for one in state.other_voters if one != state.leader and state.is_reachable(one))
     if any(_rank(state, one) < own for one in rivals):
-        expedite_election(state, HEAD_START_HEARTBEATS * state.settings.heartbeat_ms)
+        notice_ms = 0 if state.contacts is None else state.contacts.notice_ms
+        expedite_election(
+            state, max(HEAD_START_HEARTBEATS * state.settings.heartbeat_ms, notice_ms)
+        )
         _reconsider_pre_vote(state)
     else:
         _end_leases(state)

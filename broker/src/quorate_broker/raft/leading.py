@@ -483,6 +483,9 @@ def _may_commit(leading: LeaderState, index: int) -> bool:
 def transfer(state: State, leading: LeaderState, target: Peer) -> None:
     leading.transferee = target
     leading.transfer_ends_ms = state.now_ms + state.scale(state.settings.election_max_ms)
+    for follower in leading.followers.values():
+        if follower.sharing is Sharing.AGREED and not follower.unanswered:
+            follower.heartbeat_ms = state.next_heartbeat_ms  # most transfers need no heartbeat
     _continue_transfer(state, leading)
 
 

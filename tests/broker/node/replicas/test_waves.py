@@ -18,7 +18,7 @@ def test_short_waves_grow_to_their_usual_size():
 
 
 def test_the_size_is_halved_after_a_long_wave_down_to_the_smallest_size():
-    assert list_sizes(71, lambda size: 10 * size)[0] == [*range(4, 12), 5, 6]
+    assert list_sizes(71, lambda size: 5 * size)[0] == [*range(4, 12), 5, 6]
     assert set(list_sizes(100, lambda _: 300)[0]) == {4}
 
 

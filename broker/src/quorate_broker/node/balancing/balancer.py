@@ -89,11 +89,12 @@ class Balancer:
         parts = self._parts
         while True:
             await asyncio.sleep(min(TICK_MS, parts.settings.balancer_interval_ms) / 1000)
+            scheduler = parts.replica_manager.scheduler
             now_ms, settings = parts.clock.monotonic_ms(), parts.settings
             members = (one.node_id for one in parts.controller.image.members)
             alive = {node_id: parts.peers.alive(node_id) for node_id in members}
             self._absences.observe(alive, now_ms, settings.balancer_broker_absence_ms)
-            if parts.replica_manager.scheduler.background_gate.is_closed:
+            if scheduler.background_gate.is_closed or scheduler.election_gate.leaderless:
                 continue  # a plan would delay the elections, and be outdated after them
             if now_ms - self._meter.sampled_ms >= settings.balancer_interval_ms:
                 await run_steps(self._meter.sample())

@@ -15,6 +15,8 @@ CATCH_UP_MS = 2_000
 """The time after the last move in which the clients follow the new leaders."""
 MAX_HOLD_MS, MIN_OPEN_MS = 60_000, 5_000
 """If the moves go on for `MAX_HOLD_MS`, the background work runs for `MIN_OPEN_MS` anyway."""
+RESUME_EVERY_MS = 400
+"""The tasks resume one at a time, because their scans would add up to one long pause."""
 
 
 class BackgroundGate(RequestGate):
@@ -22,7 +24,7 @@ class BackgroundGate(RequestGate):
 
     def __init__(self) -> None:
         super().__init__()
-        self._closed_ms = self._moved_ms = self._open_until_ms = NEVER_MS
+        self._closed_ms = self._moved_ms = self._open_until_ms = self._resumed_ms = NEVER_MS
 
     def review(self, are_leaders_moving: bool, now_ms: int) -> None:
         """Pauses or resumes the background tasks. Call it several times a second."""
@@ -31,7 +33,10 @@ class BackgroundGate(RequestGate):
         if are_leaders_moving:
             self._moved_ms = now_ms
         if now_ms < self._open_until_ms or now_ms - self._moved_ms >= CATCH_UP_MS:
-            self.open()
+            self.is_closed = False
+            if self._waiting and now_ms - self._resumed_ms >= RESUME_EVERY_MS:
+                self._resumed_ms = now_ms
+                self._waiting.pop(0)()
         elif not self.is_closed:
             self._closed_ms = now_ms
             self.close()

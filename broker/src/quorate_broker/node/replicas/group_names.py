@@ -7,6 +7,7 @@ topics. Next: `events.partition_events`.
 
 from __future__ import annotations
 
+import functools
 import uuid
 from collections.abc import Callable, Mapping
 
@@ -20,6 +21,7 @@ METADATA_NAME = "__cluster_metadata-0"
 MAX_DELETED = 1_000
 
 Topics = Mapping[uuid.UUID, Topic]
+_parse_id = functools.lru_cache(maxsize=1_024)(uuid.UUID)
 
 
 class GroupNames:
@@ -39,7 +41,7 @@ class GroupNames:
             return METADATA_NAME
         spelled, _, index = group.rpartition("-")
         try:
-            topic_id = uuid.UUID(spelled)
+            topic_id = _parse_id(spelled)
         except ValueError:
             return group
         topic = self._topics().get(topic_id)

@@ -73,7 +73,9 @@ class LeaderBalancer:
         scheduler = self._parts.replica_manager.scheduler
         is_busy = scheduler.balancing or scheduler.catch_ups or scheduler.election_gate.is_closed
         others_balance = self._parts.leaders.balancing & self._alive_since.keys()
-        is_held = scheduler.background_gate.is_closed and not others_balance
+        # The broker that receives the leaderships has none to return, and saves its scans.
+        may_join = others_balance and self._balanced_at is None
+        is_held = scheduler.background_gate.is_closed and not may_join
         if len(self._alive_since) < 2 or is_busy or is_held:
             return 0
         versions = image.version, self._parts.leaders.version
@@ -131,6 +133,8 @@ class LeaderBalancer:
 
     def _track_alive(self, image: Image, now_ms: int) -> None:
         alive = [i for i in image.brokers if self._parts.peers.alive(i)]
+        if self._alive_since.keys() != set(alive):
+            self._balanced_at = None
         self._alive_since = {i: self._alive_since.get(i, now_ms) for i in alive}
 
     def _led_partitions(self, image: Image) -> Iterator[tuple[Partition, PartitionInfo]]:

@@ -22,12 +22,14 @@ from quorate_broker.raft.contacts import BrokerContacts
 from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.state import Role
 
-MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 384, 16, 16
+MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 768, 16, 16
 TRANSFER_PACE = Pace(smallest=4, rest=0.5, total_ms=20_000, extra_ms=15_000)
 """The waves of a stopping broker end before `leadership_transfer.MAX_HAND_OVER_MS`."""
 BALANCING_PACE = Pace(smallest=2, rest=2, total_ms=40_000)
 MANY_REPLICAS = 250
 """With fewer replicas, background work is too brief to delay clients."""
+REPLICAS_PER_MS = 3
+"""The speed at which a busy broker visits its replicas after it has lost a connection."""
 ACTIVE_MS = 120_000
 """A partition with an append in this time probably has clients."""
 
@@ -54,6 +56,10 @@ class Scheduler:
         self._timeout_factor = 1
         self.election_gate = ElectionGate(clock.monotonic_ms())
         self.background_gate = BackgroundGate()
+
+    @property
+    def replica_count(self) -> int:
+        return len(self._deadlines)
 
     def add(self, partition: Partition, is_internal: bool) -> None:
         self._deadlines[partition] = self._internal if is_internal else self._ordinary
@@ -138,7 +144,7 @@ class Scheduler:
         self.is_balancing = len(self.balancing) > (0 if self.is_balancing else MAX_TRANSFERS)
         is_busy = self.transfers or self.is_balancing or self.election_gate.is_closed
         is_moving = bool(is_busy or transferring & self.contacts.reachable)
-        self.background_gate.review(is_moving and len(self._deadlines) >= MANY_REPLICAS, now_ms)
+        self.background_gate.review(is_moving and self.replica_count >= MANY_REPLICAS, now_ms)
         for turns in self._queues:
             turns.expire(now_ms)
         self.election_gate.review(len(self.elections), self.health.timeout_factor, now_ms)
@@ -152,6 +158,7 @@ class Scheduler:
     def peer_lost(self, node_id: int) -> None:
         """Handles a broken connection to another broker, which is reported several times."""
         self.contacts.record_disconnect(node_id)
+        self.contacts.notice_ms = self.replica_count // REPLICAS_PER_MS
         leaderless = []
         for partition in self._deadlines:
             if partition.state.relies_on(node_id):

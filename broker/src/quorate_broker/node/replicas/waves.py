@@ -10,8 +10,8 @@ import math
 from typing import NamedTuple
 
 MANY_TRANSFERS = 500
-SHORT_WAVE_MS = 100
-"""The clients' default `retry.backoff.ms`. After a shorter wave, their first retry succeeds."""
+SHORT_WAVE_MS = 50
+"""A record waits for its wave, and on a busy machine about twice as long for its clients."""
 MAX_REST_MS = 500
 FIRST_WAVES = 8
 """The first waves move the coordinators, and take too long to predict the later waves."""

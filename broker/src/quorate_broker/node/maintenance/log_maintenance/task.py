@@ -15,7 +15,6 @@ from quorate_broker.partition.replica import CorruptReplica
 
 CHECK_INTERVAL_S = 5.0
 """The interval between checks for changed settings and new segments."""
-HELD_INTERVAL_S = 1.0
 
 
 class MaintenanceTask:
@@ -36,13 +35,13 @@ class MaintenanceTask:
     async def _wait(self, seconds: float | None = None) -> None:
         """Wait until the task is woken, or for `seconds` and until background work may run."""
         gate = self._parts.replica_manager.scheduler.background_gate
-        while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(seconds):
-                    await self._woken.wait()
-            if self._woken.is_set() or not gate.is_closed:
-                break
-            seconds = HELD_INTERVAL_S
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._woken.wait()
+        if gate.is_closed:
+            gate.defer(self.wake)
+            await self._woken.wait()
+            gate.cancel(self.wake)
         self._woken.clear()
 
     def _is_pinned(self, partition: Partition) -> bool:
