@@ -66,6 +66,8 @@ EXIT_FAILED = 1
 EXPECTED_ERRORS = (DataDirError, JournalError, OSError)
 """Errors that the environment causes. They are not bugs, so they are logged without a traceback."""
 EARLY_MESSAGES = 16
+DISMISSAL_FACTOR = 5
+"""Closing the idle connections takes this many times as long as the wait after a hand-over."""
 HAND_OVER_MS = 3_000
 REPLICA_OPEN_TIMEOUT_S = 5.0
 """How long startup waits for the local replicas to open before it opens the listeners.
@@ -321,8 +323,14 @@ class Node:
             await self._stopping.wait()
             self._view.serving = False
             if not (self._disks.journal_lost or self._retired):
-                self._follow_ms = await member.hand_over(HAND_OVER_MS)
-                await asyncio.sleep(self._follow_ms / 1000)
+                await self._hand_over(member)
+
+    async def _hand_over(self, member: Broker) -> None:
+        """Move the leaderships to other brokers, and give the clients time to follow."""
+        self._follow_ms = await member.hand_over(HAND_OVER_MS)
+        await asyncio.sleep(self._follow_ms / 1000)
+        seconds = DISMISSAL_FACTOR * self._follow_ms / 1000
+        await asyncio.gather(*(one.dismiss_idle_clients(seconds) for one in self._view.servers))
 
     async def _disconnect(self, peering: asyncio.Task[None]) -> None:
         """Leave the other brokers, after the clients' connections have closed and before the logs.
