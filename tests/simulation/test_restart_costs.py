@@ -10,6 +10,7 @@ import dataclasses
 import pytest
 
 from quorate_broker.net.peers.mesh import Mesh
+from quorate_broker.node.data_path import client_lending
 from quorate_broker.node.data_path.data_path import DataPath
 from quorate_broker.node.gossip import GossipService
 from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
@@ -20,8 +21,9 @@ from quorate_broker.raft import election
 from quorate_broker.raft.lending import RaftLoan
 from quorate_broker.raft.state import Role
 from quorate_broker.wire import batch
+from quorate_broker.wire.messages import fetch
 from quorate_testkit.broker.simulation.whole import options
-from quorate_testkit.broker.simulation.whole.clients import TOPIC
+from quorate_testkit.broker.simulation.whole.clients import TOPIC, Client
 from quorate_testkit.broker.simulation.whole.machine import Machine
 from quorate_testkit.broker.simulation.whole.run import WholeSimulation
 
@@ -33,6 +35,7 @@ COUNTED = {
     "offers": (DataPath, "lend"),
     "pre-votes": (election, "start_pre_vote"),
     "pre-vote replies": (election, "_answer_pre_vote"),
+    "sources": (client_lending, "_make_source"),
     "retention": (LogRetention, "apply"),
     "full gossip": (GossipService, "send_all"),
 }
@@ -472,3 +475,66 @@ def test_a_stopping_broker_stays_connected_while_its_clients_move():
         assert [brokers._pass(90_000) or 1 in contacts.reachable for _ in range(2)] == [True, False]
 
     Brokers(150, 0, story).run()
+
+
+def test_the_other_follower_waits_longer_on_a_broker_with_many_replicas(counts, monkeypatch):
+    monkeypatch.setattr(scheduler, "REPLICAS_PER_MS", 0.05)
+
+    def story(brokers):
+        first, second, third = brokers.machines
+        second.paused_until_us = brokers.scheduler.now_us + SECOND
+        first.kill()
+        found = [brokers._pass(us) or counts.pop("pre-votes", 0) for us in (250_000, 220_000)]
+        assert found[1] == 0
+        assert any(one.state.role is Role.PRE_CANDIDATE for one in brokers.replicas(third))
+
+    Brokers(45, 0, story).run()
+
+
+class Consumer:
+    """A consumer of all partitions that the first broker leads, without a fetch session."""
+
+    def __init__(self, brokers):
+        self.brokers, self.client = brokers, Client(brokers._admin.cluster, None, 3, "consumer")
+        self.led = {
+            int(one.group.rpartition("-")[2]): one for one in brokers.leaders(brokers.machines[0])
+        }
+
+    def fetch(self, wait_ms):
+        """Returns the leader that the response names for each partition with an error."""
+        wanted = [
+            fetch.FetchPartition(partition=index, fetch_offset=1, partition_max_bytes=1_000)
+            for index in self.led
+        ]
+        topic_id = self.brokers.machines[0].parts.controller.image.topics[TOPIC].id
+        topics = [fetch.FetchTopic(topic_id=topic_id, partitions=wanted)]
+        request = fetch.FetchRequest(max_wait_ms=wait_ms, min_bytes=1, topics=topics)
+        asked = self.brokers._client(self.client.ask(1, request, 16))
+        self.brokers._until(asked.done, SECOND, "no response")
+        found = asked.result().responses[0].partitions
+        return {
+            one.partition_index: one.current_leader.leader_id for one in found if one.error_code
+        }
+
+
+def test_a_consumer_stays_on_the_native_path_until_the_new_leader_is_known(counts):
+    def story(brokers):
+        first = brokers.machines[0]
+        consumer, clients = Consumer(brokers), first.parts.replica_manager.lending.clients
+        assert consumer.fetch(10) == {}
+        counts.clear()
+        clients.python_requests.clear()
+        index, leaving = next(iter(consumer.led.items()))
+        for machine in brokers.machines:
+            machine.draw_work_us = lambda: 100_000
+        with first.loop.entered():
+            leaving.transfer_leadership(2)
+        assert consumer.fetch(150) == {}
+        assert (leaving.is_leader, clients.python_requests) == (False, {})
+        assert consumer.fetch(5_000) == {index: 2}
+        del consumer.led[index]
+        assert consumer.fetch(10) == {}
+        assert (clients.python_requests.total(), counts["sources"]) == (1, 0)
+        consumer.client._hang_up(1)
+
+    Brokers(45, 1, story).run()

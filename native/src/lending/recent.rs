@@ -39,7 +39,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// While this is true, the consumer is still registered to be resumed by the next commit.
+    /// While this is true, the next commit will resume the consumer, or Python will revoke it.
     pub fn is_unchanged(&self) -> bool {
         self.changes.load(SeqCst) == self.seen
     }

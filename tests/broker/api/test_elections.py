@@ -145,9 +145,9 @@ def test_the_former_leader_is_named_only_while_the_election_is_young():
 
 
 @pytest.mark.parametrize(
-    ("version", "topics", "waits"), [(10, "t", True), (9, "t", False), (10, "tu", False)]
+    ("version", "topics", "waits"), [(10, "t", True), (9, "t", False), (10, "tu", True)]
 )
-def test_a_refused_produce_waits_for_the_new_leader_unless_it_has_written_records(
+def test_a_refused_produce_waits_for_the_new_leader_if_the_error_can_name_it(
     version, topics, waits
 ):
     async def main():
@@ -173,3 +173,12 @@ def test_a_refused_produce_waits_for_the_new_leader_unless_it_has_written_record
 def test_a_producer_without_acknowledgements_follows_no_leaders():
     requests = [produce_request("t", some_batch(), acks=acks) for acks in (0, 1)]
     assert [current_leaders.is_supported(one, 10) for one in requests] == [False, True]
+
+
+def test_a_partition_is_moving_before_the_table_of_leaders_has_its_new_term():
+    node, place = make_electing_node()
+    node.leaders[place], view = Leadership(1, 6, (1,)), node.partitions[place]
+    view.leader_epoch = 6
+    assert not elections.is_moving(node, place)
+    view.leader_epoch = 7
+    assert elections.is_moving(node, place)

@@ -69,6 +69,8 @@ class Call:
     """The client's source port."""
     follows_leaders: bool = False
     """Whether the connection has carried a request whose errors name the new leader (KIP-951)."""
+    is_hurried: bool = False
+    """Whether this Fetch request is in the way of its consumer's move to another broker."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -440,6 +442,10 @@ class PartitionContext(Context, Protocol):
 
     def partition(self, topic_id: uuid.UUID, index: int) -> PartitionView | None:
         """Return this broker's replica, or None if it has none."""
+        ...
+
+    def peek_partition(self, topic_id: uuid.UUID, index: int) -> PartitionView | None:
+        """Like `partition`, and faster, but the replica's offsets may be out of date."""
         ...
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership: ...

@@ -94,8 +94,12 @@ def wait(
 
 def is_moving(context: PartitionContext, partition: PartitionId) -> bool:
     """Like `is_running`, but also true while this broker's transfer precedes the election."""
-    view = context.partition(*partition)
-    return is_running(context, partition) or (view is not None and view.state.is_transferring)
+    view = context.peek_partition(*partition)
+    if view is None:
+        return is_running(context, partition)
+    # The table of leaders learns of a new term only at the end of the event loop's iteration.
+    has_new_term = 0 <= context.leader(*partition).epoch < view.state.term
+    return view.state.is_transferring or has_new_term or is_running(context, partition)
 
 
 def is_running(context: PartitionContext, partition: PartitionId) -> bool:

@@ -162,6 +162,9 @@ class NodeContext:
     def partition(self, topic_id: uuid.UUID, index: int) -> Partition | None:
         return self._parts.replica_manager.get(topic_id, index)
 
+    def peek_partition(self, topic_id: uuid.UUID, index: int) -> Partition | None:
+        return self._parts.replica_manager.peek(topic_id, index)
+
     async def before_purge(self, topic_id: uuid.UUID, index: int, offset: int) -> None:
         if save := self._parts.pinned_logs.get(group_name(topic_id, index)):
             await save(offset)

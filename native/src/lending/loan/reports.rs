@@ -142,8 +142,8 @@ impl Loan {
         }
     }
 
+    /// Watches stay valid: Python revokes the consumers when it changes the end of the log.
     pub fn recall(mut self, now_ms: i64) -> Recalled {
-        self.recent.end_watches();
         let report = self.report_to(self.spec.last_index, now_ms);
         let size = self.spec.segment.size;
         let count_inflight = |matched| {

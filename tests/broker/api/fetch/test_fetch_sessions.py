@@ -27,6 +27,7 @@ class Consumer:
         self.node = node
         self.version = version
         self.session_id = self.epoch = 0
+        self.is_hurried = False
 
     def fetch(self, *wanted: tuple[str, int, int], forget: tuple[tuple[str, int], ...] = ()) -> Any:
         """Send (topic, partition, offset) each; the response."""
@@ -52,7 +53,7 @@ class Consumer:
                 for topic, index in forget
             ],
         )
-        response = asyncio.run(ask(self.node, request, self.version))
+        response = asyncio.run(ask(self.node, request, self.version, is_hurried=self.is_hurried))
         if response.error_code == 0:
             self.session_id = response.session_id
             self.epoch += 1
@@ -234,3 +235,27 @@ class TestCache:
         with pytest.raises(KafkaError):
             sessions.open(growing, NAMES, self.SLOTS, 0)
         assert len(sessions) == sessions.partitions == 0
+
+
+def open_large_session(node: StubNode) -> Consumer:
+    node.topic("w", partitions=20)
+    consumer = Consumer(node, IDS)
+    consumer.news(*(("w", index, 0) for index in range(20)))
+    produce(node, "w", 3)
+    return consumer
+
+
+def test_a_hurried_request_reads_only_the_partitions_that_it_names(node: StubNode) -> None:
+    consumer = open_large_session(node)
+    produce(node, "u")
+    consumer.is_hurried = True
+    assert consumer.news(("u", 0, 0)) == [("u", 0, 1)]
+    consumer.is_hurried = False
+    assert consumer.news(("u", 0, 1)) == [("w", 3, 1)]
+
+
+def test_a_moved_partition_is_reported_alone_but_starves_no_other(node: StubNode) -> None:
+    consumer = open_large_session(node)
+    node.partitions[node.image.topics["w"].id, 7].is_leader = False
+    moved = ("w", 7, 0)
+    assert [consumer.news() for _ in range(4)] == [[moved]] * 3 + [[("w", 3, 1), moved]]

@@ -24,7 +24,7 @@ from collections.abc import Sequence
 
 from quorate_broker.api import current_leaders, elections
 from quorate_broker.api.context import Call, PartitionView, Pending, is_remote
-from quorate_broker.api.fetch import fetch_wait, remote_wait, replica_selection
+from quorate_broker.api.fetch import fetch_wait, moves, remote_wait, replica_selection
 from quorate_broker.api.fetch.context import FetchContext
 from quorate_broker.api.fetch.fetch_sessions import TOPIC_IDS_SINCE_VERSION
 from quorate_broker.api.topics import lookup
@@ -50,11 +50,13 @@ def handle(context: FetchContext, call: Call, request: fetch.FetchRequest) -> Fe
     if _claims_to_be_a_broker(request):
         return failed(call, request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     slots = context.settings.max_incremental_fetch_session_cache_slots
-    now_ms = context.clock.monotonic_ms
+    now_ms, named = context.clock.monotonic_ms, request.topics
     try:
         finish = context.fetch_sessions.open(request, call.version, slots, now_ms())
     except KafkaError as error:
         return failed(call, request, error.code)
+    if finish is not None and request.session_epoch > 0:
+        moves.shorten(context, call, request, named)
     answer = _answer(context, call, request)
     if finish is None:
         return answer

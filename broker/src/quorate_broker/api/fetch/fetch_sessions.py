@@ -32,6 +32,8 @@ PROTECTED_MS = 120_000
 """The time for which a new session cannot be evicted by a larger session. It is also the idle time
 after which any session can be evicted."""
 TOPIC_IDS_SINCE_VERSION = 13
+MAX_PARTIAL = 3
+"""The limit on consecutive responses that skip partitions, so that no partition starves."""
 
 _NONE, FIRST_EPOCH, _LAST = -1, 0, (1 << 31) - 1
 """The special session epochs: "no session", "new session" and the maximum. After the maximum, the
@@ -72,7 +74,17 @@ class _Cached:
 
 
 class _Session:
-    __slots__ = ("by_id", "created_ms", "epoch", "id", "partitions", "rank", "size", "used_ms")
+    __slots__ = (
+        "by_id",
+        "created_ms",
+        "epoch",
+        "id",
+        "partial",
+        "partitions",
+        "rank",
+        "size",
+        "used_ms",
+    )
 
     def __init__(self, session_id: int, by_id: bool, now_ms: int) -> None:
         self.id = session_id
@@ -83,6 +95,8 @@ class _Session:
         self.partitions: dict[Key, _Cached] = {}
         """The partitions in read order. The partitions that most recently returned records are at
         the end."""
+        self.partial = range(0)
+        """The epochs of the latest consecutive requests that read only some partitions."""
         self.size = 0
         """The number of partitions when they were last counted."""
         self.created_ms = self.used_ms = now_ms
@@ -192,6 +206,15 @@ class FetchSessions:
         session.epoch = epoch = _next(session.epoch)
         request.topics = session.topics()
         return lambda response, _: _finish(session, epoch, response)
+
+    def try_partial(self, request: fetch.FetchRequest) -> bool:
+        """Whether this request, after `open`, may skip partitions. If so, that is recorded."""
+        session, epoch = self._sessions[request.session_id], request.session_epoch
+        first = session.partial.start if session.partial.stop == epoch else epoch
+        if epoch - first >= MAX_PARTIAL:
+            return False
+        session.partial = range(first, epoch + 1)
+        return True
 
     def reserve(self, request: fetch.FetchRequest, version: int, slots: int, now_ms: int) -> int:
         """Create the session for a full fetch that the native data path will answer.

@@ -55,6 +55,8 @@ class Wait:
         self._open = sum(len(wanted.partitions) for wanted in request.topics)
         """The number of partitions that have not reached `partition_max_bytes`."""
         self.is_over = self._max_wait_ms <= 0 or self._is_enough(context, call, request)
+        if self.is_over:
+            self._shares.clear()
         self.done: asyncio.Future[None]
         self._timer: asyncio.TimerHandle
 
@@ -102,6 +104,7 @@ class Wait:
         self._timer.cancel()
         for share in self._shares:
             share.view.remove_waiter(share.moved)
+        self._shares.clear()  # breaks the reference cycles
 
     def moved(self, share: _Share) -> None:
         """Note that a partition changed, and schedule one check for all changed partitions."""

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import logging
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from quorate_broker.api import current_leaders, elections
 from quorate_broker.api.context import AppendResult, Call, Pending, Result
@@ -81,11 +81,14 @@ def _append_all(
         responses.append(_topic_response(data, answers))
     response = produce.ProduceResponse(responses=responses)
     finish = functools.partial(_finish, context, call, request.acks, response, waiting)
-    is_refused = all(future.done() and future.exception() for _, future in waiting)
+    futures: list[asyncio.Future[Any]] = [future for _, future in waiting]
+    is_refused = len(futures) < sum(len(data.partition_data) for data in request.topic_data) or any(
+        future.done() and future.exception() for future in futures
+    )
     if is_refused and (moving := _list_moving(context, call, request)):
         end_ms = context.clock.monotonic_ms() + min(request.timeout_ms, elections.MAX_DELAY_MS)
-        return Pending((elections.wait(context, moving, end_ms),), finish)
-    return Pending(tuple(future for _, future in waiting), finish) if waiting else finish()
+        futures.append(elections.wait(context, moving, end_ms))
+    return Pending(tuple(futures), finish) if futures else finish()
 
 
 def _list_moving(

@@ -445,15 +445,12 @@ class Connection(asyncio.BufferedProtocol):
             connection=self._number,
             port=self._peer_port,
             follows_leaders=self._follows_leaders,
+            is_hurried=long_polls.hurry(request, self._previous_api_key, self._received),
         )
-        is_changed = long_polls.skip_after(self._previous_api_key, request)
         self._previous_api_key = header.api_key
         if handle is None and (lending := self._server.lending) is not None:
-            if (
-                self._loan.count(call, request, len(frame))
-                and not is_changed
-                and self._lend(request)
-            ):
+            is_due = self._loan.count(call, request, len(frame))
+            if is_due and not call.is_hurried and self._lend(request):
                 return
             lending.count_python_request(self._loan, header.api_key, request, self._transport)
         if self._quotas.is_active and handle is None and self._session.is_open:

@@ -38,7 +38,9 @@ from quorate_broker.quotas.allowances import Allowance
 from quorate_broker.raft.progress import NEVER_MS
 from quorate_broker.wire.apis import ApiKey
 from quorate_broker.wire.messages.fetch import FetchRequest
+from quorate_broker.wire.messages.metadata import MetadataRequest
 from quorate_broker.wire.messages.offset_commit import OffsetCommitRequest
+from quorate_broker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 from quorate_broker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
@@ -143,13 +145,15 @@ class ConnectionLoan:
         """The weighted number of consecutive requests of the API `_api_key`."""
         self._needed = LEAST_REQUESTS
         self._is_due = False
-        self._lent_ms = self._paused_until_ms = NEVER_MS
+        self._lent_ms = self._moved_ms = self._paused_until_ms = NEVER_MS
         self._waited_ms = 0
         """How long a request had waited in the data path before it was returned unanswered."""
         self._topics: BoundedMap[uuid.UUID, None] = BoundedMap(MAX_TOPICS)
         self._offsets: Offsets = BoundedMap(MAX_PARTITIONS)
         self._readable: _Ranges = {}
         """The offsets that the last loan could read from its segment files."""
+        self.sources: dict[tuple[int, int], grants.Source] = {}
+        """The partitions of the last loan, by topic number and index. The next loan reuses them."""
         self._requests_before_return: int | None = None
         """The number of requests that the data path answered during the last loan, if that loan
         ended with an unhandled request. The next call of `count` resets it to None."""
@@ -190,7 +194,16 @@ class ConnectionLoan:
             if self._commits.count(request, self._context.image, now_ms):
                 self._api_key, self.call, self._commit = ApiKey.OFFSET_COMMIT, call, request
                 return True
+        elif type(request) is OffsetForLeaderEpochRequest:
+            self.record_move()
+        elif type(request) is MetadataRequest:
+            self._end_backoff()
         return False
+
+    def record_move(self) -> None:
+        """Excuse the short loans around this moment, because a change of leaders causes them."""
+        self._moved_ms = self._context.clock.monotonic_ms()
+        self._end_backoff()
 
     def _count_fetch(self, call: Call, request: FetchRequest, answered: int | None) -> bool:
         """Count a Fetch request, and return whether a new loan could answer it.
@@ -353,7 +366,7 @@ class ConnectionLoan:
         if self._api_key == ApiKey.OFFSET_COMMIT:
             self._commits.end_loan(taken, now_ms)
             return
-        is_brief = now_ms - self._lent_ms < SHORT_LOAN_MS
+        is_brief = now_ms - self._lent_ms < SHORT_LOAN_MS <= now_ms - self._moved_ms
         is_short = is_brief and taken < min(self._needed, 4 * LEAST_REQUESTS)
         most = MOST_REQUESTS if len(self._offsets) < MANY_PARTITIONS else 4 * LEAST_REQUESTS
         self._needed = min(2 * self._needed, most) if is_short else LEAST_REQUESTS

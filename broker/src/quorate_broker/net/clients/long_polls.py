@@ -8,11 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from quorate_broker.net.clients.receive_buffer import ReceiveBuffer
 from quorate_broker.net.clients.slot import Slot
 from quorate_broker.wire.apis import ApiKey
 from quorate_broker.wire.messages.fetch import FetchRequest
 
 _LOOKUPS = frozenset({ApiKey.METADATA, ApiKey.FIND_COORDINATOR})
+_MOVES = _LOOKUPS | {ApiKey.OFFSET_FOR_LEADER_EPOCH}
 
 
 def end_before(api_key: int, slots: Iterable[Slot]) -> None:
@@ -27,14 +29,15 @@ def end_before(api_key: int, slots: Iterable[Slot]) -> None:
                 slot.stop()
 
 
-def skip_after(previous_api_key: int, request: object) -> bool:
-    """Remove the wait of a Fetch request that follows OffsetForLeaderEpoch, and return True if so.
+def hurry(request: object, previous_api_key: int, received: ReceiveBuffer) -> bool:
+    """Remove the wait of a Fetch request that is in the way of a move, and return True if so.
 
-    The consumer has often sent that Fetch request too early to include the moved partitions.
+    That applies if the next request in `received` would end the wait anyway. It also applies after
+    OffsetForLeaderEpoch, because the consumer often fetches too early to name the moved partitions.
     """
-    if previous_api_key != ApiKey.OFFSET_FOR_LEADER_EPOCH or type(request) is not FetchRequest:
+    if type(request) is not FetchRequest or request.min_bytes > 1:
         return False
-    if request.min_bytes > 1:
+    if previous_api_key != ApiKey.OFFSET_FOR_LEADER_EPOCH and received.next_api_key not in _MOVES:
         return False
     request.max_wait_ms = 0
     return True

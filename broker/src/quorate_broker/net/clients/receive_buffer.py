@@ -135,6 +135,12 @@ class ReceiveBuffer:
         self.wanted = size + _PREFIX.size
         return self._view[start + _PREFIX.size : start + _PREFIX.size + size]
 
+    @property
+    def next_api_key(self) -> int | None:
+        """The API key of the frame after the one that `peek` returned, if it has arrived."""
+        at = self._start + self.wanted + _PREFIX.size
+        return api_key(self._view[at:]) if at + _KEY.size <= self._end else None
+
     def consume(self) -> None:
         """Drop the frame that `peek` returned."""
         self._start += self.wanted

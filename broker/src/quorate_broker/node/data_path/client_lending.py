@@ -7,8 +7,8 @@ When a consumer's connection is lent, the extension gets a copy of each partitio
 that state changes, this module revokes the loan in the same event loop iteration. The state
 consists of the leader, the start offsets and the current loan of the log. If the log is not
 lent, the state also includes the high watermark and the last stable offset. A leader also revokes
-the loan when a follower in the consumer's rack becomes able to serve it. Next:
-`net.clients.connection_loan`, `api.grants`.
+the loan when a follower in the consumer's rack becomes able to serve it. `leaving_partitions` has
+the exception for a leadership transfer. Next: `net.clients.connection_loan`, `api.grants`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import uuid
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker import native
@@ -28,6 +28,7 @@ from quorate_broker.net.clients.connection_loan import ConnectionLoan, Offsets
 from quorate_broker.net.file_budget import FileBudget
 from quorate_broker.net.lent_sockets import LentSockets
 from quorate_broker.node.context import NodeContext
+from quorate_broker.node.data_path.leaving_partitions import LeavingPartitions
 from quorate_broker.node.data_path.offset_lending import OffsetLending
 from quorate_broker.node.data_path.python_requests import Reason, find_reason
 from quorate_broker.partition.loan_spec import LeaderHint
@@ -75,6 +76,7 @@ class ClientLending:
         self._readers: dict[Partition, dict[ConnectionLoan, object]] = {}
         """The lent consumer connections of each partition, with the partition's state at the start
         of each loan."""
+        self.leaving = LeavingPartitions(context, self.review_partition)
 
     def __len__(self) -> int:
         return len(self._lent)
@@ -154,11 +156,13 @@ class ClientLending:
     def review_partition(self, partition: Partition) -> None:
         """Takes back the connections of this partition's consumers if the partition's state has
         changed."""
-        if readers := self._readers.get(partition):
+        if (readers := self._readers.get(partition)) and not self.leaving.is_unchanged(partition):
             state = _read_state(partition)
             for loan, lent_state in readers.items():
                 if lent_state != state or not self._keeps(loan, partition):
                     loan.revoke()
+                    if not (partition.is_leader or self._keeps(loan, partition)):
+                        loan.record_move()
 
     def find_leader(self, topic_id: uuid.UUID, index: int, socket_id: int) -> LeaderHint | None:
         """Returns a partition's leader, with the address that the client on `socket_id` must
@@ -182,19 +186,10 @@ class ClientLending:
     ) -> grants.Subscription | None:
         """Describes the consumer's partitions and fetch session for the extension. Returns None if
         Python has to answer `request`."""
-        numbers = {uuid.UUID(bytes=topic_id): at for at, (_, topic_id) in enumerate(grant.topics)}
-        sources, partitions = [], []
         rack = replica_selection.rack_of(self._context, request)
-        for (topic_id, index), offset in offsets.items():
-            partition = self._context.partition(topic_id, index) if topic_id in numbers else None
-            if partition is None or not replica_selection.keeps_consumer(
-                self._context, loan.call, partition, rack
-            ):
-                continue
-            # The extension returns a request to Python if it names a partition without a source.
-            if not is_remote(partition.state, offset):
-                sources.append(_make_source(partition, numbers[topic_id], index, offset))
-                partitions.append(partition)
+        found = dict(self._find_sources(loan, grant, offsets, rack))
+        partitions, sources = list(found), list(found.values())
+        loan.sources = {(one.topic, one.partition): one for one in sources}
         files = sum(source.cursor is not None for source in sources)
         if not sources or not self._files.allows(files, loan.is_busy):
             return None
@@ -215,6 +210,24 @@ class ClientLending:
         for partition in partitions:
             self._readers.setdefault(partition, {})[loan] = _read_state(partition)
         return subscription
+
+    def _find_sources(
+        self, loan: ConnectionLoan, grant: grants.ReadGrant, offsets: Offsets, rack: str
+    ) -> Iterator[tuple[Partition, grants.Source]]:
+        """The extension returns a request to Python if it names a partition without a source."""
+        context = self._context
+        numbers = {int.from_bytes(topic_id): at for at, (_, topic_id) in enumerate(grant.topics)}
+        for (topic_id, index), offset in offsets.items():
+            number, partition = numbers.get(topic_id.int), context.peek_partition(topic_id, index)
+            if number is None or partition is None:
+                continue
+            source = loan.sources.get((number, index))
+            if source is None or not _is_current(source, partition, offset):
+                source = None
+                partition.refresh()
+            is_kept = replica_selection.keeps_consumer(context, loan.call, partition, rack)
+            if is_kept and not is_remote(partition.state, offset):
+                yield partition, source or _make_source(partition, number, index, offset)
 
     def _reserve_session(self, request: fetch.FetchRequest, version: int) -> grants.Session | None:
         """Creates a fetch session without partitions. The extension adds the request's
@@ -273,6 +286,15 @@ def _make_source(partition: Partition, topic: int, index: int, offset: int) -> g
         None if loan is None else loan.id,
         partition.replica.log.find_cursor(offset) if has_more else None,
     )
+
+
+def _is_current(source: grants.Source, partition: Partition, offset: int) -> bool:
+    """Whether the consumer is still at the same place of the same lent segment."""
+    loan, cursor = partition.state.loan, source.cursor
+    if loan is None or cursor is None or cursor.end is not None:
+        return False
+    known = source.loan, source.aborted_since, source.start_offset
+    return known == (loan.id, offset, partition.state.start_offset)
 
 
 def _read_state(partition: Partition) -> object:

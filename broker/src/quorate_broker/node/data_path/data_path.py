@@ -70,6 +70,9 @@ SPACE_MARGIN_BYTES = 256 << 20
 HUNG_DISK_MS = 2_000
 """The disk counts as hung if the extension is still writing to a log this long after Python has
 recalled that log."""
+CLOSED_LINK_DELAY_S = 0.05
+"""Loans stop using a closed connection after this time. If its broker has left, the `Scheduler` has
+visited them by then, so that they need no second visit."""
 MAX_AUTOMATIC_THREADS = 16
 RETRIED = FULL | NO_DESCRIPTOR
 """If a write of the extension fails with one of these errors, Python repeats the write."""
@@ -203,6 +206,8 @@ class DataPath:
         loan_id, state = self._loan_ids.get(partition), partition.state
         if loan_id is None or state.loan is not None:
             return
+        if state.is_transferring and (spec := self._parts.replica_manager.spec_of(partition)):
+            self.clients.leaving.add(partition, (spec.topic_id, spec.index))
         if state.writing_loan == loan_id:
             self._writing_since_ms.setdefault(loan_id, self._parts.clock.monotonic_ms())
         else:
@@ -244,8 +249,10 @@ class DataPath:
         return not space.is_short and space.free_bytes >= scarce_bytes + SPACE_MARGIN_BYTES
 
     def _socket_closed(self, link: int) -> None:
-        if (peer := self._links.pop(link, None)) is None:
-            return
+        if (peer := self._links.pop(link, None)) is not None:
+            self._loop.call_later(CLOSED_LINK_DELAY_S, self._remove_link, peer, link)
+
+    def _remove_link(self, peer: Peer, link: int) -> None:
         for partition in tuple(self._partitions.values()):
             loan = partition.state.loan
             if loan is not None and loan.links.get(peer) == link:

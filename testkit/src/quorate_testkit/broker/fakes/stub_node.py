@@ -413,6 +413,9 @@ class StubNode:
     def leaders_of(self, topic: Topic) -> list[Leadership]:
         return [self.leader(topic.id, one.index) for one in topic.partitions]
 
+    def peek_partition(self, topic_id: uuid.UUID, index: int) -> MemoryPartition | None:
+        return self.partition(topic_id, index)
+
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership:
         return self.leaders.get((topic_id, index), Leadership())
 
