@@ -79,7 +79,7 @@ def clients(released: BrokerCluster, tmp_path: pathlib.Path) -> Iterator[LoadPro
     pod.run("tee", "client.properties", stdin=f"bootstrap.servers={released.bootstrap}\n")
     command = [str(binaries.tool("kubectl")), f"--kubeconfig={kubectl.cluster.kubeconfig_path}"]
     command += ["exec", "-i", "-n", kubectl.namespace, pod.name, "--", "java"]
-    command += [*load_programs.JVM, "Load"]  # the first roll warms up the optimizing compiler
+    command += [*load_programs.JVM, *load_programs.BRIEF_JVM, "Load"]
     with contextlib.closing(LoadProgram(command)) as program:
         harness.start_load(program, LOAD, "client.properties")
         yield program
