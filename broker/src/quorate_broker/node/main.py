@@ -328,6 +328,8 @@ class Node:
     async def _hand_over(self, member: Broker) -> None:
         """Move the leaderships to other brokers, and give the clients time to follow."""
         self._follow_ms = await member.hand_over(HAND_OVER_MS)
+        if not self._follow_ms:
+            return  # dismissed clients would only reconnect to this broker
         await asyncio.sleep(self._follow_ms / 1000)
         seconds = DISMISSAL_FACTOR * self._follow_ms / 1000
         await asyncio.gather(*(one.dismiss_idle_clients(seconds) for one in self._view.servers))
