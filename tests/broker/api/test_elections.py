@@ -50,7 +50,7 @@ def test_a_fetch_waits_for_the_election_and_names_the_new_leader():
     async def main():
         node = StubNode(brokers=3)
         node.topic("t", replicas=3)
-        node.clock, node.partition = virtual_time.LoopClock(), lambda *_: None
+        node.clock, node.partition = virtual_time.LoopClock(), lambda *_, **__: None
         topic_id = node.image.topics["t"].id
         node.leaders[topic_id, 0] = Leadership(-1, 7, (), node.clock.monotonic_ms())
         one = fetch.FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1)

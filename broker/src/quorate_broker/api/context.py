@@ -440,12 +440,13 @@ class Context(Protocol):
 class PartitionContext(Context, Protocol):
     """Extends the context with local replicas, partition leaders and the list of live brokers."""
 
-    def partition(self, topic_id: uuid.UUID, index: int) -> PartitionView | None:
-        """Return this broker's replica, or None if it has none."""
-        ...
+    def partition(
+        self, topic_id: uuid.UUID, index: int, *, refresh: bool = True
+    ) -> PartitionView | None:
+        """Return this broker's replica, or None if it has none.
 
-    def peek_partition(self, topic_id: uuid.UUID, index: int) -> PartitionView | None:
-        """Like `partition`, and faster, but the replica's offsets may be out of date."""
+        Without `refresh`, the call is faster, but the replica's offsets may be out of date.
+        """
         ...
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership: ...

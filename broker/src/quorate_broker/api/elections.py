@@ -94,7 +94,7 @@ def wait(
 
 def is_moving(context: PartitionContext, partition: PartitionId) -> bool:
     """Like `is_running`, but also true while this broker's transfer precedes the election."""
-    view = context.peek_partition(*partition)
+    view = context.partition(*partition, refresh=False)
     if view is None:
         return is_running(context, partition)
     # The table of leaders learns of a new term only at the end of the event loop's iteration.

@@ -159,11 +159,11 @@ class NodeContext:
     def live_brokers(self) -> frozenset[int]:
         return frozenset(i for i in self.image.brokers if self._parts.peers.alive(i))
 
-    def partition(self, topic_id: uuid.UUID, index: int) -> Partition | None:
-        return self._parts.replica_manager.get(topic_id, index)
-
-    def peek_partition(self, topic_id: uuid.UUID, index: int) -> Partition | None:
-        return self._parts.replica_manager.peek(topic_id, index)
+    def partition(
+        self, topic_id: uuid.UUID, index: int, *, refresh: bool = True
+    ) -> Partition | None:
+        manager = self._parts.replica_manager
+        return manager.get(topic_id, index) if refresh else manager.peek(topic_id, index)
 
     async def before_purge(self, topic_id: uuid.UUID, index: int, offset: int) -> None:
         if save := self._parts.pinned_logs.get(group_name(topic_id, index)):

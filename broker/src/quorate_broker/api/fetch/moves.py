@@ -41,7 +41,7 @@ def shorten(
         if (topic := lookup.find_topic(context.image, wanted.topic, wanted.topic_id)) is None:
             return
         for one in wanted.partitions:
-            view = context.peek_partition(topic.id, one.partition)
+            view = context.partition(topic.id, one.partition, refresh=False)
             if view is None:
                 return
             if not view.is_leader:

@@ -218,7 +218,8 @@ class ClientLending:
         context = self._context
         numbers = {int.from_bytes(topic_id): at for at, (_, topic_id) in enumerate(grant.topics)}
         for (topic_id, index), offset in offsets.items():
-            number, partition = numbers.get(topic_id.int), context.peek_partition(topic_id, index)
+            number = numbers.get(topic_id.int)
+            partition = context.partition(topic_id, index, refresh=False)
             if number is None or partition is None:
                 continue
             source = loan.sources.get((number, index))

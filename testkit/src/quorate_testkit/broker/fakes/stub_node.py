@@ -397,7 +397,9 @@ class StubNode:
     def image(self) -> Image:
         return self._machine.image
 
-    def partition(self, topic_id: uuid.UUID, index: int) -> MemoryPartition | None:
+    def partition(
+        self, topic_id: uuid.UUID, index: int, *, refresh: bool = True
+    ) -> MemoryPartition | None:
         return self.partitions.get((topic_id, index))
 
     async def before_purge(self, topic_id: uuid.UUID, index: int, offset: int) -> None:
@@ -412,9 +414,6 @@ class StubNode:
 
     def leaders_of(self, topic: Topic) -> list[Leadership]:
         return [self.leader(topic.id, one.index) for one in topic.partitions]
-
-    def peek_partition(self, topic_id: uuid.UUID, index: int) -> MemoryPartition | None:
-        return self.partition(topic_id, index)
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership:
         return self.leaders.get((topic_id, index), Leadership())
