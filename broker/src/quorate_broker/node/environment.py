@@ -104,7 +104,7 @@ class Environment:
     memory_limit_bytes: int = 0
     """The memory limit of the process, or 0."""
     collector: garbage_collector.Collector | None = None
-    """None if several brokers share the process."""
+    """Schedules garbage collections. It is None if several brokers share the process."""
 
 
 def _make_native_environment(clock: Clock, disk: Disk) -> NativeEnvironment | None:

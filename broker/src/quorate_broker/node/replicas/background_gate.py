@@ -1,6 +1,6 @@
 """Decides when a broker's background work waits for leaderships that move.
 
-The background work is the garbage collector, and the periodic scans of all partitions. With
+The background work consists of the periodic scans of all partitions, such as retention. With
 thousands of partitions, each of them stops the event loop for tens of milliseconds. That is
 harmless while the native extension serves the clients, but clients that move to a new leader need
 Python. Read next: `scheduler`, `election_gate`.
