@@ -32,6 +32,8 @@ use crate::wire::{fetch, offset_commit, rpc};
 /// A client goes back to Python, which has the deadlines, when a request is incomplete for this
 /// time. Some clients also go back after this time without records: see `is_too_quiet`.
 const IDLE_MS: i64 = 2_000;
+/// Metadata, `FindCoordinator` and `OffsetForLeaderEpoch`, as in Python's `net.clients.long_polls`.
+const MOVE_API_KEYS: [i16; 3] = [3, 10, 23];
 const MAX_REQUEST_BYTES: usize = 8 << 20;
 /// The same limit as Python's `ConnectionLimits.max_unsent_bytes`.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
@@ -149,7 +151,13 @@ impl Connection {
             let wanted = match self.handle_frames(tools) {
                 Stop::Incomplete(wanted) => wanted,
                 // The client has sent another request, or has closed the connection.
-                Stop::Waiting(_) if is_readable && reads == 0 => return Stop::Refused,
+                Stop::Waiting(_) if is_readable && reads == 0 => {
+                    // With that request in its buffer, Python can skip the wait. After an error,
+                    // Python's own read finds the connection closed.
+                    _ = self.read(tools, 0);
+                    return Stop::Refused;
+                }
+                Stop::Waiting(_) if precedes_move(&self.received.bytes) => return Stop::Refused,
                 stop => return stop,
             };
             if self.is_client() && !has_memory && !self.received.bytes.is_empty() {
@@ -354,6 +362,14 @@ impl Connection {
             }
         }
     }
+}
+
+/// Whether the first frame is followed by a request with which a consumer moves to another broker.
+fn precedes_move(bytes: &[u8]) -> bool {
+    let size = bytes.first_chunk().map_or(0, |&it| u32::from_be_bytes(it));
+    let next = bytes.get(2 * PREFIX_SIZE + size as usize..);
+    let api_key = next.and_then(<[u8]>::first_chunk);
+    api_key.is_some_and(|&it| MOVE_API_KEYS.contains(&i16::from_be_bytes(it)))
 }
 
 /// Like `Connection::read`, for TLS. Reads up to `most` bytes, and makes room for `wanted` bytes.

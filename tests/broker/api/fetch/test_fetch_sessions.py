@@ -259,3 +259,11 @@ def test_a_moved_partition_is_reported_alone_but_starves_no_other(node: StubNode
     node.partitions[node.image.topics["w"].id, 7].is_leader = False
     moved = ("w", 7, 0)
     assert [consumer.news() for _ in range(4)] == [[moved]] * 3 + [[("w", 3, 1), moved]]
+
+
+def test_many_named_partitions_wait_for_the_request_after_a_hurried_one(node: StubNode) -> None:
+    consumer = open_large_session(node)
+    consumer.is_hurried = True
+    assert consumer.news(*(("w", index, 0) for index in range(9))) == []
+    consumer.is_hurried = False
+    assert consumer.news() == [("w", 3, 1)]

@@ -93,3 +93,21 @@ def test_a_consumer_that_has_found_a_new_leader_does_not_wait_for_its_long_poll(
             await client.close()
 
     asyncio.run(run())
+
+
+def test_a_fetch_that_has_waited_for_the_elections_does_not_wait_for_records() -> None:
+    async def run() -> None:
+        node = StubNode()
+        (partition,) = node.topic("t")
+        node.election_gate.close()
+        async with serving(node) as server:
+            client = await KafkaClient.connect(server.port)
+            client.send(fetch_request("t", max_wait_ms=600_000), 11)
+            await until(lambda: node.election_gate._waiting)
+            node.election_gate.open()
+            assert (await client.receive()).responses[0].partitions[0].error_code == 0
+            client.send(fetch_request("t", max_wait_ms=600_000), 11)
+            await until(lambda: partition.waiters)
+            await client.close()
+
+    asyncio.run(run())

@@ -6,9 +6,10 @@ import random
 
 import pytest
 
+from quorate_broker.api.fetch import fetch_wait
 from quorate_broker.errors import ErrorCode
 from quorate_broker.wire import batch
-from quorate_broker.wire.messages import delete_records, fetch, produce
+from quorate_broker.wire.messages import delete_records, fetch, metadata, produce
 from quorate_testkit.broker.clients.busy_clients import VERSION, BusyConsumer, BusyProducer
 from quorate_testkit.broker.clients.kafka_client import (
     fetch_request,
@@ -360,3 +361,24 @@ def test_python_answers_no_request_at_the_end_of_a_segment(tmp_path):
         assert broker.traffic.native_fetched_bytes == broker.traffic.fetched_bytes
 
     run(tmp_path, test)
+
+
+@plain_and_tls
+@pytest.mark.parametrize("is_one_write", [False, True])
+def test_a_lookup_ends_a_native_long_poll_without_starting_one_in_python(
+    tmp_path, has_tls, is_one_write, monkeypatch
+):
+    async def test(broker, producer, consumer):
+        await fill(broker, producer)
+        await consumer.become_lent()
+        monkeypatch.delattr(fetch_wait.Wait, "begin")
+        client = consumer.client
+        poll = client.encoded(fetch_request("t", 100, max_wait_ms=600_000), VERSION)
+        lookup = client.encoded(metadata.MetadataRequest(topics=[]), 12)
+        for data in [poll + lookup] if is_one_write else [poll, lookup]:
+            client.writer.write(data)
+            await asyncio.sleep(0.05)
+        assert (await client.receive()).responses[0].partitions[0].error_code == 0
+        assert (await client.receive()).brokers
+
+    run(tmp_path, test, has_tls=has_tls)

@@ -7,6 +7,7 @@ import ssl
 
 from quorate_broker.node.data_path.python_requests import Reason
 from quorate_broker.quotas.quotas import CONSUMER_BYTE_RATE
+from quorate_broker.wire.messages.metadata import MetadataRequest
 from quorate_testkit.broker.clients.busy_clients import VERSION
 from quorate_testkit.broker.clients.kafka_client import (
     fetch_request,
@@ -44,7 +45,9 @@ def test_only_the_requests_that_python_serves_are_counted(tmp_path):
         assert await counted(broker, write, producer) == ["Produce first_request"]
         await until(lambda: broker.replicas.lending.count_lent()[0] == 1)
         assert await counted(broker, write, producer) == []
-        assert await counted(broker, fetch_request("t", offset=2)) == []
+        await producer.ask(MetadataRequest(topics=[]), 12)
+        assert await counted(broker, write, producer) == []
+        assert await counted(broker, fetch_request("t", offset=3)) == []
         await broker.end_idle_loans()
         assert await counted(broker, write, producer) == ["Produce log_not_lent"]
 

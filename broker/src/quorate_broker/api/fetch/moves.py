@@ -19,6 +19,8 @@ from quorate_broker.wire.messages import fetch
 
 MANY_PARTITIONS = 16
 """A smaller session is always read completely."""
+MAX_NAMED = 8
+"""If a request names more partitions, the native data path reads them sooner than Python could."""
 
 
 def shorten(
@@ -48,7 +50,8 @@ def shorten(
                 is_moving = elections.is_moving(context, (topic.id, one.partition))
                 (electing if is_moving else moved).add(id(one))
     if (moved or call.is_hurried) and context.fetch_sessions.try_partial(request):
-        kept = moved.union(id(one) for wanted in named for one in wanted.partitions) - electing
+        kept = {id(one) for wanted in named for one in wanted.partitions} - electing
+        kept = moved if len(kept) > MAX_NAMED else moved | kept
         for wanted in request.topics:
             wanted.partitions = [one for one in wanted.partitions if id(one) in kept]
         request.topics = [wanted for wanted in request.topics if wanted.partitions]

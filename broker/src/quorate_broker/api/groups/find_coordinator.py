@@ -8,7 +8,7 @@ which maps a key to its partition.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 
 from quorate_broker.api import metadata_commands
 from quorate_broker.api.context import Call
@@ -27,17 +27,33 @@ _TOPICS = {_GROUP: placement.TOPIC, _TRANSACTION: records.TOPIC}
 _MANY_KEYS_SINCE_VERSION = 4
 
 Answer = find_coordinator.Coordinator
+Response = find_coordinator.FindCoordinatorResponse
+Refusals = dict[str, KafkaError | None]
 
 
-async def handle(
+def handle(
     context: InternalTopicsContext, call: Call, request: find_coordinator.FindCoordinatorRequest
-) -> find_coordinator.FindCoordinatorResponse:
+) -> Response | Coroutine[object, None, Response]:
+    """Responds without a task if possible, because a consumer's Fetch requests wait behind this."""
     keys = _keys(call, request)
     errors = {key: _refusal(context, call, request.key_type, key) for key in keys}
     topic = _TOPICS.get(request.key_type, "")
     if None in errors.values() and topic not in context.image.topics:
-        not_made = await _make_topic(context, topic)
-        errors = {key: error or not_made for key, error in errors.items()}
+        return _make_topic_first(context, call, topic, keys, errors)
+    return _find_all(context, call, topic, keys, errors)
+
+
+async def _make_topic_first(
+    context: InternalTopicsContext, call: Call, topic: str, keys: Sequence[str], errors: Refusals
+) -> Response:
+    not_made = await _make_topic(context, topic)
+    errors = {key: error or not_made for key, error in errors.items()}
+    return _find_all(context, call, topic, keys, errors)
+
+
+def _find_all(
+    context: InternalTopicsContext, call: Call, topic: str, keys: Sequence[str], errors: Refusals
+) -> Response:
     answers = [
         _answer(context, call, topic, key) if error is None else _error(key, error)
         for key, error in ((key, errors[key]) for key in keys)

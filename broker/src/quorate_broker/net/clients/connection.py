@@ -436,6 +436,7 @@ class Connection(asyncio.BufferedProtocol):
             software = f"{request.client_software_name} {request.client_software_version}"
             self.software = software[:_MAX_SOFTWARE_LENGTH]
         self._follows_leaders |= current_leaders.is_supported(request, header.api_version)
+        was_held = self._has_awaited_elections and not self._election_gate.is_closed
         call = Call(
             header.api_version,
             header.client_id,
@@ -445,7 +446,7 @@ class Connection(asyncio.BufferedProtocol):
             connection=self._number,
             port=self._peer_port,
             follows_leaders=self._follows_leaders,
-            is_hurried=long_polls.hurry(request, self._previous_api_key, self._received),
+            is_hurried=long_polls.hurry(request, self._previous_api_key, self._received, was_held),
         )
         self._previous_api_key = header.api_key
         if handle is None and (lending := self._server.lending) is not None:

@@ -198,6 +198,8 @@ class ConnectionLoan:
             self.record_move()
         elif type(request) is MetadataRequest:
             self._end_backoff()
+            was_lent_producer = answered is not None and self._api_key == ApiKey.PRODUCE
+            self._is_due |= was_lent_producer and self._may_lend_quiet()
         return False
 
     def record_move(self) -> None:

@@ -29,15 +29,17 @@ def end_before(api_key: int, slots: Iterable[Slot]) -> None:
                 slot.stop()
 
 
-def hurry(request: object, previous_api_key: int, received: ReceiveBuffer) -> bool:
+def hurry(request: object, previous_api_key: int, received: ReceiveBuffer, was_held: bool) -> bool:
     """Remove the wait of a Fetch request that is in the way of a move, and return True if so.
 
     That applies if the next request in `received` would end the wait anyway. It also applies after
     OffsetForLeaderEpoch, because the consumer often fetches too early to name the moved partitions.
+    The same is true of a request that `was_held` during many elections.
     """
     if type(request) is not FetchRequest or request.min_bytes > 1:
         return False
-    if previous_api_key != ApiKey.OFFSET_FOR_LEADER_EPOCH and received.next_api_key not in _MOVES:
+    is_early = was_held or previous_api_key == ApiKey.OFFSET_FOR_LEADER_EPOCH
+    if not is_early and received.next_api_key not in _MOVES:
         return False
     request.max_wait_ms = 0
     return True
