@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+
+import msgspec
 
 from quorate_broker.log.log import Job
 from quorate_broker.log.segments.prefetch import Prefetch
@@ -28,8 +29,7 @@ class ProposeResult:
     original batch."""
 
 
-@dataclass(frozen=True, slots=True)
-class LeaderChange:
+class LeaderChange(msgspec.Struct, frozen=True):
     """The replica's view of the leadership.
 
     `serving` means that this replica leads and has committed an entry of its term.
@@ -40,7 +40,7 @@ class LeaderChange:
     serving: bool
 
 
-class Effects(NamedTuple):
+class Effects(msgspec.Struct, frozen=True):
     """The I/O that the replica's driver has to perform now. The order does not matter."""
 
     messages: Sequence[tuple[Peer, Message]] = ()

@@ -681,6 +681,8 @@ class Partition:
     def _fail_waiters(self, why: KafkaError | None = None) -> None:
         """Fail all requests that wait on this leader. Their records may or may not be committed."""
         self.collect_loan_outputs()
+        if not (self._has_waiting_appends or self._rounds.waiting):
+            return
         code = ErrorCode.NOT_LEADER_OR_FOLLOWER if why is None else why.code
         message = None if why is None else why.message
         for waiters in self._all_waiters():

@@ -17,7 +17,8 @@ The log stores the members of the group. `want_members` gives a leader the targe
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import NamedTuple
+
+import msgspec
 
 from quorate_broker.raft import (
     changes,
@@ -72,7 +73,7 @@ _HANDLERS = {
 }
 
 
-class Ready(NamedTuple):
+class Ready(msgspec.Struct, frozen=True):
     """What the driver has to do now."""
 
     hard_state: HardState | None

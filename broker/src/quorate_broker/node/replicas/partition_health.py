@@ -10,7 +10,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from quorate_broker.api.context import Leadership
 from quorate_broker.cluster.image import PartitionInfo
@@ -48,6 +48,16 @@ class PartitionHealth:
     """Whether some partitions count with their former leaders, so that this result will expire."""
 
 
+class _Condition(NamedTuple):
+    """What a topic's partitions with the same replicas and in-sync replicas have in common."""
+
+    lacks_majority: bool
+    quorum: tuple[tuple[int, ...], int, int]
+    is_under_replicated: bool = False
+    is_unwritable: bool = False
+    behind: Collection[int] = ()
+
+
 def measure_health(parts: BrokerComponents) -> PartitionHealth:
     quorums: dict[tuple[tuple[int, ...], int, int], list[str]] = collections.defaultdict(list)
     leaderless: list[str] = []
@@ -60,28 +70,26 @@ def measure_health(parts: BrokerComponents) -> PartitionHealth:
     down = {one for one in members if one.node_id != me and not parts.peers.alive(one.node_id)}
     for topic in parts.controller.image.topics.values():
         groups = group_names(topic.id, len(topic.partitions))
-        required = topic.effective_config(parts.settings).min_insync_replicas
+        conditions: dict[object, _Condition] = {}
         for info, group in zip(topic.partitions, groups, strict=True):
             lead = parts.leaders.get(group)
             if lead.former is not None and _is_transfer(parts, lead.former, lead.election_ms):
                 lead, has_transfers = lead.former, True
-            if lead.leader_id == NO_LEADER or (down and _lacks_majority(info, down)):
+            key = lead.isr, info.voters, info.target
+            if (condition := conditions.get(key)) is None:
+                min_in_sync = topic.min_in_sync(info.index, parts.settings)
+                condition = conditions[key] = _judge(info, lead.isr, min_in_sync, members, down)
+            if lead.leader_id == NO_LEADER or condition.lacks_majority:
                 leaderless.append(f"kafka/{topic.name}/{info.index}")
                 leaderless_singles += len(info.voters) == 1
                 continue
-            voters = len(info.voters)
-            if info.target is None and len(lead.isr) >= voters:
-                quorums[lead.isr, voters, min(required, voters)].append(topic.name)
-                continue
-            known = in_sync_with_current_disk(lead.isr, info.voters, members)
-            min_in_sync = topic.min_in_sync(info.index, parts.settings)
-            quorums[known, voters, min_in_sync].append(topic.name)
-            path = f"kafka/{topic.name}/{info.index}"
-            if count_missing(lead.isr, info, members):
-                under_replicated.append(path)
-                behind.update({one.node_id for one in info.voters}.difference(known))
-            if len(lead.isr) < min_in_sync:
-                unwritable.append(path)
+            quorums[condition.quorum].append(topic.name)
+            if condition.is_under_replicated:
+                under_replicated.append(f"kafka/{topic.name}/{info.index}")
+                for node_id in condition.behind:
+                    behind[node_id] += 1
+            if condition.is_unwritable:
+                unwritable.append(f"kafka/{topic.name}/{info.index}")
     return PartitionHealth(
         tuple(leaderless),
         leaderless_singles,
@@ -90,6 +98,26 @@ def measure_health(parts: BrokerComponents) -> PartitionHealth:
         behind,
         {Quorum(*key): names for key, names in quorums.items()},
         has_transfers,
+    )
+
+
+def _judge(
+    info: PartitionInfo,
+    in_sync: tuple[int, ...],
+    min_in_sync: int,
+    members: Collection[Member],
+    down: Collection[Member],
+) -> _Condition:
+    voters, lacks_majority = len(info.voters), bool(down) and _lacks_majority(info, down)
+    if info.target is None and len(in_sync) >= voters:
+        return _Condition(lacks_majority, (in_sync, voters, min_in_sync))
+    known = in_sync_with_current_disk(in_sync, info.voters, members)
+    return _Condition(
+        lacks_majority,
+        (known, voters, min_in_sync),
+        is_under_replicated=count_missing(in_sync, info, members) > 0,
+        is_unwritable=len(in_sync) < min_in_sync,
+        behind={one.node_id for one in info.voters}.difference(known),
     )
 
 
