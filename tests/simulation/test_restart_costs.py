@@ -343,7 +343,7 @@ def test_the_gate_closes_before_the_first_election_and_opens_even_without_a_majo
 @pytest.mark.usefixtures("counts")
 def test_a_broker_with_little_time_stops_in_larger_waves(monkeypatch):
     monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
-    monkeypatch.setattr(scheduler, "TRANSFER_PACE", scheduler.TRANSFER_PACE._replace(total_ms=50))
+    monkeypatch.setattr(scheduler, "TRANSFER_PACE", scheduler.TRANSFER_PACE._replace(total_ms=20))
 
     def story(brokers):
         replicas = brokers.replicas(brokers.machines[0])
@@ -489,6 +489,54 @@ def test_the_other_follower_waits_longer_on_a_broker_with_many_replicas(counts, 
         assert any(one.state.role is Role.PRE_CANDIDATE for one in brokers.replicas(third))
 
     Brokers(45, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_a_stopping_broker_follows_its_successors_on_the_native_path():
+    def story(brokers):
+        first = brokers.machines[0]
+        led = brokers.leaders(first)
+        first.stop()
+        brokers._until(lambda: not brokers.leaders(first), 5 * SECOND, "no hand-over")
+        brokers._pass(30_000)
+        assert all(one.state.loan for one in led)
+        brokers.wait(5)
+
+    Brokers(150, 1, story).run()
+
+
+def test_many_slow_elections_cause_no_rival_elections(counts, monkeypatch):
+    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
+    monkeypatch.setattr(scheduler, "MAX_ELECTIONS", 2)
+    due, tick = [], election.tick
+
+    def story(brokers):
+        first, *others = brokers.machines
+        for machine in others:
+            machine.draw_work_us = lambda: 30_000
+        groups = {one.group for one in brokers.leaders(first)}
+        monkeypatch.setattr(election, "tick", lambda state: due.append(state.group) or tick(state))
+        first.kill()
+        brokers.wait(3)
+        assert len(brokers.leaders()) == brokers.count
+        assert groups.isdisjoint(due)
+
+    Brokers(90, 0, story).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_held_timers_replace_a_candidate_that_hangs(monkeypatch):
+    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
+
+    def story(brokers):
+        first, second, *others = brokers.machines
+        groups = {one.group for one in brokers.leaders(first)}
+        second.paused_until_us = brokers.scheduler.now_us + 10 * SECOND
+        first.kill()
+        brokers._pass(600_000)
+        assert groups <= {one.group for one in brokers.leaders(*others)}
+
+    Brokers(60, 0, story, size=5).run()
 
 
 class Consumer:

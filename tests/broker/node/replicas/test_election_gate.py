@@ -5,7 +5,7 @@ import pytest
 from quorate_broker.node.replicas.election_gate import ElectionGate
 
 
-@pytest.mark.parametrize(("timeout_factor", "wait_ms"), [(1, 2_000), (8, 4_000)])
+@pytest.mark.parametrize(("timeout_factor", "wait_ms"), [(1, 2_000), (8, 10_000)])
 def test_requests_pass_although_the_elections_go_on(timeout_factor, wait_ms):
     gate, resumed = ElectionGate(0), []
     gate.election_queued(100)

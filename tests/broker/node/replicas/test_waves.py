@@ -18,7 +18,7 @@ def test_short_waves_grow_to_their_usual_size():
 
 
 def test_the_size_is_halved_after_a_long_wave_down_to_the_smallest_size():
-    assert list_sizes(71, lambda size: 5 * size)[0] == [*range(4, 12), 5, 6]
+    assert list_sizes(85, lambda size: 3 * size)[0] == [*range(4, 13), 6, 7]
     assert set(list_sizes(100, lambda _: 300)[0]) == {4}
 
 
@@ -34,10 +34,26 @@ def test_no_lack_of_time_starts_all_transfers_at_once():
 
 def test_very_many_transfers_get_extra_time():
     pace = Pace(4, 0, 20_000, extra_ms=15_000)
-    assert list_sizes(500, lambda _: 500, pace)[1] == 20_000
-    assert list_sizes(501, lambda _: 500, pace)[1] == 35_000
+    assert list_sizes(400, lambda _: 500, pace)[1] == 20_000
+    assert list_sizes(401, lambda _: 500, pace)[1] == 35_000
 
 
 def test_one_slow_wave_at_the_start_does_not_enlarge_the_next():
     waves = Waves(PACE, 16, 0)
     assert [waves.begin(330, 0, 0), waves.begin(326, 1_000, 1_000)] == [4, 4]
+
+
+def test_the_last_waves_do_not_make_up_for_a_stall():
+    durations = iter([200] * 80 + [3_000] + [200] * 100)
+    sizes, took_ms = list_sizes(1_000, lambda _: next(durations))
+    assert sizes[-1] < max(sizes) < 40
+    assert took_ms < 22_000
+
+
+def test_waves_end_in_time_on_a_machine_that_becomes_slower():
+    durations = iter([80] * 150 + [300] * 100)
+    assert list_sizes(1_000, lambda _: next(durations))[1] < 21_000
+
+
+def test_waves_that_are_in_no_hurry_stay_small_on_an_overloaded_machine():
+    assert max(list_sizes(1_000, lambda size: 50 * size, PACE._replace(growth=2))[0]) == 32

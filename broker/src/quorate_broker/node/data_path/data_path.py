@@ -170,8 +170,7 @@ class DataPath:
         """Lend the partition's log to the extension, if that is possible now."""
         replica, manager = partition.replica, self._parts.replica_manager
         spec = manager.spec_of(partition)
-        is_stopping = self._mesh.me.node_id in self._parts.leaders.stopping
-        if spec is None or partition.group == METADATA_GROUP or is_stopping:
+        if spec is None or partition.group == METADATA_GROUP:
             replica.end_loan(pause_ms=FOREVER_MS)
             return
         if not self._has_ample_space:
@@ -310,7 +309,8 @@ class DataPath:
         self._path.renew(self._lease_ms * self._health.timeout_factor)
         self._check_disk()
         self._remove_hung_followers()
-        self._apply(self._path.run_round(QUIET_REPORTS))
+        is_held = parts.replica_manager.scheduler.background_gate.is_closed
+        self._apply(self._path.run_round(0 if is_held else QUIET_REPORTS))
         max_idle_ms = choose_max_idle_ms(parts.settings.connections_max_idle_ms)
         self._path.limit_idle_clients(max_idle_ms, self._files.is_scarce)
         self._path.set_linger(parts.settings.native_linger_ms)

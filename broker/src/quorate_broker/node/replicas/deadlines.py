@@ -25,6 +25,8 @@ MAX_DUE = 48
 """The number of partitions that run at one time. Sockets are served before the next ones run."""
 MAX_TIMEOUT_MS = 60_000
 """Later deadlines are almost all for checkpoints, which an overload does not postpone."""
+CHECKS_PER_MS = 2
+"""The speed of `update_all`, which would otherwise stop the event loop of a large broker."""
 NO_DEADLINE_MS = 2**61
 """A time at or after this value means that there is no deadline."""
 
@@ -51,7 +53,11 @@ class Deadlines:
 
     def update(self, partition: Partition) -> None:
         """Reschedules a partition whose deadline may have changed."""
-        due_ms = self._latest[partition] = partition.deadline_ms
+        self.check_at(partition, partition.deadline_ms)
+
+    def check_at(self, partition: Partition, due_ms: int) -> None:
+        """Reads the partition's deadline at this time and not before, unless `update` is called."""
+        self._latest[partition] = due_ms
         if due_ms < self._entered.get(partition, NO_DEADLINE_MS):
             self._enter(partition, due_ms)
             if due_ms < self._timer_ms or self._timer is None:
@@ -63,9 +69,11 @@ class Deadlines:
 
     def update_all(self) -> None:
         """Reschedules the partitions that may wait for a timeout, because timeouts have shrunk."""
-        end_ms = self._clock.monotonic_ms() + MAX_TIMEOUT_MS
-        for partition in [one for one, due_ms in self._entered.items() if due_ms <= end_ms]:
-            self.update(partition)
+        now_ms = self._clock.monotonic_ms()
+        waiting = [one for one, at_ms in self._entered.items() if at_ms <= now_ms + MAX_TIMEOUT_MS]
+        for number, partition in enumerate(waiting):
+            due_ms = now_ms + number // CHECKS_PER_MS
+            self.check_at(partition, min(due_ms, self._latest[partition]))
 
     def remove(self, partition: Partition) -> None:
         self._entered.pop(partition, None)

@@ -15,7 +15,7 @@ from quorate_broker.partition.partition import Partition
 
 MANY_ELECTIONS = 48
 """The gate closes when so many partitions wait for a leader."""
-HOLD_MS, MAX_HOLD_MS = 2_000, 4_000
+HOLD_MS, MAX_HOLD_MS = 2_000, 10_000
 """The longest wait of a request, without and with an overloaded event loop."""
 STALL_MS = 500
 """If no partition gets a leader in this time, the remaining ones probably lack a majority."""

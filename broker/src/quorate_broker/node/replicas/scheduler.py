@@ -11,10 +11,11 @@ from __future__ import annotations
 from collections.abc import Callable, Set
 
 from quorate_broker.clock import Clock
+from quorate_broker.node.replicas import election_gate
 from quorate_broker.node.replicas.background_gate import BackgroundGate
 from quorate_broker.node.replicas.deadlines import Deadlines
-from quorate_broker.node.replicas.election_gate import ElectionGate
 from quorate_broker.node.replicas.group_names import METADATA_GROUP
+from quorate_broker.node.replicas.timer_hold import TimerHold
 from quorate_broker.node.replicas.turns import Priority, Start, Turns
 from quorate_broker.node.replicas.waves import Pace
 from quorate_broker.partition.partition import Partition
@@ -23,9 +24,11 @@ from quorate_broker.raft.health import BrokerHealth
 from quorate_broker.raft.state import Role
 
 MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 768, 16, 16
-TRANSFER_PACE = Pace(smallest=4, rest=0.5, total_ms=20_000, extra_ms=15_000)
+TRANSFER_PACE = Pace(smallest=2, rest=0.5, total_ms=20_000, extra_ms=15_000)
 """The waves of a stopping broker end before `leadership_transfer.MAX_HAND_OVER_MS`."""
-BALANCING_PACE = Pace(smallest=2, rest=2, total_ms=40_000)
+BALANCING_PACE = Pace(smallest=1, rest=2, total_ms=40_000, extra_ms=15_000, growth=2)
+REPLICAS_PER_CATCH_UP = 64
+"""A large broker exceeds `MAX_CATCH_UPS`, so that its number of round trips stays the same."""
 MANY_REPLICAS = 250
 """With fewer replicas, background work is too brief to delay clients."""
 REPLICAS_PER_MS = 3
@@ -45,6 +48,7 @@ class Scheduler:
         self._internal = Deadlines(clock, self.tick)
         self._ordinary = Deadlines(clock, self.tick)
         self._deadlines: dict[Partition, Deadlines] = {}
+        self._hold = TimerHold(self._ordinary)
         self.elections = Turns(clock, MAX_ELECTIONS, _is_campaigning)
         self.transfers = Turns(clock, MAX_TRANSFERS, _is_changing_leader, TRANSFER_PACE)
         self.balancing = Turns(clock, MAX_TRANSFERS // 2, _is_changing_leader, BALANCING_PACE)
@@ -54,7 +58,7 @@ class Scheduler:
         self.catch_ups = Turns(clock, MAX_CATCH_UPS, _is_catching_up)
         self._queues = (self.elections, self.transfers, self.balancing, self.catch_ups)
         self._timeout_factor = 1
-        self.election_gate = ElectionGate(clock.monotonic_ms())
+        self.election_gate = election_gate.ElectionGate(clock.monotonic_ms())
         self.background_gate = BackgroundGate()
 
     @property
@@ -65,9 +69,11 @@ class Scheduler:
         self._deadlines[partition] = self._internal if is_internal else self._ordinary
 
     def remove(self, partition: Partition) -> None:
+        self._hold.release(partition)
         self._deadlines.pop(partition).remove(partition)
 
     def close(self) -> None:
+        self._hold.release_all()
         self._deadlines.clear()
         self._internal.close()
         self._ordinary.close()
@@ -76,9 +82,11 @@ class Scheduler:
         """Reschedules a partition whose state may have changed."""
         if (deadlines := self._deadlines.get(partition)) is None:
             return
-        deadlines.update(partition)
+        if not self._hold.absorb(partition):
+            deadlines.update(partition)
         for turns in self._queues:
-            turns.review(partition)
+            if partition in turns.running:
+                turns.review(partition)
         if partition.state.awaits_turn:
             turns = self.catch_ups if self._is_led(partition) else self.elections
             self.enqueue(turns, partition, self._start_election)
@@ -92,9 +100,11 @@ class Scheduler:
         """Opens the election gate if clients can now find the last of the new leaders."""
         gate, state = self.election_gate, partition.state
         if partition in gate.leaderless and self._has_leader(partition):
-            is_found = state.serving or self._is_led(partition)
-            record = gate.leader_found if is_found else gate.leader_elected
-            record(partition, self._clock.monotonic_ms())
+            if state.serving or self._is_led(partition):
+                gate.leader_found(partition, self._clock.monotonic_ms())
+                self._hold.release(partition)
+            else:
+                gate.leader_elected(partition, self._clock.monotonic_ms())
         if gate.is_closed and not (gate.leaderless or self.elections):
             gate.elections_ended(self._clock.monotonic_ms())
 
@@ -148,6 +158,11 @@ class Scheduler:
         for turns in self._queues:
             turns.expire(now_ms)
         self.election_gate.review(len(self.elections), self.health.timeout_factor, now_ms)
+        if self.election_gate.is_closed:
+            self._hold.review(self.contacts.notice_ms, now_ms)
+        else:
+            self._hold.release_all()
+        self.catch_ups.limit = max(MAX_CATCH_UPS, self.replica_count // REPLICAS_PER_CATCH_UP)
         before, self._timeout_factor = self._timeout_factor, self.health.timeout_factor
         if self._timeout_factor < before:
             self._internal.update_all()
@@ -159,13 +174,15 @@ class Scheduler:
         """Handles a broken connection to another broker, which is reported several times."""
         self.contacts.record_disconnect(node_id)
         self.contacts.notice_ms = self.replica_count // REPLICAS_PER_MS
-        leaderless = []
-        for partition in self._deadlines:
-            if partition.state.relies_on(node_id):
-                if partition.state.leader_id == node_id:
-                    leaderless.append(partition)
-                partition.peer_lost(node_id)
-            elif partition.state.awaits_turn:
+        affected = [one for one in self._deadlines if one.state.relies_on(node_id)]
+        leaderless = [one for one in affected if one.state.leader_id == node_id]
+        if len(leaderless) >= election_gate.MANY_ELECTIONS:
+            ordinary = [one for one in leaderless if self._deadlines[one] is self._ordinary]
+            self._hold.begin(ordinary, self._clock.monotonic_ms())
+        for partition in affected:
+            partition.peer_lost(node_id)
+        for partition in self.catch_ups.list_waiting():
+            if partition.state.awaits_turn:
                 self.update(partition)  # its catch-up may have become an election
         self.election_gate.leaders_lost(leaderless, self._clock.monotonic_ms())
 

@@ -22,6 +22,9 @@ STALL_MS, MAX_TURN_MS = 1_000, 5_000
 """A turn expires when no turn has ended for `STALL_MS`, or else after `MAX_TURN_MS`. Its work
 continues, but no longer keeps the other partitions waiting."""
 
+MANY_WAITING, COORDINATOR_REST_MS = 100, 1_500
+"""So many transfers pause after those of the coordinators, whose successors load their logs."""
+
 Start = Callable[[Partition], object]
 
 
@@ -50,27 +53,31 @@ class Turns:
         pace: Pace | None = None,
     ) -> None:
         self._pace = pace
-        self._clock, self._limit, self._is_busy = clock, limit, is_busy
+        self._clock, self.limit, self._is_busy = clock, limit, is_busy
         self._loop = asyncio.get_running_loop()
         self._queues: list[OrderedDict[Partition, Start]] = [OrderedDict() for _ in Priority]
         self._waiting: dict[Partition, Priority] = {}
-        self._running: dict[Partition, int] = {}
+        self.running: dict[Partition, int] = {}
         """The time at which each turn began."""
         self._began_ms = self._ended_ms = clock.monotonic_ms()
         self._is_scheduled = False
         self._waves: Waves | None = None
+        self._min_rest_ms = 0
 
     def __len__(self) -> int:
-        return len(self._waiting) + len(self._running)
+        return len(self._waiting) + len(self.running)
 
     def __contains__(self, partition: Partition) -> bool:
-        return partition in self._waiting or partition in self._running
+        return partition in self._waiting or partition in self.running
+
+    def list_waiting(self) -> list[Partition]:
+        return list(self._waiting)
 
     def add(self, partition: Partition, priority: Priority, start: Start) -> None:
         """Calls `start` when it is the partition's turn. A waiting partition keeps its place."""
-        self._running.pop(partition, None)
+        self.running.pop(partition, None)
         if self._pace and not self._waiting:
-            self._waves = Waves(self._pace, self._limit, self._clock.monotonic_ms())
+            self._waves = Waves(self._pace, self.limit, self._clock.monotonic_ms())
         self._queues[self._waiting.setdefault(partition, priority)][partition] = start
         self._schedule()
 
@@ -87,40 +94,43 @@ class Turns:
             self._queues[Priority.REQUESTED][partition] = self._queues[priority].pop(partition)
 
     def review(self, partition: Partition) -> None:
-        """Ends the partition's turn if its work is done."""
-        if partition in self._running and not self._is_busy(partition):
-            del self._running[partition]
+        """Ends the turn of a `running` partition if its work is done."""
+        if not self._is_busy(partition):
+            del self.running[partition]
             self._ended_ms = self._clock.monotonic_ms()
             self._schedule()
 
     def expire(self, now_ms: int) -> None:
         """Ends the turns that take too long. Call it several times a second."""
-        if self._running:
+        if self.running:
             oldest_ms = now_ms - (STALL_MS if now_ms - self._ended_ms >= STALL_MS else MAX_TURN_MS)
-            self._running = {
-                one: at_ms for one, at_ms in self._running.items() if at_ms > oldest_ms
-            }
+            self.running = {one: at_ms for one, at_ms in self.running.items() if at_ms > oldest_ms}
             self._schedule()
 
     def _schedule(self) -> None:
-        has_room = len(self._running) < (1 if self._pace else self._limit)
+        has_room = len(self.running) < (1 if self._pace else self.limit)
         if not (self._waiting and has_room) or self._is_scheduled:
             return
         self._is_scheduled = True
         rest_ms = self._pace.choose_rest_ms(self._ended_ms - self._began_ms) if self._pace else 0
+        rest_ms = max(rest_ms, self._min_rest_ms)
         delay_ms = max(self._ended_ms + rest_ms - self._clock.monotonic_ms(), 0)
         self._loop.call_later(delay_ms / 1000, self._start_turns)
 
     def _start_turns(self) -> None:
-        limit, now_ms = self._limit, self._clock.monotonic_ms()
+        limit, now_ms = self.limit, self._clock.monotonic_ms()
         if self._waves is not None:
             limit = self._waves.begin(len(self._waiting), self._ended_ms - self._began_ms, now_ms)
+            internal = sum(map(len, self._queues[: Priority.REQUESTED]))
+            self._min_rest_ms = 0
+            if 0 < internal <= limit and len(self._waiting) >= MANY_WAITING:
+                limit, self._min_rest_ms = internal, COORDINATOR_REST_MS
         self._is_scheduled, self._began_ms = False, now_ms
-        for _ in range(min(limit - len(self._running), len(self._waiting))):
+        for _ in range(min(limit - len(self.running), len(self._waiting))):
             partition, start = next(filter(None, self._queues)).popitem(last=False)
             del self._waiting[partition]
             if not partition.is_stopped:
                 start(partition)
                 if self._is_busy(partition):
-                    self._running[partition] = self._began_ms
+                    self.running[partition] = self._began_ms
         self._schedule()

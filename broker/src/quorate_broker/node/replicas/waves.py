@@ -9,14 +9,16 @@ from __future__ import annotations
 import math
 from typing import NamedTuple
 
-MANY_TRANSFERS = 500
-SHORT_WAVE_MS = 50
+MANY_TRANSFERS = 400
+SHORT_WAVE_MS = 35
 """A record waits for its wave, and on a busy machine about twice as long for its clients."""
 MAX_REST_MS = 500
-FIRST_WAVES = 8
-"""The first waves move the coordinators, and take too long to predict the later waves."""
-MAX_WAVE_FACTOR = 8
-"""To end in time, a wave may have this many times its usual size."""
+RECENT_WAVES = 8
+"""The interval between waves is averaged over about this many. The average starts at zero, because
+the first waves move the coordinators, and take too long to predict the later waves."""
+MAX_HASTE = 1.3
+"""Late waves may exceed the planned rate by this factor. The last waves would otherwise have to
+make up for all delays, and would slow each other down."""
 
 
 class Pace(NamedTuple):
@@ -30,6 +32,8 @@ class Pace(NamedTuple):
     """The time in which all waves should end."""
     extra_ms: int = 0
     """The additional time for more than `MANY_TRANSFERS`."""
+    growth: int = 8
+    """To end in time, a wave may have this many times its usual size."""
 
     def choose_rest_ms(self, wave_ms: int) -> float:
         return min(self.rest * wave_ms, MAX_REST_MS)
@@ -41,17 +45,20 @@ class Waves:
     def __init__(self, pace: Pace, usual: int, now_ms: int) -> None:
         self._pace, self._usual, self._began_ms = pace, usual, now_ms
         self._size = min(pace.smallest, usual)
-        self._count, self._total_ms = 0, pace.total_ms
+        self._transfers, self._total_ms = 0, pace.total_ms
+        self._last_ms, self._interval_ms = now_ms, 0.0
 
     def begin(self, waiting: int, last_wave_ms: int, now_ms: int) -> int:
         """Returns the size of the next wave. The previous wave took `last_wave_ms`."""
-        ended, self._count = self._count, self._count + 1
-        if not ended:
+        self._interval_ms += (now_ms - self._last_ms - self._interval_ms) / RECENT_WAVES
+        self._last_ms = now_ms
+        if not self._transfers:
             self._total_ms += self._pace.extra_ms if waiting > MANY_TRANSFERS else 0
+            self._transfers = waiting
             return self._size
         wanted = self._size + 1 if last_wave_ms <= SHORT_WAVE_MS else self._size // 2
         self._size = min(max(wanted, self._pace.smallest), self._usual)
-        elapsed_ms = now_ms - self._began_ms
-        left_ms = max(self._total_ms - elapsed_ms, 1)
-        needed = math.ceil(waiting * elapsed_ms / max(ended, FIRST_WAVES) / left_ms)
-        return max(self._size, min(needed, MAX_WAVE_FACTOR * self._usual))
+        left_ms = max(self._began_ms + self._total_ms - now_ms, 1)
+        rate = min(waiting / left_ms, MAX_HASTE * self._transfers / self._total_ms)
+        needed = math.ceil(rate * self._interval_ms)
+        return max(self._size, min(needed, self._pace.growth * self._usual))
