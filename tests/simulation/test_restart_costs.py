@@ -14,7 +14,7 @@ from quorate_broker.node.data_path import client_lending
 from quorate_broker.node.data_path.data_path import DataPath
 from quorate_broker.node.gossip import GossipService
 from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
-from quorate_broker.node.replicas import election_gate, leadership_transfer, scheduler
+from quorate_broker.node.replicas import election_gate, leadership_transfer, scheduler, turns
 from quorate_broker.node.replicas.partition_health import measure_health
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft import election
@@ -470,7 +470,7 @@ def test_a_stopping_broker_stays_connected_while_its_clients_move():
     def story(brokers):
         first, second, _ = brokers.machines
         first.stop()
-        brokers._until(lambda: not brokers.leaders(first), 5 * SECOND, "no hand-over")
+        assert any(brokers._pass(5_000) or not brokers.leaders(first) for _ in range(1_000))
         contacts = second.parts.replica_manager.scheduler.contacts
         assert [brokers._pass(90_000) or 1 in contacts.reachable for _ in range(2)] == [True, False]
 
@@ -497,7 +497,7 @@ def test_a_stopping_broker_follows_its_successors_on_the_native_path():
         first = brokers.machines[0]
         led = brokers.leaders(first)
         first.stop()
-        brokers._until(lambda: not brokers.leaders(first), 5 * SECOND, "no hand-over")
+        assert any(brokers._pass(5_000) or not brokers.leaders(first) for _ in range(1_000))
         brokers._pass(30_000)
         assert all(one.state.loan for one in led)
         brokers.wait(5)
@@ -537,6 +537,22 @@ def test_held_timers_replace_a_candidate_that_hangs(monkeypatch):
         assert groups <= {one.group for one in brokers.leaders(*others)}
 
     Brokers(60, 0, story, size=5).run()
+
+
+@pytest.mark.usefixtures("counts")
+def test_the_pause_after_the_coordinators_does_not_abort_a_hand_over(monkeypatch):
+    monkeypatch.setattr(turns, "MANY_WAITING", 2)
+    monkeypatch.setattr(turns, "COORDINATOR_REST_MS", 4_000)
+
+    def story(brokers):
+        (leader,) = (one for one in brokers.machines if one.parts.controller.partition.is_leader)
+        leader.stop()
+        brokers._pass(3_800_000)
+        assert len(brokers.leaders(leader)) == brokers.count // 3
+        brokers.wait(2)
+        assert (leader.is_up, len(brokers.leaders())) == (False, brokers.count)
+
+    Brokers(12, 0, story).run()
 
 
 class Consumer:

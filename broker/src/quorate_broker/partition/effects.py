@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-
-import msgspec
+from typing import NamedTuple
 
 from quorate_broker.log.log import Job
 from quorate_broker.log.segments.prefetch import Prefetch
@@ -29,7 +28,8 @@ class ProposeResult:
     original batch."""
 
 
-class LeaderChange(msgspec.Struct, frozen=True):
+@dataclass(frozen=True, slots=True)
+class LeaderChange:
     """The replica's view of the leadership.
 
     `serving` means that this replica leads and has committed an entry of its term.
@@ -40,7 +40,7 @@ class LeaderChange(msgspec.Struct, frozen=True):
     serving: bool
 
 
-class Effects(msgspec.Struct, frozen=True):
+class Effects(NamedTuple):
     """The I/O that the replica's driver has to perform now. The order does not matter."""
 
     messages: Sequence[tuple[Peer, Message]] = ()

@@ -17,8 +17,7 @@ The log stores the members of the group. `want_members` gives a leader the targe
 from __future__ import annotations
 
 from collections.abc import Collection
-
-import msgspec
+from typing import NamedTuple
 
 from quorate_broker.raft import (
     changes,
@@ -73,7 +72,7 @@ _HANDLERS = {
 }
 
 
-class Ready(msgspec.Struct, frozen=True):
+class Ready(NamedTuple):
     """What the driver has to do now."""
 
     hard_state: HardState | None

@@ -159,6 +159,7 @@ def test_held_timers_wait_until_no_election_advances() -> None:
         for now_ms in (400, 800):
             assert hold.absorb(one)
             hold.review(500, now_ms)
+        bedside.deadlines.update_all(hold)
         hold.review(500, 1_299)
         assert bedside.due(1_299) == []
         hold.review(500, 1_300)

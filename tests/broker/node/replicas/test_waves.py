@@ -57,3 +57,7 @@ def test_waves_end_in_time_on_a_machine_that_becomes_slower():
 
 def test_waves_that_are_in_no_hurry_stay_small_on_an_overloaded_machine():
     assert max(list_sizes(1_000, lambda size: 50 * size, PACE._replace(growth=2))[0]) == 32
+
+
+def test_very_slow_waves_end_before_a_stopping_broker_gives_up():
+    assert list_sizes(1_000, lambda _: 1_500, PACE._replace(extra_ms=15_000))[1] < 40_000

@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import heapq
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from quorate_broker.clock import Clock
 from quorate_broker.partition.partition import Partition
@@ -67,11 +67,11 @@ class Deadlines:
         self._entered[partition] = due_ms
         heapq.heappush(self._heap, (due_ms, next(self._tie), partition))
 
-    def update_all(self) -> None:
+    def update_all(self, held: Container[Partition] = ()) -> None:
         """Reschedules the partitions that may wait for a timeout, because timeouts have shrunk."""
         now_ms = self._clock.monotonic_ms()
         waiting = [one for one, at_ms in self._entered.items() if at_ms <= now_ms + MAX_TIMEOUT_MS]
-        for number, partition in enumerate(waiting):
+        for number, partition in enumerate(one for one in waiting if one not in held):
             due_ms = now_ms + number // CHECKS_PER_MS
             self.check_at(partition, min(due_ms, self._latest[partition]))
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 from collections.abc import Callable
 
 import msgspec
@@ -24,6 +25,8 @@ from quorate_broker.node.replicas.leaders import Leaders
 from quorate_broker.node.replicas.replica_manager import ReplicaManager
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.progress import NEVER_MS
+
+log = logging.getLogger(__name__)
 
 METHOD = "transfer-leadership"
 MANUAL_TRANSFER = "moved-by-hand"
@@ -167,7 +170,13 @@ class Transfers:
             begun = len(asked_ms)
             await asyncio.sleep(POLL_INTERVAL_S)
             now_ms = self._clock.monotonic_ms()
-            progress_ms = now_ms if len(asked_ms) > begun else progress_ms
+            if len(asked_ms) > begun:
+                progress_ms = now_ms + scheduler.transfers.min_rest_ms
+        log.warning(
+            "The hand-over of leaderships did not finish in %d s: the other replicas will elect the"
+            " remaining leaders. Check whether the other brokers are running and not overloaded",
+            (now_ms - began_ms) // 1000,
+        )
         return 0
 
     def _choose_target(

@@ -166,7 +166,7 @@ class Scheduler:
         before, self._timeout_factor = self._timeout_factor, self.health.timeout_factor
         if self._timeout_factor < before:
             self._internal.update_all()
-            self._ordinary.update_all()
+            self._ordinary.update_all(self._hold)
 
     # -- other brokers
 

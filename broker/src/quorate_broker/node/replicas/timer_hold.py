@@ -25,6 +25,9 @@ class TimerHold:
         self._has_advanced = False
         self._advanced_ms = self._end_ms = 0
 
+    def __contains__(self, partition: object) -> bool:
+        return partition in self._held
+
     def begin(self, partitions: Iterable[Partition], now_ms: int) -> None:
         if not self._held:
             self._end_ms = now_ms + MAX_HOLD_MS

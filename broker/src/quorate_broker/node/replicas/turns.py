@@ -62,7 +62,8 @@ class Turns:
         self._began_ms = self._ended_ms = clock.monotonic_ms()
         self._is_scheduled = False
         self._waves: Waves | None = None
-        self._min_rest_ms = 0
+        self.min_rest_ms = 0
+        """The pause that is planned after the current wave, however short that wave is."""
 
     def __len__(self) -> int:
         return len(self._waiting) + len(self.running)
@@ -113,7 +114,7 @@ class Turns:
             return
         self._is_scheduled = True
         rest_ms = self._pace.choose_rest_ms(self._ended_ms - self._began_ms) if self._pace else 0
-        rest_ms = max(rest_ms, self._min_rest_ms)
+        rest_ms = max(rest_ms, self.min_rest_ms)
         delay_ms = max(self._ended_ms + rest_ms - self._clock.monotonic_ms(), 0)
         self._loop.call_later(delay_ms / 1000, self._start_turns)
 
@@ -122,9 +123,9 @@ class Turns:
         if self._waves is not None:
             limit = self._waves.begin(len(self._waiting), self._ended_ms - self._began_ms, now_ms)
             internal = sum(map(len, self._queues[: Priority.REQUESTED]))
-            self._min_rest_ms = 0
+            self.min_rest_ms = 0
             if 0 < internal <= limit and len(self._waiting) >= MANY_WAITING:
-                limit, self._min_rest_ms = internal, COORDINATOR_REST_MS
+                limit, self.min_rest_ms = internal, COORDINATOR_REST_MS
         self._is_scheduled, self._began_ms = False, now_ms
         for _ in range(min(limit - len(self.running), len(self._waiting))):
             partition, start = next(filter(None, self._queues)).popitem(last=False)

@@ -19,6 +19,8 @@ the first waves move the coordinators, and take too long to predict the later wa
 MAX_HASTE = 1.3
 """Late waves may exceed the planned rate by this factor. The last waves would otherwise have to
 make up for all delays, and would slow each other down."""
+OVERTIME = 0.1
+"""`MAX_HASTE` does not apply if the waves would exceed their time by more than this share."""
 
 
 class Pace(NamedTuple):
@@ -58,7 +60,8 @@ class Waves:
             return self._size
         wanted = self._size + 1 if last_wave_ms <= SHORT_WAVE_MS else self._size // 2
         self._size = min(max(wanted, self._pace.smallest), self._usual)
-        left_ms = max(self._began_ms + self._total_ms - now_ms, 1)
-        rate = min(waiting / left_ms, MAX_HASTE * self._transfers / self._total_ms)
+        left_ms = self._began_ms + self._total_ms - now_ms
+        rate = min(waiting / max(left_ms, 1), MAX_HASTE * self._transfers / self._total_ms)
+        rate = max(rate, waiting / max(left_ms + OVERTIME * self._total_ms, 1))
         needed = math.ceil(rate * self._interval_ms)
         return max(self._size, min(needed, self._pace.growth * self._usual))
