@@ -20,7 +20,8 @@ from quorate_broker.wire.messages import fetch
 MANY_PARTITIONS = 16
 """A smaller session is always read completely."""
 MAX_NAMED = 8
-"""If a request names more partitions, the native data path reads them sooner than Python could."""
+"""A shortened Fetch response omits the named partitions too if there are more than this many.
+The native data path then reads them for the next request, which is faster."""
 
 
 def shorten(

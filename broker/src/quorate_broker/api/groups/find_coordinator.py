@@ -34,7 +34,7 @@ Refusals = dict[str, KafkaError | None]
 def handle(
     context: InternalTopicsContext, call: Call, request: find_coordinator.FindCoordinatorRequest
 ) -> Response | Coroutine[object, None, Response]:
-    """Responds without a task if possible, because a consumer's Fetch requests wait behind this."""
+    """Responds at once if the internal topic exists, so that later requests do not wait."""
     keys = _keys(call, request)
     errors = {key: _refusal(context, call, request.key_type, key) for key in keys}
     topic = _TOPICS.get(request.key_type, "")

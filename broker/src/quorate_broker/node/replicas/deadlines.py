@@ -26,7 +26,7 @@ MAX_DUE = 48
 MAX_TIMEOUT_MS = 60_000
 """Later deadlines are almost all for checkpoints, which an overload does not postpone."""
 CHECKS_PER_MS = 2
-"""The speed of `update_all`, which would otherwise stop the event loop of a large broker."""
+"""How many deadlines `update_all` schedules per millisecond, to keep the event loop responsive."""
 NO_DEADLINE_MS = 2**61
 """A time at or after this value means that there is no deadline."""
 

@@ -49,7 +49,7 @@ class TimerHold:
             self._deadlines.update(partition)
 
     def review(self, stall_ms: int, now_ms: int) -> None:
-        """Releases all timers after `stall_ms` without an input. Call it several times a second."""
+        """Resumes the timers if no held partition has run for `stall_ms`. Call it regularly."""
         if self._has_advanced:
             self._has_advanced, self._advanced_ms = False, now_ms
         if now_ms >= min(self._advanced_ms + max(stall_ms, MIN_STALL_MS), self._end_ms):

@@ -23,7 +23,8 @@ STALL_MS, MAX_TURN_MS = 1_000, 5_000
 continues, but no longer keeps the other partitions waiting."""
 
 MANY_WAITING, COORDINATOR_REST_MS = 100, 1_500
-"""So many transfers pause after those of the coordinators, whose successors load their logs."""
+"""If at least `MANY_WAITING` leadership transfers are queued, they pause after the internal
+partitions have moved, so that the new coordinators can load their logs."""
 
 Start = Callable[[Partition], object]
 

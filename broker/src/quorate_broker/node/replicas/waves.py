@@ -14,8 +14,8 @@ SHORT_WAVE_MS = 35
 """A record waits for its wave, and on a busy machine about twice as long for its clients."""
 MAX_REST_MS = 500
 RECENT_WAVES = 8
-"""The interval between waves is averaged over about this many. The average starts at zero, because
-the first waves move the coordinators, and take too long to predict the later waves."""
+"""The number of waves in the moving average of their interval. The average starts at zero,
+because the first waves move the coordinators, and take too long to predict the later waves."""
 MAX_HASTE = 1.3
 """Late waves may exceed the planned rate by this factor. The last waves would otherwise have to
 make up for all delays, and would slow each other down."""
