@@ -15,7 +15,7 @@ from quorate_broker.node.data_path.data_path import DataPath
 from quorate_broker.node.gossip import GossipService
 from quorate_broker.node.maintenance.log_maintenance.retention import LogRetention
 from quorate_broker.node.replicas import election_gate, leadership_transfer, scheduler, turns
-from quorate_broker.node.replicas.partition_health import measure_health
+from quorate_broker.node.replicas.partition_health import HealthScan
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft import election
 from quorate_broker.raft.lending import RaftLoan
@@ -418,7 +418,7 @@ def test_a_hand_over_holds_background_work_and_leaves_the_health_unchanged(count
         counts.clear()
         for _ in range(104):
             brokers._pass(50_000)
-            assert not measure_health(second.parts).leaderless
+            assert not HealthScan().measure(second.parts).leaderless
         assert 0 < len(brokers.leaders(first)) < brokers.count // 3
         assert counts["retention"] == counts["full gossip"] == 0
         brokers.wait(15)
@@ -459,7 +459,7 @@ def test_a_transfer_that_takes_long_counts_as_leaderless():
         first.draw_work_us = third.draw_work_us = lambda: 3 * SECOND
         with first.loop.entered():
             brokers.leaders(first)[0].transfer_leadership(2)
-        found = [brokers._pass(600_000) or measure_health(second.parts) for _ in range(2)]
+        found = [brokers._pass(600_000) or HealthScan().measure(second.parts) for _ in range(2)]
         assert [(len(one.leaderless), one.has_transfers) for one in found] == [(0, 1), (1, 0)]
 
     Brokers(3, 0, story).run()

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -41,32 +41,46 @@ static DIRECT_READS: Mutex<BTreeMap<Identity, DirectReads>> = Mutex::new(BTreeMa
 pub struct ReadFile {
     /// A duplicate of Python's.
     handle: File,
-    /// None: it is never read past the cache.
-    identity: Option<Identity>,
-    fast_bytes_per_s: u64,
+    /// None: it is never read past the cache. The first read finds out, because most consumers get
+    /// their records from memory, and a new loan opens all their files again.
+    identity: OnceLock<Option<Identity>>,
+    fast_bytes_per_s: Option<u64>,
+    supports_direct_io: fn(BorrowedFd) -> bool,
 }
 
 impl ReadFile {
     /// `fast_bytes_per_s`: from a slower disk nothing is read directly twice. None: nothing at all.
-    pub fn new(handle: OwnedFd, fast_bytes_per_s: Option<u64>) -> Self {
-        let handle = File::from(handle);
-        let metadata = fast_bytes_per_s.and_then(|_| handle.metadata().ok());
+    pub fn new(
+        handle: OwnedFd,
+        fast_bytes_per_s: Option<u64>,
+        supports_direct_io: fn(BorrowedFd) -> bool,
+    ) -> Self {
         Self {
-            identity: metadata.map(|it| (it.dev(), it.ino(), it.created().ok())),
-            fast_bytes_per_s: fast_bytes_per_s.unwrap_or_default(),
-            handle,
+            handle: File::from(handle),
+            identity: OnceLock::new(),
+            fast_bytes_per_s,
+            supports_direct_io,
         }
+    }
+
+    fn identify(&self) -> Option<Identity> {
+        self.fast_bytes_per_s?;
+        *self.identity.get_or_init(|| {
+            let found = self.handle.metadata().ok()?;
+            (self.supports_direct_io)(self.handle.as_fd())
+                .then(|| (found.dev(), found.ino(), found.created().ok()))
+        })
     }
 
     /// For a read up to `position`, of a file whose records go on to `end`.
     pub fn prefers_direct(&self, position: u64, end: u64) -> bool {
-        self.identity.is_some_and(|identity| {
+        self.identify().is_some_and(|identity| {
             let reads = lock(&DIRECT_READS)
                 .get(&identity)
                 .copied()
                 .unwrap_or_default();
-            let is_fast =
-                reads.bytes as f64 >= reads.time.as_secs_f64() * self.fast_bytes_per_s as f64;
+            let fast_bytes_per_s = self.fast_bytes_per_s.unwrap_or_default() as f64;
+            let is_fast = reads.bytes as f64 >= reads.time.as_secs_f64() * fast_bytes_per_s;
             (is_fast || reads.end < position)
                 && !self.is_cached(end.min(position + LOOK_AHEAD_BYTES) - 1)
         })
@@ -90,7 +104,7 @@ impl ReadFile {
         if files.len() >= MAX_REMEMBERED_FILES {
             files.clear();
         }
-        if let Some(identity) = self.identity {
+        if let Some(identity) = self.identify() {
             change(files.entry(identity).or_default());
         }
     }

@@ -71,7 +71,7 @@ impl Thread {
 }
 
 fn open_cold_file() -> Arc<ReadFile> {
-    Arc::new(ReadFile::new(create_file().into(), Some(0)))
+    Arc::new(ReadFile::new(create_file().into(), Some(0), |_| true))
 }
 
 fn make_extent(file: &Arc<ReadFile>, position: u64, size: usize) -> Extent {
@@ -114,6 +114,6 @@ fn a_direct_read_that_the_system_refuses_goes_through_the_page_cache() {
     file.write_all_at(b"records", 5_000).unwrap();
     let mut aligned = Buffers::default().take_aligned(3 * PAGE_BYTES);
     let misaligned = aligned.split_off(1);
-    let read = ReadFile::new(file.into(), Some(0)).read(misaligned, 5_000, 7, true);
+    let read = ReadFile::new(file.into(), Some(0), |_| true).read(misaligned, 5_000, 7, true);
     assert_eq!(read.as_deref(), Some(&b"records"[..]));
 }

@@ -2,7 +2,7 @@
 
 use std::io::{self, IoSlice};
 use std::num::NonZeroUsize;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -220,8 +220,7 @@ impl DataPath {
         let (subscription, handles) = read_subscription(subscription)?;
         let files = handles.into_iter().map(|handle| {
             let (handle, fast) = (duplicate(handle)?, subscription.fast_disk_bytes_per_s);
-            let fast = fast.filter(|_| supports_direct_io(handle.as_fd()));
-            Ok(Arc::new(ReadFile::new(handle, fast)))
+            Ok(Arc::new(ReadFile::new(handle, fast, supports_direct_io)))
         });
         let consumer = Consumer {
             files: files.collect::<PyResult<_>>()?,

@@ -142,7 +142,7 @@ def test_a_moving_partition_is_under_replicated_only_by_the_replicas_that_it_nee
 
     state = asyncio.run(seen())
     assert (state.lacking, state.status) == (lacking, "in_progress")
-    assert partition_health.measure_health(parts).under_replicated == (
+    assert partition_health.HealthScan().measure(parts).under_replicated == (
         ("kafka/t/0",) if lacking else ()
     )
 
@@ -166,7 +166,7 @@ def test_the_health_summary_agrees_with_the_state_of_each_partition() -> None:
 
     seen = asyncio.run(states())
     led = [state for state in seen if state.leader_id != NO_LEADER]
-    found = partition_health.measure_health(parts)
+    found = partition_health.HealthScan().measure(parts)
     assert found.leaderless == ("kafka/t/3",)
     assert found.leaderless == tuple(state.path for state in seen if state not in led)
     assert found.under_replicated == ("kafka/t/1",)
@@ -180,7 +180,7 @@ def test_the_health_summary_counts_leaderless_partitions_with_one_replica(replic
     topic = parts.controller.image.topics["t"]
     alone = dataclasses.replace(topic.partitions[0], voters=(ONE, OTHER)[:replicas])
     parts.controller.image.topics = {"t": dataclasses.replace(topic, partitions=(alone,))}
-    found = partition_health.measure_health(parts)
+    found = partition_health.HealthScan().measure(parts)
     assert (found.leaderless, found.leaderless_singles) == (("kafka/t/0",), int(replicas == 1))
 
 
@@ -198,9 +198,9 @@ def test_a_partition_with_fewer_in_sync_than_are_asked_for_takes_no_records(
     image.topics = {"t": dataclasses.replace(image.topics["t"], config=topic)}
     parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 0), 1, 2, (2,)))
     parts.leaders.update_from_leader(LeaderClaim(group_name(TOPIC, 1), 1, 2, (1, 2)))
-    assert partition_health.measure_health(parts).unwritable == unwritable
+    assert partition_health.HealthScan().measure(parts).unwritable == unwritable
     parts.settings = config.Settings(min_insync_replicas=9)
-    assert "kafka/t/1" not in partition_health.measure_health(parts).unwritable
+    assert "kafka/t/1" not in partition_health.HealthScan().measure(parts).unwritable
 
 
 def test_the_lag_of_a_broker_changes_the_view_only_a_few_times() -> None:

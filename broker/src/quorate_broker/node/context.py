@@ -173,7 +173,7 @@ class NodeContext:
         return self._parts.remote_partition(topic_id, index)
 
     def leaders_of(self, topic: Topic) -> list[Leadership]:
-        return list(map(self._parts.leaders.get, group_names(topic.id, len(topic.partitions))))
+        return self._parts.leaders.get_all(group_names(topic.id, len(topic.partitions)))
 
     def leader(self, topic_id: uuid.UUID, index: int) -> Leadership:
         return self._parts.leaders.get(group_name(topic_id, index))

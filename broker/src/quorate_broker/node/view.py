@@ -114,6 +114,7 @@ class NodeView:
         self._transfers: Transfers | None = None
         self._users: Users | None = None
         self._context: NodeContext | None = None
+        self._health = partition_health.HealthScan()
         self._redraw: asyncio.TimerHandle | None = None
         self._waiting: dict[asyncio.Future[None], None] = {}
         self._overview = Overview(
@@ -463,7 +464,7 @@ class NodeView:
             return self._overview
         controller = parts.controller
         leader_id = controller.leader_id
-        found = partition_health.measure_health(parts)
+        found = self._health.measure(parts)
         if found.has_transfers:
             self.refresh_soon()
         return Overview(

@@ -61,9 +61,10 @@ REQUEST_BYTES = 32 << 10
 size. A Fetch request whose offsets have advanced also counts as several requests."""
 MAX_TOPICS, MAX_PARTITIONS = 1_024, 4_096
 
-Offsets = dict[tuple[uuid.UUID, int], int]
-"""The fetch offset in a consumer's last request, by partition."""
-_Ranges = dict[tuple[uuid.UUID, int], range]
+Offsets = dict[tuple[int, int], int]
+"""The fetch offset in a consumer's last request, by topic id and partition index. The id is an
+integer, because hashing a UUID is slow."""
+_Ranges = dict[tuple[int, int], range]
 
 
 class ClientLimits(NamedTuple):
@@ -264,7 +265,7 @@ class ConnectionLoan:
         for wanted in request.topics:
             if (topic_id := self._find_topic(wanted.topic, wanted.topic_id)) is not None:
                 for one in wanted.partitions:
-                    place, offset = (topic_id, one.partition), one.fetch_offset
+                    place, offset = (topic_id.int, one.partition), one.fetch_offset
                     moved += offset > self._offsets.get(place, offset)
                     self._offsets[place] = offset
         return moved
@@ -349,9 +350,10 @@ class ConnectionLoan:
         is_refused = returned.unread and self._api_key != ApiKey.OFFSET_COMMIT
         self._requests_before_return = returned.requests if is_refused else None
         if returned.session is not None and self._grant is not None:
-            topic_ids = [uuid.UUID(bytes=topic.id) for topic in self._grant.topics]
+            topic_ids = [int.from_bytes(topic.id) for topic in self._grant.topics]
             for one in returned.session.partitions:
-                self._offsets[topic_ids[one.topic], one.partition] = one.offset
+                if self._offsets.get(place := (topic_ids[one.topic], one.partition)) != one.offset:
+                    self._offsets[place] = one.offset
         self._on_return(returned)
 
     def close(self) -> None:
@@ -376,7 +378,7 @@ class ConnectionLoan:
 
 
 def _list_readable(wanted: grants.Subscription) -> _Ranges:
-    topic_ids = [uuid.UUID(bytes=topic.id) for topic in wanted.topics]
+    topic_ids = [int.from_bytes(topic.id) for topic in wanted.topics]
     return {
         (topic_ids[one.topic], one.partition): range(
             cursor.offset, cursor.next_segment_offset or sys.maxsize

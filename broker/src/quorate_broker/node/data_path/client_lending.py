@@ -14,6 +14,7 @@ the exception for a leadership transfer. Next: `net.clients.connection_loan`, `a
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import uuid
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
@@ -21,7 +22,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker import native
 from quorate_broker.api import grants
-from quorate_broker.api.context import is_remote
 from quorate_broker.api.current_leaders import CurrentLeaders
 from quorate_broker.api.fetch import fetch_sessions, replica_selection
 from quorate_broker.net.clients.connection_loan import ConnectionLoan, Offsets
@@ -43,6 +43,18 @@ if TYPE_CHECKING:
 MAX_ABORTED = 1_000
 """If a `read_committed` consumer has more than `MAX_ABORTED` aborted transactions ahead of it in
 one partition, Python serves that consumer instead of the native extension."""
+
+
+@dataclasses.dataclass(slots=True)
+class _State:
+    """The part of a partition's state whose change revokes the loans of its consumers."""
+
+    is_leader: bool
+    term: int
+    start_offset: int
+    local_start_offset: int
+    end: int | tuple[int, int]
+    """The id of the log's loan, or else the high watermark and the last stable offset."""
 
 
 class _Consumer(NamedTuple):
@@ -73,7 +85,7 @@ class ClientLending:
         self._consumers: dict[ConnectionLoan, _Consumer] = {}
         self._committers: dict[ConnectionLoan, tuple[OffsetLending, str]] = {}
         """The coordinator and the group id of each member's connection."""
-        self._readers: dict[Partition, dict[ConnectionLoan, object]] = {}
+        self._readers: dict[Partition, dict[ConnectionLoan, _State]] = {}
         """The lent consumer connections of each partition, with the partition's state at the start
         of each loan."""
         self.leaving = LeavingPartitions(context, self.review_partition)
@@ -187,8 +199,8 @@ class ClientLending:
         """Describes the consumer's partitions and fetch session for the extension. Returns None if
         Python has to answer `request`."""
         rack = replica_selection.rack_of(self._context, request)
-        found = dict(self._find_sources(loan, grant, offsets, rack))
-        partitions, sources = list(found), list(found.values())
+        found = list(self._find_sources(loan, grant, offsets, rack))
+        partitions, sources = [one[0] for one in found], [one[1] for one in found]
         loan.sources = {(one.topic, one.partition): one for one in sources}
         files = sum(source.cursor is not None for source in sources)
         if not sources or not self._files.allows(files, loan.is_busy):
@@ -207,28 +219,30 @@ class ClientLending:
             grant.topics, *limits, *client, sources, session, is_declined
         )
         self._consumers[loan] = _Consumer(subscription, partitions, files)
-        for partition in partitions:
-            self._readers.setdefault(partition, {})[loan] = _read_state(partition)
+        for partition, _, state in found:
+            self._readers.setdefault(partition, {})[loan] = state
         return subscription
 
     def _find_sources(
         self, loan: ConnectionLoan, grant: grants.ReadGrant, offsets: Offsets, rack: str
-    ) -> Iterator[tuple[Partition, grants.Source]]:
+    ) -> Iterator[tuple[Partition, grants.Source, _State]]:
         """The extension returns a request to Python if it names a partition without a source."""
         context = self._context
         numbers = {int.from_bytes(topic_id): at for at, (_, topic_id) in enumerate(grant.topics)}
+        topic_ids = [uuid.UUID(bytes=topic_id) for _, topic_id in grant.topics]
         for (topic_id, index), offset in offsets.items():
-            number = numbers.get(topic_id.int)
-            partition = context.partition(topic_id, index, refresh=False)
-            if number is None or partition is None:
+            if (number := numbers.get(topic_id)) is None:
                 continue
-            source = loan.sources.get((number, index))
-            if source is None or not _is_current(source, partition, offset):
-                source = None
+            partition = context.partition(topic_ids[number], index, refresh=False)
+            if partition is None or not (rack or partition.is_leader):
+                continue
+            source, state = loan.sources.get((number, index)), _read_state(partition)
+            if source is None or not _is_current(source, state, offset):
                 partition.refresh()
+                source, state = None, _read_state(partition)
             is_kept = replica_selection.keeps_consumer(context, loan.call, partition, rack)
-            if is_kept and not is_remote(partition.state, offset):
-                yield partition, source or _make_source(partition, number, index, offset)
+            if is_kept and not state.start_offset <= offset < state.local_start_offset:
+                yield partition, source or _make_source(partition, number, index, offset), state
 
     def _reserve_session(self, request: fetch.FetchRequest, version: int) -> grants.Session | None:
         """Creates a fetch session without partitions. The extension adds the request's
@@ -289,21 +303,18 @@ def _make_source(partition: Partition, topic: int, index: int, offset: int) -> g
     )
 
 
-def _is_current(source: grants.Source, partition: Partition, offset: int) -> bool:
+def _is_current(source: grants.Source, state: _State, offset: int) -> bool:
     """Whether the consumer is still at the same place of the same lent segment."""
-    loan, cursor = partition.state.loan, source.cursor
-    if loan is None or cursor is None or cursor.end is not None:
+    if source.cursor is None or source.cursor.end is not None:
         return False
     known = source.loan, source.aborted_since, source.start_offset
-    return known == (loan.id, offset, partition.state.start_offset)
+    return known == (state.end, offset, state.start_offset)
 
 
-def _read_state(partition: Partition) -> object:
-    loan = partition.state.loan
-    end = (
-        (partition.state.high_watermark, partition.state.last_stable_offset)
-        if loan is None
-        else loan.id
+def _read_state(partition: Partition) -> _State:
+    state = partition.state
+    loan = state.loan
+    end = (state.high_watermark, state.last_stable_offset) if loan is None else loan.id
+    return _State(
+        partition.is_leader, state.term, state.start_offset, state.local_start_offset, end
     )
-    starts = partition.state.start_offset, partition.state.local_start_offset
-    return partition.is_leader, partition.state.term, starts, end

@@ -11,6 +11,7 @@ decreases. Read next: `metadata.controller`.
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Iterable
 
 import msgspec
@@ -132,6 +133,9 @@ class Leaders:
 
     def get(self, group: str) -> Leadership:
         return self._table.get(group, _NO_LEADER)
+
+    def get_all(self, groups: Iterable[str]) -> list[Leadership]:
+        return list(map(self._table.get, groups, itertools.repeat(_NO_LEADER)))
 
     def update_from_leader(self, lead: LeaderClaim) -> bool:
         """Apply a leader's claim, and return whether the table changed."""

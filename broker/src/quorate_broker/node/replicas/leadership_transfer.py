@@ -42,6 +42,9 @@ MAX_FOLLOW_MS = 400
 A broker that is silent for much longer counts as unreachable."""
 RETRY_DELAY_MS = 2_000
 """How long to wait before retrying a transfer. By then the previous attempt has ended."""
+SINGLE_TRANSFERS, TRANSFERS_PER_TARGET = 32, 16
+"""After the first transfers, so many in a row have the same target. A wave then interrupts the
+long polls of its consumers on one new leader instead of on all."""
 
 
 class Transfer(msgspec.Struct, frozen=True):
@@ -190,7 +193,8 @@ class Transfers:
         behind = partition.state.catching_up
         current = [one for one in self._list_live_followers(partition) if one not in behind]
         targets = list(filter(is_resolvable, current)) or current
-        return targets[index % len(targets)] if targets else None
+        turn = index if index < SINGLE_TRANSFERS else index // TRANSFERS_PER_TARGET
+        return targets[turn % len(targets)] if targets else None
 
     def _needs_transfer(self, partition: Partition, asked_ms: dict[str, int]) -> bool:
         if partition.is_leader:

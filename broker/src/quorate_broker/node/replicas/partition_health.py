@@ -13,16 +13,19 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from quorate_broker.api.context import Leadership
-from quorate_broker.cluster.image import PartitionInfo
+from quorate_broker.cluster.image import PartitionInfo, Topic
 from quorate_broker.cluster.records import Member
 from quorate_broker.cluster.replicas import failure_points
 from quorate_broker.cluster.replicas.failure_points import FailurePoint, Quorum
+from quorate_broker.config import Settings
 from quorate_broker.node.components import BrokerComponents
 from quorate_broker.node.replicas.replica_manager import METADATA_GROUP, group_names
 from quorate_broker.partition.replica_state import NO_LEADER
 
 TRANSFER_MS = 1_000
 """A partition is not unavailable during so short an election, if its former leader is alive."""
+MANY_PARTITIONS = 16
+"""The result for a topic with so many partitions is kept until the topic or its leaders change."""
 BUCKETS: Final = (1000, 100, 10, 1, 0)
 MAJORITY_WITHOUT_ONE: Final = 3
 """The fewest replicas that still have a majority when one of them is lost."""
@@ -48,57 +51,105 @@ class PartitionHealth:
     """Whether some partitions count with their former leaders, so that this result will expire."""
 
 
+_QuorumKey = tuple[tuple[int, ...], int, int]
+
+
+class _Inputs(NamedTuple):
+    """All that a topic's health depends on, unless one of its leaderships is being transferred."""
+
+    topic: Topic
+    leaders: list[Leadership]
+    members: Collection[Member]
+    down: Collection[Member]
+    settings: Settings
+
+
 class _Condition(NamedTuple):
     """What a topic's partitions with the same replicas and in-sync replicas have in common."""
 
     lacks_majority: bool
-    quorum: tuple[tuple[int, ...], int, int]
+    quorum: _QuorumKey
     is_under_replicated: bool = False
     is_unwritable: bool = False
     behind: Collection[int] = ()
 
 
-def measure_health(parts: BrokerComponents) -> PartitionHealth:
-    quorums: dict[tuple[tuple[int, ...], int, int], list[str]] = collections.defaultdict(list)
-    leaderless: list[str] = []
-    leaderless_singles, has_transfers = 0, False
-    under_replicated: list[str] = []
-    unwritable: list[str] = []
-    behind: collections.Counter[int] = collections.Counter()
-    members = frozenset(parts.controller.image.members)
-    me = parts.settings.node_id
-    down = {one for one in members if one.node_id != me and not parts.peers.alive(one.node_id)}
-    for topic in parts.controller.image.topics.values():
-        groups = group_names(topic.id, len(topic.partitions))
+class _Tally:
+    """Collects the `PartitionHealth` of one topic, or of several."""
+
+    def __init__(self) -> None:
+        self.quorums: dict[_QuorumKey, list[str]] = collections.defaultdict(list)
+        self.leaderless: list[str] = []
+        self.leaderless_singles, self.has_transfers = 0, False
+        self.under_replicated: list[str] = []
+        self.unwritable: list[str] = []
+        self.behind: collections.Counter[int] = collections.Counter()
+
+    def count(self, parts: BrokerComponents, inputs: _Inputs) -> None:
+        topic, leaders, members, down, settings = inputs
         conditions: dict[object, _Condition] = {}
-        for info, group in zip(topic.partitions, groups, strict=True):
-            lead = parts.leaders.get(group)
-            if lead.former is not None and _is_transfer(parts, lead.former, lead.election_ms):
-                lead, has_transfers = lead.former, True
+        for info, known in zip(topic.partitions, leaders, strict=True):
+            lead = known
+            if known.former is not None and _is_transfer(parts, known.former, known.election_ms):
+                lead, self.has_transfers = known.former, True
             key = lead.isr, info.voters, info.target
             if (condition := conditions.get(key)) is None:
-                min_in_sync = topic.min_in_sync(info.index, parts.settings)
+                min_in_sync = topic.min_in_sync(info.index, settings)
                 condition = conditions[key] = _judge(info, lead.isr, min_in_sync, members, down)
             if lead.leader_id == NO_LEADER or condition.lacks_majority:
-                leaderless.append(f"kafka/{topic.name}/{info.index}")
-                leaderless_singles += len(info.voters) == 1
+                self.leaderless.append(f"kafka/{topic.name}/{info.index}")
+                self.leaderless_singles += len(info.voters) == 1
                 continue
-            quorums[condition.quorum].append(topic.name)
+            self.quorums[condition.quorum].append(topic.name)
             if condition.is_under_replicated:
-                under_replicated.append(f"kafka/{topic.name}/{info.index}")
+                self.under_replicated.append(f"kafka/{topic.name}/{info.index}")
                 for node_id in condition.behind:
-                    behind[node_id] += 1
+                    self.behind[node_id] += 1
             if condition.is_unwritable:
-                unwritable.append(f"kafka/{topic.name}/{info.index}")
-    return PartitionHealth(
-        tuple(leaderless),
-        leaderless_singles,
-        tuple(under_replicated),
-        tuple(unwritable),
-        behind,
-        {Quorum(*key): names for key, names in quorums.items()},
-        has_transfers,
-    )
+                self.unwritable.append(f"kafka/{topic.name}/{info.index}")
+
+    def add(self, other: _Tally) -> None:
+        for key, names in other.quorums.items():
+            self.quorums[key] += names
+        self.leaderless += other.leaderless
+        self.leaderless_singles += other.leaderless_singles
+        self.has_transfers |= other.has_transfers
+        self.under_replicated += other.under_replicated
+        self.unwritable += other.unwritable
+        self.behind.update(other.behind)
+
+
+class HealthScan:
+    """Measures a broker's `PartitionHealth` repeatedly, and skips the unchanged large topics."""
+
+    def __init__(self) -> None:
+        self._topics: dict[str, tuple[_Inputs, _Tally]] = {}
+
+    def measure(self, parts: BrokerComponents) -> PartitionHealth:
+        total, before, self._topics = _Tally(), self._topics, {}
+        members, me = frozenset(parts.controller.image.members), parts.settings.node_id
+        down = {one for one in members if one.node_id != me and not parts.peers.alive(one.node_id)}
+        for topic in parts.controller.image.topics.values():
+            leaders = parts.leaders.get_all(group_names(topic.id, len(topic.partitions)))
+            inputs = _Inputs(topic, leaders, members, down, parts.settings)
+            if len(leaders) < MANY_PARTITIONS:
+                total.count(parts, inputs)
+                continue
+            counted, tally = before.get(topic.name, (None, None))
+            if tally is None or tally.has_transfers or counted != inputs:
+                tally = _Tally()
+                tally.count(parts, inputs)
+            self._topics[topic.name] = inputs, tally
+            total.add(tally)
+        return PartitionHealth(
+            tuple(total.leaderless),
+            total.leaderless_singles,
+            tuple(total.under_replicated),
+            tuple(total.unwritable),
+            total.behind,
+            {Quorum(*key): names for key, names in total.quorums.items()},
+            total.has_transfers,
+        )
 
 
 def _judge(
