@@ -124,3 +124,22 @@ def test_a_change_that_is_refused_each_time_does_not_hold_a_rollout_slot(
             assert harness.reconciler.budget.take(Key("shop", "stock")) == ""
 
     asyncio.run(story())
+
+
+def test_a_rollout_does_not_poll_while_a_broker_hands_over_its_leaderships(scene):
+    async def story():
+        async with running_reconciler(scene) as harness:
+            await harness.converge()
+            harness.admin.says = survey()
+            harness.edit(version="0.2.0")
+            await harness.run()
+            harness.fake.revision = "r2"
+            harness.fake.run_controllers()
+            stopping = harness.fake.objects["pods", "shop", "orders-broker-2"]
+            stopping["metadata"]["deletionTimestamp"] = "2100-01-01T00:00:00Z"
+            result = await harness.run()
+            assert (result.soon, result.busy) == (False, True)
+            del harness.says[2]
+            assert (await harness.run()).soon
+
+    asyncio.run(story())

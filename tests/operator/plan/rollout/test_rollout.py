@@ -487,3 +487,27 @@ def test_the_status_has_the_brokers_that_need_a_restart_and_the_reasons(scene):
 
 def test_every_reason_has_a_message():
     assert set(MESSAGES) == set(Reason)
+
+
+@pytest.mark.parametrize("is_stopping", [False, True])
+def test_planned_transfers_are_not_reported_as_leaderless_but_an_outage_is(scene, is_stopping):
+    story = Story(scene, old=(0,))
+    story.workload = workload(permit=permit(0))
+    story.change(0, terminating=is_stopping)
+    story.survey = dataclasses.replace(
+        SURVEYS["a partition has no leader"], awaiting_leadership=() if is_stopping else (3,)
+    )
+    waits = [] if is_stopping else [("AwaitingLeadership", "orders-broker-2")]
+    assert (story.steps, story.blocked) == ([], waits)
+    for name, view in story.views.items():
+        story.views[name] = dataclasses.replace(view, unhealthy_reasons=("leaderless_partitions",))
+    assert (story.steps, story.blocked) == ([], [("Leaderless", PATH), *waits])
+
+
+def test_the_reported_partitions_stay_the_same_while_earlier_ones_catch_up(scene):
+    story = Story(scene, old=(0,))
+    lagging = tuple(Partition(f"kafka/orders/{index}", 2, IDS, (1, 2)) for index in range(100))
+    story.survey = dataclasses.replace(survey(), partitions=lagging)
+    before = story.blocked
+    story.survey = dataclasses.replace(survey(), partitions=lagging[50:])
+    assert (story.blocked, len(before)) == (before, 8)

@@ -51,6 +51,27 @@ def restart_blockers(
     return tuple(_survey_blockers(context, context.survey, node_id("broker", pod.ordinal)))[:LISTED]
 
 
+def omit_transfers(
+    blocked: tuple[Blocked, ...], cluster: ClusterState, is_stopping: bool
+) -> tuple[Blocked, ...]:
+    """Returns the blockers to report, without the partitions that are just changing their leader.
+
+    While a broker hands over or takes back its leaderships, each survey shows other partitions
+    without a leader. Reporting them would rewrite the status in every pass, and cause the next.
+    """
+    is_moving = is_stopping or any(one.reason is Reason.LEADERSHIP for one in blocked)
+    view = cluster.view
+    if not is_moving or view is None or "leaderless_partitions" in view.unhealthy_reasons:
+        return blocked
+    return tuple(one for one in blocked if one.reason is not Reason.LEADERLESS)
+
+
+def is_handing_over(context: ReconcileContext) -> bool:
+    """Whether a terminating broker still responds. Its exit will trigger a reconcile pass."""
+    observed = context.observed
+    return any(pod.terminating and pod.name in observed.views for pod in observed.pods_of("broker"))
+
+
 def allows_eviction(context: ReconcileContext, cluster: ClusterState) -> bool:
     """Whether Kubernetes may evict a broker. All brokers must be up, and all replicas in sync.
 
@@ -96,6 +117,14 @@ def _survey_blockers(context: ReconcileContext, survey: Survey, going: int) -> I
     for down in survey.nodes_down:
         if down != going:
             yield Blocked(Reason.BROKER_DOWN, context.names.broker_pod(down))
+    # The last partitions catch up last, so their names change least often in the status.
+    yield from list(_partition_blockers(survey, going))[-LISTED:]
+    for waiting in sorted({*survey.awaiting_dns, *survey.awaiting_leadership} - {going}):
+        reason = Reason.DNS if waiting in survey.awaiting_dns else Reason.LEADERSHIP
+        yield Blocked(reason, context.names.broker_pod(waiting))
+
+
+def _partition_blockers(survey: Survey, going: int) -> Iterator[Blocked]:
     for partition in survey.partitions:
         if len(partition.replicas) < 2:
             continue
@@ -103,9 +132,6 @@ def _survey_blockers(context: ReconcileContext, survey: Survey, going: int) -> I
             yield Blocked(Reason.LEADERLESS, partition.path)
         elif not _is_replicated_without(partition, going):
             yield Blocked(Reason.UNDER_REPLICATED, partition.path)
-    for waiting in sorted({*survey.awaiting_dns, *survey.awaiting_leadership} - {going}):
-        reason = Reason.DNS if waiting in survey.awaiting_dns else Reason.LEADERSHIP
-        yield Blocked(reason, context.names.broker_pod(waiting))
 
 
 def _is_replicated_without(partition: Partition, going: int) -> bool:

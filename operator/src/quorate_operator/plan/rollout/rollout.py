@@ -207,6 +207,7 @@ def _restart_step(
     if context.waits_for:
         blocked += (Blocked(Reason.BUDGET, context.waits_for),)
     if blocked or (pod.terminating and not lost):
+        blocked = restart_safety.omit_transfers(blocked, cluster, pod.terminating and not lost)
         return Rollout(blocked=tuple(dict.fromkeys(blocked)), risks=risks)
     leads = cluster.leader is not None and cluster.leader.node_id == number
     hands_over = leads and context.spec.update_strategy.leader == "Transfer"

@@ -48,7 +48,7 @@ from quorate_operator.plan.planner import (
     with_survey,
 )
 from quorate_operator.plan.processors import status as processor_status
-from quorate_operator.plan.rollout import images, revisions, rollout, windows
+from quorate_operator.plan.rollout import images, restart_safety, revisions, rollout, windows
 from quorate_operator.plan.status import authorizer, events, progress
 from quorate_operator.plan.status import status as status_plan
 from quorate_operator.plan.volumes import volumes
@@ -394,7 +394,8 @@ class Reconciler:
             or processor_status.needs_polling(status)
         )
         on_purpose = rollout.INTENTIONAL_WAITS & reasons
-        may_act = not on_purpose or scaling.may_remove_broker(context)
+        is_waiting = on_purpose or restart_safety.is_handing_over(context)
+        may_act = not is_waiting or scaling.may_remove_broker(context)
         certificates = context.observed.certificates
         outcome = "refused" if passed.refused else "failed" if passed.failed else "done"
         return Result(
