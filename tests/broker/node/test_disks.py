@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import pytest
 
 from quorate_broker.log.disk import Buffer, OsDisk
-from quorate_broker.log.vote_journal import StateJournal
+from quorate_broker.log.vote_journal import StateJournal, read_states
 from quorate_broker.node.disks import Disks
 from quorate_broker.node.workers import ThreadWorkers, Work, WorkQueue
 from quorate_broker.raft.messages import HardState, Peer
@@ -192,3 +192,23 @@ def test_a_vote_waits_on_a_full_disk_and_does_not_end_the_broker(
 
     monkeypatch.setattr("quorate_broker.node.disks.RETRY_DELAY_S", 0.01)
     asyncio.run(main())
+
+
+def test_the_votes_of_one_iteration_share_a_sync(tmp_path, monkeypatch):
+    async def test(disks, failures):
+        syncs, done = [], asyncio.Queue()
+        monkeypatch.setattr(OsDisk, "sync", lambda _, handle: syncs.append(handle))
+        for group in "abc":
+            disks.put_hard_state(group, HardState(1), lambda: done.put_nowait(len(syncs)))
+        assert [await done.get() for _ in "abc"] == [1, 1, 1]
+
+    run(tmp_path, test)
+
+
+def test_a_vote_just_before_the_journal_closes_is_written(tmp_path, caplog):
+    async def test(disks, failures):
+        put(disks, HardState(7))
+
+    run(tmp_path, test)
+    assert read_states(OsDisk(), str(tmp_path / "state.log")) == {"g": (7, None)}
+    assert not caplog.records

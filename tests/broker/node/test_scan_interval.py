@@ -208,3 +208,26 @@ def test_the_lag_of_a_broker_changes_the_view_only_a_few_times() -> None:
         partition_health.round_down(count) for count in (0, 1, 9, 10, 99, 100, 999, 1000, 100_000)
     ]
     assert reported == [0, 1, 1, 10, 10, 100, 100, 1000, 1000]
+
+
+def test_the_health_scan_skips_a_large_topic_only_while_nothing_changes(monkeypatch):
+    parts, scan = parts_of(20), partition_health.HealthScan()
+    parts.clock = types.SimpleNamespace(monotonic_ms=lambda: 0)
+    image, leaders, groups = parts.controller.image, parts.leaders, group_names(TOPIC, 20)
+    for group in groups:
+        leaders.update_from_leader(LeaderClaim(group, 1, 1, (1, 2)))
+    before = scan.measure(parts)
+    with monkeypatch.context() as patch:
+        patch.setattr(partition_health, "_judge", None)
+        assert scan.measure(parts) == before
+    for change in (
+        lambda: leaders.update_from_leader(LeaderClaim(groups[3], 1, 1, (1,))),
+        lambda: setattr(parts, "settings", config.Settings(min_insync_replicas=2)),
+        lambda: image._update_partitions(image.topics["t"], {3: TargetChanged((ONE,))}),
+        lambda: leaders.update_from_replica(groups[5], 2, NO_LEADER, 0),
+        lambda: setattr(parts.clock, "monotonic_ms", lambda: partition_health.TRANSFER_MS),
+        lambda: setattr(parts.peers, "alive", lambda _: False),
+    ):
+        change()
+        assert before != (before := scan.measure(parts))
+        assert before == partition_health.HealthScan().measure(parts)

@@ -60,6 +60,7 @@ class Disks:
         self._waiting: list[Callable[[], None]] = []
         self._in_flight: list[Callable[[], None]] = []
         self._journal_busy = False
+        self._journal_start: asyncio.Handle | None = None
         self._ended: deque[tuple[Callable[..., None], tuple[object, ...]]] = deque()
         """Callbacks that the event loop has not run yet."""
         self._is_woken = False
@@ -172,12 +173,13 @@ class Disks:
 
     def put_hard_state(self, group: str, state: HardState, done: Callable[[], None]) -> None:
         """Write a term and vote to the journal, and call `done` once they are on disk. If the write
-        fails, `done` is never called."""
+        fails, `done` is never called. The votes of one event loop iteration share a sync."""
         assert self._journal is not None
         vote = None if state.vote is None else Vote(state.vote.node_id, state.vote.incarnation)
         self._journal.put(group, state.term, vote)
+        if not (self._waiting or self._journal_busy):
+            self._journal_start = self._loop.call_soon(self._next_journal_job)
         self._waiting.append(done)
-        self._next_journal_job()
 
     def _next_journal_job(self) -> None:
         assert self._journal is not None
@@ -213,6 +215,8 @@ class Disks:
 
     def close(self) -> None:
         """Block until the running jobs have finished, then close the journal."""
+        if self._journal_start is not None:
+            self._journal_start.cancel()
         appends, self.appends = self.appends, None
         if appends is not None:
             appends.close()

@@ -572,12 +572,15 @@ class NodeView:
     ) -> Iterator[PartitionState]:
         members = frozenset(parts.controller.image.members)
         groups = group_names(topic.id, len(topic.partitions))
-        for info, group in zip(topic.partitions, groups, strict=True):
-            lead = parts.leaders.get(group)
+        safe: set[object] = set()
+        for info, lead in zip(topic.partitions, parts.leaders.get_all(groups), strict=True):
+            if (key := (lead.leader_id, lead.isr, info.voters, info.target)) in safe:
+                continue
             in_sync = partition_health.in_sync_with_current_disk(lead.isr, info.voters, members)
             if only_at_risk and not partition_health.is_at_risk(
                 lead.leader_id, info.replicas, in_sync
             ):
+                safe.add(key)
                 continue
             local = parts.replica_manager.get(topic.id, info.index)
             yield PartitionState(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import itertools
 from typing import Any, cast
 
 import pytest
@@ -190,10 +191,11 @@ def test_a_transfer_that_had_no_effect_is_requested_again() -> None:
     assert second - first >= leadership_transfer.RETRY_DELAY_MS
 
 
-def test_the_transfers_end_at_their_timeout() -> None:
+def test_the_transfers_end_at_their_timeout_with_a_warning(caplog) -> None:
     clock = Clock()
     give_up(Partition(clock, steps_down_ms=99_999, other_leads_ms=99_999), clock, 1_000)
     assert clock.now_ms < 1_200
+    assert "hand-over of leaderships did not finish in 1 s" in caplog.text
 
 
 def test_brokers_that_stop_at_the_same_time_transfer_nothing_to_each_other() -> None:
@@ -255,3 +257,15 @@ def test_a_stopping_broker_avoids_followers_that_are_catching_up():
     partition.catching_up = {2, 3}
     give_up(partition, clock)
     assert partition.targets == [4]
+
+
+def test_many_transfers_go_to_one_target_at_a_time_and_are_still_spread_evenly():
+    clock = Clock()
+    partitions = FakeReplicaManager(Replicated(clock, moves_ms=7_000) for _ in range(300))
+    for number, one in enumerate(partitions):
+        one.group = str(number)
+    transfers = leadership_transfer.Transfers(partitions, Peers(), clock, Leaders())
+    asyncio.run(transfers.transfer_all(10_000, lambda _: True))
+    targets = [one.targets[0] for one in partitions]
+    assert all(84 <= targets.count(node_id) <= 116 for node_id in (2, 3, 4))
+    assert len(list(itertools.groupby(targets))) < 50

@@ -61,3 +61,17 @@ def test_waves_that_are_in_no_hurry_stay_small_on_an_overloaded_machine():
 
 def test_very_slow_waves_end_before_a_stopping_broker_gives_up():
     assert list_sizes(1_000, lambda _: 1_500, PACE._replace(extra_ms=15_000))[1] < 40_000
+
+
+def test_only_long_waves_with_time_to_spare_get_a_longer_pause():
+    waves = Waves(Pace(2, 0.5, 20_000), 16, 0)
+    assert waves.choose_rest_ms(100, 30, 0) == 15
+    assert [waves.choose_rest_ms(waiting, 50, 0) for waiting in (100, 340, 1_000)] == [75, 50, 25]
+    assert waves.choose_rest_ms(100, 50, 19_000) == 25
+
+
+def test_a_planned_pause_does_not_enlarge_the_next_wave():
+    waves = Waves(PACE, 16, 0)
+    waves.begin(1_000, 0, 0)
+    waves.plan_pause(1_500)
+    assert waves.begin(996, 50, 1_550) == 4

@@ -119,9 +119,9 @@ class LeaderBalancer:
         missing: Counter[Member] = Counter()
         for topic in image.topics.values():
             groups = group_names(topic.id, len(topic.partitions))
-            for info, group in zip(topic.partitions, groups, strict=True):
-                leader_id = self._parts.leaders.get(group).leader_id
-                if info.target is None and leader_id != info.wanted[0].node_id:
+            leaders = self._parts.leaders.get_all(groups)
+            for info, lead in zip(topic.partitions, leaders, strict=True):
+                if info.target is None and lead.leader_id != info.wanted[0].node_id:
                     missing[info.wanted[0]] += 1
         return sorted(one.node_id for one in returned if missing[one] > FEW_LEADERSHIPS)
 

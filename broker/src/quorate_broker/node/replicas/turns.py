@@ -114,9 +114,10 @@ class Turns:
         if not (self._waiting and has_room) or self._is_scheduled:
             return
         self._is_scheduled = True
-        rest_ms = self._pace.choose_rest_ms(self._ended_ms - self._began_ms) if self._pace else 0
-        rest_ms = max(rest_ms, self.min_rest_ms)
-        delay_ms = max(self._ended_ms + rest_ms - self._clock.monotonic_ms(), 0)
+        now_ms, wave_ms = self._clock.monotonic_ms(), self._ended_ms - self._began_ms
+        waves = self._waves
+        rest_ms = waves.choose_rest_ms(len(self._waiting), wave_ms, now_ms) if waves else 0
+        delay_ms = max(self._ended_ms + max(rest_ms, self.min_rest_ms) - now_ms, 0)
         self._loop.call_later(delay_ms / 1000, self._start_turns)
 
     def _start_turns(self) -> None:
@@ -127,6 +128,7 @@ class Turns:
             self.min_rest_ms = 0
             if 0 < internal <= limit and len(self._waiting) >= MANY_WAITING:
                 limit, self.min_rest_ms = internal, COORDINATOR_REST_MS
+                self._waves.plan_pause(COORDINATOR_REST_MS)
         self._is_scheduled, self._began_ms = False, now_ms
         for _ in range(min(limit - len(self.running), len(self._waiting))):
             partition, start = next(filter(None, self._queues)).popitem(last=False)

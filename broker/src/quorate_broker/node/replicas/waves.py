@@ -13,6 +13,9 @@ MANY_TRANSFERS = 400
 SHORT_WAVE_MS = 35
 """A record waits for its wave, and on a busy machine about twice as long for its clients."""
 MAX_REST_MS = 500
+EXTENDED_REST, PLANNED_SHARE = 1.5, 0.85
+"""A pause may grow to this multiple of its wave's duration, as long as the smallest waves would
+still end in this share of the remaining time."""
 RECENT_WAVES = 8
 """The number of waves in the moving average of their interval. The average starts at zero,
 because the first waves move the coordinators, and take too long to predict the later waves."""
@@ -37,9 +40,6 @@ class Pace(NamedTuple):
     growth: int = 8
     """To end in time, a wave may have this many times its usual size."""
 
-    def choose_rest_ms(self, wave_ms: int) -> float:
-        return min(self.rest * wave_ms, MAX_REST_MS)
-
 
 class Waves:
     """Sizes the waves of queued transfers. Quick waves grow to `usual` transfers each."""
@@ -50,9 +50,22 @@ class Waves:
         self._transfers, self._total_ms = 0, pace.total_ms
         self._last_ms, self._interval_ms = now_ms, 0.0
 
+    def choose_rest_ms(self, waiting: int, wave_ms: int, now_ms: int) -> float:
+        """Returns the pause after a wave. After a long wave, spare time extends the pause."""
+        rest_ms = self._pace.rest * wave_ms
+        if wave_ms > SHORT_WAVE_MS:
+            left_ms = PLANNED_SHARE * (self._began_ms + self._total_ms - now_ms)
+            spare_ms = left_ms * self._pace.smallest / waiting - wave_ms
+            rest_ms = max(rest_ms, min(spare_ms, EXTENDED_REST * wave_ms))
+        return min(rest_ms, MAX_REST_MS)
+
+    def plan_pause(self, pause_ms: int) -> None:
+        """Keeps a single pause after this wave from being taken for a sign of slow waves."""
+        self._last_ms += pause_ms
+
     def begin(self, waiting: int, last_wave_ms: int, now_ms: int) -> int:
         """Returns the size of the next wave. The previous wave took `last_wave_ms`."""
-        self._interval_ms += (now_ms - self._last_ms - self._interval_ms) / RECENT_WAVES
+        self._interval_ms += (max(now_ms - self._last_ms, 0) - self._interval_ms) / RECENT_WAVES
         self._last_ms = now_ms
         if not self._transfers:
             self._total_ms += self._pace.extra_ms if waiting > MANY_TRANSFERS else 0
