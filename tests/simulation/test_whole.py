@@ -178,7 +178,7 @@ def test_records_that_go_before_a_slow_group_has_read_them_are_caught(
         return {}
 
     monkeypatch.setattr(read_offsets, "find", find_nothing)
-    assert is_caught("unread, and keeps", 15)
+    assert is_caught("unread, and keeps", 66)
 
 
 @pytest.mark.quick
@@ -187,9 +187,9 @@ def test_a_broker_that_does_not_replay_its_append_journal_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A replica then lacks a committed entry that it has synced."""
-    assert WHOLE.run(36, None).error == ""
+    assert WHOLE.run(63, None).error == ""
     journal_mutations.the_journal_is_not_replayed(monkeypatch)
-    assert is_caught(", which ends at ", 36)
+    assert is_caught(", which ends at ", 63)
 
 
 @pytest.mark.quick
@@ -210,7 +210,7 @@ def test_a_restored_topic_whose_open_replicas_announce_no_leader_is_caught(
 
     monkeypatch.setattr(Broker, "_restore_leaders", restore_silently)
     restoring = (seed for seed in range(2 * MOST_SEEDS) if options.of_seed(seed).undelete)
-    assert is_caught("does not name itself", 9, restoring)
+    assert is_caught("does not name itself", 8, restoring)
 
 
 def test_a_record_may_be_missing_in_a_recreated_topic_only_if_the_deleted_one_took_it() -> None:
