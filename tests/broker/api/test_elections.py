@@ -1,4 +1,4 @@
-"""Metadata, Fetch and Produce responses during elections."""
+"""Metadata, FindCoordinator, Fetch and Produce responses during elections."""
 
 import asyncio
 from dataclasses import replace
@@ -8,7 +8,8 @@ import pytest
 from quorate_broker.api import current_leaders, elections
 from quorate_broker.api.context import Leadership
 from quorate_broker.errors import ErrorCode
-from quorate_broker.wire.messages import fetch, metadata
+from quorate_broker.groups import placement
+from quorate_broker.wire.messages import fetch, find_coordinator, metadata
 from quorate_testkit.broker.clients.kafka_client import (
     KafkaClient,
     produce_request,
@@ -182,3 +183,24 @@ def test_a_partition_is_moving_before_the_table_of_leaders_has_its_new_term():
     assert not elections.is_moving(node, place)
     view.leader_epoch = 7
     assert elections.is_moving(node, place)
+
+
+@on_tiered_cluster(3)
+async def test_every_broker_names_a_coordinator_throughout_its_transfer(cluster):
+    async def find(node_id):
+        context = cluster.broker(node_id).context
+        listener = context.image.brokers[1].listeners[0].name
+        request = find_coordinator.FindCoordinatorRequest(key="g")
+        return (await ask(context, request, 3, listener=listener)).node_id
+
+    await find(1)
+    await virtual_time.advance(2)
+    old = await find(1)
+    new, context, asked = old % 3 + 1, cluster.broker(old).context, []
+    topic = context.image.topics[placement.TOPIC]
+    index = placement.partition_for("g", len(topic.partitions))
+    moving = asyncio.create_task(context.transfer_leadership(topic.id, index, new))
+    while not moving.done():
+        asked += [asyncio.create_task(find(node_id)) for node_id in cluster.nodes]
+        await asyncio.sleep(0 if len(asked) % 90 else 0.001)
+    assert set(await asyncio.gather(*asked)) == {old, new}

@@ -1,4 +1,4 @@
-"""Delays a Metadata, Fetch or Produce response until the running elections have ended.
+"""Delays a response that names leaders until the running elections have ended.
 
 Kafka replaces a leader in one step, whereas a Raft group has no leader during an election, even
 in a planned transfer. If librdkafka first learns of a partition at that moment, it caches that the

@@ -1,16 +1,17 @@
 """FindCoordinator (10): find the broker that coordinates a group, or a transactional id.
 
 The coordinator is the leader of the key's partition of `__consumer_offsets` or
-`__transaction_state`; the first request creates that topic. While the partition has no reachable
-leader, the response is COORDINATOR_NOT_AVAILABLE, and clients retry. Next: `groups.placement`,
-which maps a key to its partition.
+`__transaction_state`; the first request creates that topic. The response waits for a running
+leadership transfer, because a Java consumer reads no records while it backs off. While the
+partition has no reachable leader, the response is COORDINATOR_NOT_AVAILABLE, and clients retry.
+Next: `groups.placement`, which maps a key to its partition.
 """
 
 from __future__ import annotations
 
 from collections.abc import Coroutine, Sequence
 
-from quorate_broker.api import metadata_commands
+from quorate_broker.api import elections, metadata_commands
 from quorate_broker.api.context import Call
 from quorate_broker.api.groups import coordination
 from quorate_broker.api.groups.context import InternalTopicsContext
@@ -34,12 +35,38 @@ Refusals = dict[str, KafkaError | None]
 def handle(
     context: InternalTopicsContext, call: Call, request: find_coordinator.FindCoordinatorRequest
 ) -> Response | Coroutine[object, None, Response]:
-    """Responds at once if the internal topic exists, so that later requests do not wait."""
+    """Responds at once if the coordinators are known, so that later requests do not wait."""
     keys = _keys(call, request)
     errors = {key: _refusal(context, call, request.key_type, key) for key in keys}
     topic = _TOPICS.get(request.key_type, "")
     if None in errors.values() and topic not in context.image.topics:
         return _make_topic_first(context, call, topic, keys, errors)
+    if _list_transfers(context, topic, errors):
+        return _await_transfers_first(context, call, topic, keys, errors)
+    return _find_all(context, call, topic, keys, errors)
+
+
+def _list_transfers(
+    context: InternalTopicsContext, topic_name: str, errors: Refusals
+) -> list[elections.PartitionId]:
+    """Lists the partitions of the accepted keys whose leadership is leaving a live broker."""
+    if (topic := context.image.topics.get(topic_name)) is None:
+        return []
+    accepted = (key for key, error in errors.items() if error is None)
+    found = []
+    for index in {placement.partition_for(key, len(topic.partitions)) for key in accepted}:
+        lead = context.leader(topic.id, index)
+        is_alive = (lead.former or lead).leader_id in context.live_brokers
+        if is_alive and elections.is_moving(context, (topic.id, index)):
+            found.append((topic.id, index))
+    return found
+
+
+async def _await_transfers_first(
+    context: InternalTopicsContext, call: Call, topic: str, keys: Sequence[str], errors: Refusals
+) -> Response:
+    deadline_ms = context.clock.monotonic_ms() + elections.MAX_DELAY_MS
+    await elections.wait(context, _list_transfers(context, topic, errors), deadline_ms)
     return _find_all(context, call, topic, keys, errors)
 
 
