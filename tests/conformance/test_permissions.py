@@ -61,7 +61,7 @@ OPERATIONS = {
     TRANSACTION: (Op.WRITE,),
 }
 COMPARED = {*api_rights.REFUSED.values()}
-DEPENDS_ON_GROUP = ("OFFSET_DELETE", "SHARE_GROUP_DESCRIBE", "_SHARE_GROUP_OFFSETS")
+DEPENDS_ON_GROUP = ("OFFSET_DELETE", "_GROUP_DESCRIBE", "_SHARE_GROUP_OFFSETS")
 """Whether these report a refused topic depends on the type and the members of the group, which the
 other requests change. Only the refusal of the group is compared."""
 RANGES = {"inside": "127.0.0.9/8", "exact": "127.0.0.1/32", "outside": "127.0.0.2/31", "v6": "::/0"}
