@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker import native
 from quorate_broker.api import grants
+from quorate_broker.api.context import is_remote
 from quorate_broker.api.current_leaders import CurrentLeaders
 from quorate_broker.api.fetch import fetch_sessions, replica_selection
 from quorate_broker.net.clients.connection_loan import ConnectionLoan, Offsets
@@ -241,7 +242,7 @@ class ClientLending:
                 partition.refresh()
                 source, state = None, _read_state(partition)
             is_kept = replica_selection.keeps_consumer(context, loan.call, partition, rack)
-            if is_kept and not state.start_offset <= offset < state.local_start_offset:
+            if is_kept and not is_remote(partition.state, offset):
                 yield partition, source or _make_source(partition, number, index, offset), state
 
     def _reserve_session(self, request: fetch.FetchRequest, version: int) -> grants.Session | None:

@@ -43,8 +43,8 @@ A broker that is silent for much longer counts as unreachable."""
 RETRY_DELAY_MS = 2_000
 """How long to wait before retrying a transfer. By then the previous attempt has ended."""
 SINGLE_TRANSFERS, TRANSFERS_PER_TARGET = 32, 16
-"""After the first transfers, so many in a row have the same target. A wave then interrupts the
-long polls of its consumers on one new leader instead of on all."""
+"""From transfer number `SINGLE_TRANSFERS` on, `TRANSFERS_PER_TARGET` leaderships in a row move to
+the same broker. A wave then interrupts a consumer's Fetch request on only one new leader."""
 
 
 class Transfer(msgspec.Struct, frozen=True):

@@ -51,7 +51,7 @@ class Waves:
         self._last_ms, self._interval_ms = now_ms, 0.0
 
     def choose_rest_ms(self, waiting: int, wave_ms: int, now_ms: int) -> float:
-        """Returns the pause after a wave. After a long wave, spare time extends the pause."""
+        """Returns the pause before the next transfers. Slow transfers extend it if time allows."""
         rest_ms = self._pace.rest * wave_ms
         if wave_ms > SHORT_WAVE_MS:
             left_ms = PLANNED_SHARE * (self._began_ms + self._total_ms - now_ms)
@@ -60,7 +60,7 @@ class Waves:
         return min(rest_ms, MAX_REST_MS)
 
     def plan_pause(self, pause_ms: int) -> None:
-        """Keeps a single pause after this wave from being taken for a sign of slow waves."""
+        """Excludes a planned pause from the average interval between waves."""
         self._last_ms += pause_ms
 
     def begin(self, waiting: int, last_wave_ms: int, now_ms: int) -> int:
