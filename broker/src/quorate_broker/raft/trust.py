@@ -7,12 +7,17 @@ therefore carries a `Caveat`:
     the log is   cause                                  the vote counts
     intact                                              always
     suspect      its end was cut off, or it is a copy   if all voters agree
-    lost         it is new, or was quarantined          never, but it does not object
+    lost         it is new, or was quarantined          only for an intact partner
 
 If all voters agree, no replica has more than the candidate, so waiting could not save an entry.
 This lets a group continue after a power cut has torn the last write of every replica. A voter whose
 disk was replaced has no entries, and is not waited for. If a suspect replica knows where its log
 ended, it votes normally for a candidate that has at least as much.
+
+A voter with a lost log objects to no candidate. An intact candidate counts that answer as a vote
+if its own log lists just these two voters. The candidate is then part of every majority, also in the
+joint configurations before and after (`changes`), so it has every committed entry and no rival.
+The candidate decides this, because a log that was corrupt at startup has no reliable membership.
 
 A copy has also lost its votes, so it may have elected a newer leader than the one that it now
 follows. A leader ignores such a follower until the other voters have confirmed the leadership.
@@ -39,6 +44,8 @@ def find_caveat(state: State, request: PreVote | Vote, is_granted: bool) -> Cave
 
 def record_vote(state: State, voter: Peer, is_granted: bool, caveat: Caveat) -> Outcome:
     """Records an answer to this member's election or pre-vote, and returns the outcome so far."""
+    if caveat == Caveat.LOST and voter == state.partner and not state.log.recovering:
+        is_granted, caveat = True, Caveat.NONE
     state.votes[voter] = caveat if is_granted or caveat else None
     votes = state.votes
 

@@ -4,6 +4,7 @@ import dataclasses
 
 import pytest
 
+from quorate_broker.log import checkpoint
 from quorate_broker.log.append_journal import replay
 from quorate_testkit.broker.simulation import journal_writer
 from quorate_testkit.broker.simulation.whole.run import WholeSimulation
@@ -168,6 +169,49 @@ def test_a_partition_continues_after_a_torn_write_on_every_replica(start, nodes,
         machine.disk.flip(path, positions.stop + 7)
     if is_one_lost:
         scene.machines[2].wipe()
+    scene.finish()
+
+
+def corrupt(machine, part):
+    """Kills the broker, and damages its replica so that the next start quarantines the log."""
+    folder = find_replica(machine).log.path
+    path, last = kill_and_locate(machine)
+    if part == "checkpoint":
+        machine.disk.flip(f"{folder}/{checkpoint.NAME}", 20)
+    else:
+        machine.disk.flip(path, {"base offset": last[3], "earlier batch": last.start - 5}[part])
+
+
+@pytest.mark.parametrize("part", ["base offset", "earlier batch", "checkpoint"])
+@pytest.mark.parametrize("victim", [0, 1], ids=["leader", "follower"])
+def test_one_of_two_replicas_that_starts_with_a_corrupt_log_is_rebuilt(start, victim, part):
+    scene = start(nodes=2, record_bytes=100)
+    damaged = scene.create_topics()[victim]
+    scene.write(2)
+    corrupt(damaged, part)
+    scene.rest(3)
+    scene.finish()
+    assert damaged.list_folder("/data/retired")
+
+
+@pytest.mark.parametrize("other_harm", [damage_last_batch, lambda one: corrupt(one, "checkpoint")])
+def test_two_replicas_elect_no_leader_if_one_is_corrupt_and_the_other_is_damaged(start, other_harm):
+    scene = start(nodes=2)
+    first, second = scene.restarting = scene.create_topics()
+    corrupt(first, "base offset")
+    other_harm(second)
+    scene.check_no_leader(first, second)
+
+
+def test_a_corrupt_replica_of_three_elects_no_lagging_replica(start):
+    scene = start()
+    complete, damaged, lagging = scene.create_topics()
+    lagging.kill()
+    scene.write(1)
+    complete.kill()
+    corrupt(damaged, "base offset")
+    scene.restarting = (damaged, lagging)
+    scene.check_no_leader(damaged, lagging)
     scene.finish()
 
 

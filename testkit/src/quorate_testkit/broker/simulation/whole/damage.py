@@ -97,8 +97,7 @@ class Damage:
             return False
         path, batches = self._list_tail(partition)
         if harm == "earlier batch":
-            # If one of two voters starts with a corrupt log, an administrator has to decide.
-            batches = [] if _count_voters(partition) == 2 else batches[:-1]
+            batches = batches[:-1]
         elif harm == "newest batch" or self._is_on_all_others(partition):
             batches = batches[-1:]
         else:
