@@ -44,10 +44,13 @@ READ_PLACEMENT = """
 import json, sys
 from confluent_kafka.admin import AdminClient
 
-topics = AdminClient({"bootstrap.servers": sys.argv[1]}).list_topics(timeout=60).topics
-found = [one for name in sys.argv[2:] for one in topics[name].partitions.values()]
-leaders = [sum(one.leader == node_id for one in found) for node_id in (1, 2, 3)]
-print(json.dumps([sum(len(one.isrs) < 3 for one in found), leaders]))
+admin = AdminClient({"bootstrap.servers": sys.argv[1], "log_level": 0})
+for _ in sys.stdin:
+    topics = admin.list_topics(timeout=60).topics
+    found = [one for name in sys.argv[2:] for one in topics[name].partitions.values()]
+    leaders = [sum(one.leader == node_id for one in found) for node_id in (1, 2, 3)]
+    lacking = sum(len(one.isrs) < 3 for one in found)
+    print(json.dumps({"under_replicated": lacking, "leaders": leaders}), flush=True)
 """
 
 
@@ -66,6 +69,23 @@ def released(kubectl: kube.Kubectl, api: Api, tmp_path: pathlib.Path) -> BrokerC
     return brokers
 
 
+def started(pod: kube.ClientPod, *words: str) -> contextlib.closing[LoadProgram]:
+    """Starts a program that answers orders in this pod."""
+    kubectl = pod.kubectl
+    command = [str(binaries.tool("kubectl")), f"--kubeconfig={kubectl.cluster.kubeconfig_path}"]
+    command += ["exec", "-i", "-n", kubectl.namespace, pod.name, "--", *words]
+    return contextlib.closing(LoadProgram(command))
+
+
+@pytest.fixture
+def admin(released: BrokerCluster) -> Iterator[LoadProgram]:
+    """One admin client for all readings of the placement, as in the benchmark. Starting a process
+    for each reading would take the CPU from the brokers that are being measured."""
+    arguments = (released.bootstrap, *timeline.TOPIC_NAMES)
+    with started(released.client, "python3", "-c", READ_PLACEMENT, *arguments) as program:
+        yield program
+
+
 @pytest.fixture
 def clients(released: BrokerCluster, tmp_path: pathlib.Path) -> Iterator[LoadProgram]:
     """The benchmark's Java clients, which write and read in a pod."""
@@ -77,10 +97,7 @@ def clients(released: BrokerCluster, tmp_path: pathlib.Path) -> Iterator[LoadPro
     pod = kube.ClientPod(kubectl, "java", extra_images.JAVA, cpu=CPU)
     pod.start()
     pod.run("tee", "client.properties", stdin=f"bootstrap.servers={released.bootstrap}\n")
-    command = [str(binaries.tool("kubectl")), f"--kubeconfig={kubectl.cluster.kubeconfig_path}"]
-    command += ["exec", "-i", "-n", kubectl.namespace, pod.name, "--", "java"]
-    command += [*load_programs.JVM, *load_programs.BRIEF_JVM, "Load"]
-    with contextlib.closing(LoadProgram(command)) as program:
+    with started(pod, "java", *load_programs.JVM, *load_programs.BRIEF_JVM, "Load") as program:
         harness.start_load(program, LOAD, "client.properties")
         yield program
 
@@ -93,7 +110,9 @@ def runs(brokers: BrokerCluster, tag: str) -> bool:
     return False
 
 
-def roll(brokers: BrokerCluster, clients: LoadProgram, tag: str) -> dict[str, float]:
+def roll(
+    brokers: BrokerCluster, clients: LoadProgram, admin: LoadProgram, tag: str
+) -> dict[str, float]:
     """Rolls to an image, and returns the benchmark's figures once the cluster is normal again."""
     line, began_s = Timeline(Progress(**clients.run("progress"))), time.monotonic()
     brokers.apply(version=tag, resources=RESOURCES)
@@ -106,8 +125,7 @@ def roll(brokers: BrokerCluster, clients: LoadProgram, tag: str) -> dict[str, fl
         if line.ended_s is None and runs(brokers, tag):
             line.ended_s = now_s
         if line.needs_placement and int(now_s) % ASK_EVERY == 0:
-            found = brokers.client.python(READ_PLACEMENT, brokers.bootstrap, *timeline.TOPIC_NAMES)
-            placement = Placement(*found)
+            placement = Placement(**admin.run("placement"))
             if placement.is_balanced and not placement.under_replicated:
                 line.settled_s = now_s
     figures = harness.figures_of(line, clients)
@@ -133,19 +151,22 @@ def published_sigterm_s() -> float:
 
 
 def test_no_send_fails_in_an_upgrade_and_the_next_roll_delays_records_like_one_restart(
-    released: BrokerCluster, clients: LoadProgram, figure: Callable[[str, float], None]
+    released: BrokerCluster,
+    clients: LoadProgram,
+    admin: LoadProgram,
+    figure: Callable[[str, float], None],
 ) -> None:
     reference = images.IMAGES["broker"].reference
     released.kubectl.cluster.tag_image(reference, f"{reference.rpartition(':')[0]}:next")
-    roll(released, clients, repository.RELEASED)  # restarts nothing, and warms up the clients
-    figure("upgrade_longest_s", roll(released, clients, "dev")["longest_s"])
+    roll(released, clients, admin, repository.RELEASED)  # only warms up the clients
+    figure("upgrade_longest_s", roll(released, clients, admin, "dev")["longest_s"])
     eventually(
         lambda: released.settled().get("metadataVersion") == FEATURE_LEVEL,
         deadline_s=NORMAL_S,
         what="the new feature level",
     )
 
-    longest_s = roll(released, clients, "next")["longest_s"]
+    longest_s = roll(released, clients, admin, "next")["longest_s"]
     figure("second_roll_longest_s", longest_s)
     shares = dict(native_shares(released))
     print("share of the native data path:", shares)
