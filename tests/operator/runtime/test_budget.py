@@ -132,13 +132,14 @@ def test_a_rollout_does_not_poll_while_a_broker_hands_over_its_leaderships(scene
             await harness.converge()
             harness.admin.says = survey()
             harness.edit(version="0.2.0")
-            await harness.run()
+            assert not (await harness.run()).is_restarting
             harness.fake.revision = "r2"
             harness.fake.run_controllers()
+            await harness.run()
             stopping = harness.fake.objects["pods", "shop", "orders-broker-2"]
             stopping["metadata"]["deletionTimestamp"] = "2100-01-01T00:00:00Z"
             result = await harness.run()
-            assert (result.soon, result.busy) == (False, True)
+            assert (result.soon, result.busy, result.is_restarting) == (False, True, True)
             del harness.says[2]
             assert (await harness.run()).soon
 

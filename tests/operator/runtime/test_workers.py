@@ -398,6 +398,24 @@ def test_periodic_reconciliations_have_jitter(result, wanted):
     assert len({round(pause / wanted, 3) for pause in pauses}) > 5
 
 
+@pytest.mark.parametrize(("is_restarting", "wanted"), [(False, 20), (True, 4)])
+def test_the_events_of_a_broker_restart_share_their_reconciliations(is_restarting, wanted):
+    passes = Passes()
+    passes.result = lambda: Result(exists=True, is_restarting=is_restarting)
+
+    async def story():
+        async with asyncio.TaskGroup() as group:
+            workers = Workers(group, passes, Sources(), loop.VirtualClock())
+            for _ in range(20):
+                workers.wake(KEY)
+                await asyncio.sleep(0.1)
+            await asyncio.sleep(5)
+            workers.stop()
+
+    loop.run(story())
+    assert len(passes.seen) == wanted
+
+
 def test_a_cluster_that_waits_for_a_window_is_reconciled_when_it_opens():
     """Clusters that wait for the same window are spread out."""
     pauses = moments(*[Result(exists=True, due_in_s=600.0)] * 20)

@@ -65,6 +65,9 @@ class Limits:
     settle_s: float = 0.05
     """The delay that lets one pass handle a burst of events, such as the events of a pod and of its
     StatefulSet."""
+    restart_settle_s: float = 0.75
+    """While a broker restarts, the delay from an event to its pass. The pod, its StatefulSet and
+    all brokers report each step of the restart, and the operator can only wait for the last."""
 
 
 class Passes(Protocol):
@@ -270,6 +273,8 @@ class Workers:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(pause):
                 await waker.wait()
+        if result.is_restarting and waker.is_set():
+            await asyncio.sleep(limits.restart_settle_s)
 
     def _jitter(self) -> float:
         return 1 + random.uniform(-self.limits.jitter, self.limits.jitter)

@@ -494,8 +494,9 @@ def test_planned_transfers_are_not_reported_as_leaderless_but_an_outage_is(scene
     story = Story(scene, old=(0,))
     story.workload = workload(permit=permit(0))
     story.change(0, terminating=is_stopping)
+    wave = SURVEYS["a partition has no leader"].partitions * 16
     story.survey = dataclasses.replace(
-        SURVEYS["a partition has no leader"], awaiting_leadership=() if is_stopping else (3,)
+        survey(), partitions=wave, awaiting_leadership=() if is_stopping else (3,)
     )
     waits = [] if is_stopping else [("AwaitingLeadership", "orders-broker-2")]
     assert (story.steps, story.blocked) == ([], waits)

@@ -72,6 +72,11 @@ def is_handing_over(context: ReconcileContext) -> bool:
     return any(pod.terminating and pod.name in observed.views for pod in observed.pods_of("broker"))
 
 
+def is_restarting(context: ReconcileContext) -> bool:
+    """Whether a rolling restart waits for a broker to stop, start or catch up."""
+    return context.rolling and not allows_eviction(context, cluster_state.derive(context))
+
+
 def allows_eviction(context: ReconcileContext, cluster: ClusterState) -> bool:
     """Whether Kubernetes may evict a broker. All brokers must be up, and all replicas in sync.
 
@@ -117,9 +122,11 @@ def _survey_blockers(context: ReconcileContext, survey: Survey, going: int) -> I
     for down in survey.nodes_down:
         if down != going:
             yield Blocked(Reason.BROKER_DOWN, context.names.broker_pod(down))
+    returned = sorted({*survey.awaiting_dns, *survey.awaiting_leadership} - {going})
+    room = max(1, LISTED - len(returned))
     # The last partitions catch up last, so their names change least often in the status.
-    yield from list(_partition_blockers(survey, going))[-LISTED:]
-    for waiting in sorted({*survey.awaiting_dns, *survey.awaiting_leadership} - {going}):
+    yield from list(_partition_blockers(survey, going))[-room:]
+    for waiting in returned:
         reason = Reason.DNS if waiting in survey.awaiting_dns else Reason.LEADERSHIP
         yield Blocked(reason, context.names.broker_pod(waiting))
 

@@ -164,6 +164,8 @@ class Result:
     """Whether to retry with exponential backoff."""
     soon: bool = False
     """Whether to reconcile again within seconds, to poll for a change on the brokers."""
+    is_restarting: bool = False
+    """Whether a rolling restart is replacing a broker's pod, which causes many events."""
     blocked: frozenset[str] = frozenset()
     """The reasons (plan.blocked.Reason) that currently block an operation."""
     unready: bool = False
@@ -406,6 +408,7 @@ class Reconciler:
             failed=bool(passed.failed or passed.refused or context.observed.unseen),
             soon=(bool(survey_target(context)) and may_act)
             or processor_status.expects_change(status, context.observed.now),
+            is_restarting=restart_safety.is_restarting(context),
             blocked=reasons,
             unready=not context.spec.hibernate and not (ready and ready.status == "True"),
             due_in_s=_due_in_s(context, reasons),
