@@ -555,6 +555,22 @@ def test_the_pause_after_the_coordinators_does_not_abort_a_hand_over(monkeypatch
     Brokers(12, 0, story).run()
 
 
+@pytest.mark.usefixtures("counts")
+@pytest.mark.parametrize(("many", "kept"), [(4, 4), (100, 0)])
+def test_only_a_large_hand_over_begins_with_a_pause(monkeypatch, many, kept):
+    monkeypatch.setattr(leadership_transfer, "MANY_WAITING", many)
+
+    def story(brokers):
+        first, *others = brokers.machines
+        first.stop()
+        brokers._pass(900_000)
+        assert len(brokers.leaders(*others)) == brokers.count - kept
+        brokers.wait(2)
+        assert (first.is_up, len(brokers.leaders())) == (False, brokers.count)
+
+    Brokers(12, 0, story).run()
+
+
 class Consumer:
     """A consumer of all partitions that the first broker leads, without a fetch session."""
 

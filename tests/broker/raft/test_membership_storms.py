@@ -206,7 +206,11 @@ class Storm:
         if self.cluster.nodes[other].log.recovering:
             return
         self.rotten += 1
-        self.do("rot", str(node))
+        if self.rotten % 2:
+            self.do("rot", str(node))
+        else:  # corruption that is found at startup leaves no membership
+            self.do("lose", str(node))
+            self.do("restart", str(node))
         self.commit_indexes.pop(node, None)
         if self.dice.random() < 0.5:
             self.crash(other)

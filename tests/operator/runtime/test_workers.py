@@ -406,10 +406,9 @@ def test_the_events_of_a_broker_restart_share_their_reconciliations(is_restartin
     async def story():
         async with asyncio.TaskGroup() as group:
             workers = Workers(group, passes, Sources(), loop.VirtualClock())
-            for _ in range(20):
+            for pause_s in [0.1] * 19 + [5]:
                 workers.wake(KEY)
-                await asyncio.sleep(0.1)
-            await asyncio.sleep(5)
+                await asyncio.sleep(pause_s)
             workers.stop()
 
     loop.run(story())

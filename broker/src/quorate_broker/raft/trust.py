@@ -15,8 +15,8 @@ disk was replaced has no entries, and is not waited for. If a suspect replica kn
 ended, it votes normally for a candidate that has at least as much.
 
 A voter with a lost log objects to no candidate. An intact candidate counts that answer as a vote
-if its own log lists just these two voters. The candidate is then part of every majority, also in the
-joint configurations before and after (`changes`), so it has every committed entry and no rival.
+if its own log lists just these two voters. The candidate is then part of every majority, also in
+the joint configurations before and after (`changes`), so it has every committed entry and no rival.
 The candidate decides this, because a log that was corrupt at startup has no reliable membership.
 
 A copy has also lost its votes, so it may have elected a newer leader than the one that it now

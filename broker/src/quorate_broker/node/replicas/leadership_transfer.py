@@ -23,6 +23,7 @@ from quorate_broker.errors import ErrorCode, KafkaError
 from quorate_broker.net.peers.peers import PeerLost, Peers
 from quorate_broker.node.replicas.leaders import Leaders
 from quorate_broker.node.replicas.replica_manager import ReplicaManager
+from quorate_broker.node.replicas.turns import MANY_WAITING
 from quorate_broker.partition.partition import Partition
 from quorate_broker.raft.progress import NEVER_MS
 
@@ -37,6 +38,9 @@ of timing out first."""
 POLL_INTERVAL_S = 0.02
 MAX_HAND_OVER_MS = 40_000
 """A stopping broker gives up after this time, even if it still makes progress."""
+NOTICE_S = 1.0
+"""The wait before `MANY_WAITING` or more transfers. Meanwhile Kubernetes removes the pod from its
+Services, which keeps every node busy, and the other brokers finish their background work."""
 MAX_FOLLOW_MS = 400
 """After a hand-over, clients get a millisecond for each leadership to follow, up to this limit.
 A broker that is silent for much longer counts as unreachable."""
@@ -160,6 +164,8 @@ class Transfers:
             if is_retry or target is None or not try_transfer(partition, target):
                 try_transfer(partition, None)
 
+        if sum(self._needs_transfer(p, asked_ms) for p in self._replica_manager) >= MANY_WAITING:
+            await asyncio.sleep(NOTICE_S)
         began_ms = progress_ms = now_ms = self._clock.monotonic_ms()
         while now_ms < min(progress_ms + timeout_ms, began_ms + MAX_HAND_OVER_MS):
             if not scheduler.transfers:
