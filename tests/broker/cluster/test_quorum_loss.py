@@ -43,6 +43,8 @@ def held(
         ({1: held((4, 9), "1234"), 2: held((4, 7), "1234")}, Recoverability.COMPLETE, 1),
         ({1: held((4, 9), "12345"), 2: held((5, 7), "12345")}, Recoverability.INCOMPLETE, 2),
         ({1: held((4, 9), "12345"), 2: held((4, 10), "12345")}, Recoverability.INCOMPLETE, 2),
+        ({1: held((0, -1), "", votes=False), 2: held((4, 9), "12")}, Recoverability.WHOLE, 0),
+        ({1: held((4, 9), "12", ok=False), 2: held((4, 9), "12")}, Recoverability.COMPLETE, 2),
         ({}, Recoverability.LOST, 0),
         ({1: held((4, 9), ok=False)}, Recoverability.LOST, 0),
         (

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from quorate_broker.cluster import commands
+from quorate_broker.node.replicas import quorum_recovery
 from quorate_broker.partition.replica import CorruptReplica
 from quorate_testkit.broker.harnesses.in_process_cluster import InProcessCluster, run_with_topic
 from quorate_testkit.broker.harnesses.single_node import produce
@@ -56,5 +57,18 @@ def test_a_cluster_of_two_goes_on_when_one_has_corrupt_metadata(role: str) -> No
         await cluster.nodes[1].context.controller(made)
         await cluster.until(lambda: len(cluster.replicas("later")) == 2)
         assert all(node.failure is None for node in cluster.nodes.values())
+
+    run(test)
+
+
+def test_recover_reports_the_loss_if_both_replicas_are_quarantined() -> None:
+    async def test(cluster: InProcessCluster) -> None:
+        await produce(cluster.replicas("t")[await cluster.leader("t", BOTH)], (b"k", b"v"))
+        partitions = cluster.replicas("t").values()
+        for partition in partitions:
+            partition.fail(CorruptReplica("rot"))
+        await cluster.until(lambda: all(one.replica.log.recovering for one in partitions))
+        (found,) = (await quorum_recovery.survey_losses(cluster.nodes[1].parts, ())).partitions
+        assert found.assessment.recoverability == "lost"
 
     run(test)

@@ -212,6 +212,8 @@ def summary(found: Json) -> Iterator[str]:
     if rebuilt := _list_rebuilt(found):
         yield f"{len(rebuilt):>7} of these are tiered, and keep their records in the object store"
     yield from _topics(found["partitions"])
+    if counts["incomplete"] or counts["lost"]:
+        yield "If a replica was corrupt, its broker has moved its files to the folder retired/."
 
 
 def _sentence(outlook: Json) -> str:

@@ -185,14 +185,6 @@ class ReplicaState:
         return self._raft.is_failed or self._log.recovering
 
     @property
-    def may_vote(self) -> bool:
-        """Whether the replica can vote. A replica that has lost data can vote only if the partition
-        has two voters, and then only for the other voter."""
-        return not self._raft.is_failed and (
-            not self._log.recovering or (self._raft.partner is not None and not self._log.suspicion)
-        )
-
-    @property
     def quiesced(self) -> bool:
         """Whether the Raft group has stopped its own heartbeats; see `Replica.wake`."""
         return self._raft.quiesced

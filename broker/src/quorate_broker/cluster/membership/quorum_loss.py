@@ -101,7 +101,11 @@ def assess_group(replicas: Mapping[Peer, ReplicaState]) -> GroupAssessment:
     best = max(usable, key=lambda peer: (log_position(usable[peer]), -peer.node_id))
     voter_sets = usable[best].members.voter_sets
     voting = [peer for peer, held in usable.items() if held.votes]
-    if quorum_recovery.may_elect(voter_sets, voting):
+    # An intact replica wins the election of two voters even if the other has lost entries.
+    is_pair = len(voter_sets) == 1 and len(voter_sets[0]) == 2
+    is_intact_partner = is_pair and best in voting and best in voter_sets[0]
+    readable = [peer for peer, held in replicas.items() if held.is_readable]
+    if quorum_recovery.may_elect(voter_sets, readable if is_intact_partner else voting):
         return GroupAssessment(Recoverability.WHOLE, remaining=replicas_by_node)
     others = frozenset().union(*voter_sets).difference(voting)
     could_commit = not all(voter_sets) or quorum_recovery.may_elect(voter_sets, others)

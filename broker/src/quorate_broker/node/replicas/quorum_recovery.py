@@ -133,7 +133,7 @@ def _describe_replica(partition: partitions.Partition) -> ReplicaState:
         partition.state.start_offset,
         partition.state.next_offset,
         replica.state.members,
-        votes=is_readable and replica.state.may_vote,
+        votes=is_readable and not replica.state.is_lost,
         is_readable=is_readable,
     )
 

@@ -64,7 +64,7 @@ def go_on(world: World, survivors: list[Host]) -> None:
         must(is_there, f"A: {peer} had committed {index}, and node {outlook.survivor} goes on")
     gone = world.checkers.truncate_history(best.log.last_index, best.log.term_at)
     world.seen["committed entries lost with the majority"] += gone > 0
-    voting = [peer for peer, process in left.items() if process.replica.state.may_vote]
+    voting = [peer for peer, process in left.items() if not process.replica.state.is_lost]
     known_term = max(process.replica.state.term for process in left.values())
     must(best.recover_quorum(voting, known_term), "G: the survivor does not go on")
 
@@ -74,5 +74,5 @@ def _held(process: Process) -> ReplicaState:
     last = log.last_term, log.last_index
     ends = log.start_offset, log.next_offset
     return ReplicaState(
-        GROUP, replica.state.term, *last, *ends, replica.state.members, replica.state.may_vote
+        GROUP, replica.state.term, *last, *ends, replica.state.members, not replica.state.is_lost
     )

@@ -268,7 +268,7 @@ class Site(TieredCluster):
         await self.has_leader()
 
         def have_caught_up() -> bool:
-            states = [one.state for one in self.replicas("t").values() if one.state.may_vote]
+            states = [one.state for one in self.replicas("t").values() if not one.state.is_lost]
             ends = [one.high_watermark for one in states if len(one.members.voters) == len(states)]
             return ends == [self.led.state.next_offset] * len(self.disks)
 
