@@ -178,7 +178,7 @@ def test_records_that_go_before_a_slow_group_has_read_them_are_caught(
         return {}
 
     monkeypatch.setattr(read_offsets, "find", find_nothing)
-    assert is_caught("unread, and keeps", 66)
+    assert is_caught("unread, and keeps", 69)
 
 
 @pytest.mark.quick
@@ -187,9 +187,9 @@ def test_a_broker_that_does_not_replay_its_append_journal_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A replica then lacks a committed entry that it has synced."""
-    assert WHOLE.run(63, None).error == ""
+    assert WHOLE.run(42, None).error == ""
     journal_mutations.the_journal_is_not_replayed(monkeypatch)
-    assert is_caught(", which ends at ", 63)
+    assert is_caught(", which ends at ", 42)
 
 
 @pytest.mark.quick

@@ -50,6 +50,13 @@ class Bench:
             job.run()
             self.log.job_done(job)
 
+    def sync_tail(self) -> None:
+        """Syncs the appends, but omits the checkpoint of a new segment, as a crash may do."""
+        job = self.log.take_job()
+        job.checkpoint = None
+        job.run()
+        self.log.job_done(job)
+
     def checkpoint(self) -> None:
         self.log.checkpoint(self.log.last_index, b"extra")
         self.sync()

@@ -25,7 +25,7 @@ def test_a_tail_is_recovered_without_any_free_space(bench: Bench, sealed: int) -
     bench.checkpoint()
     for _ in range(12):
         bench.append(size=300)
-    bench.sync()
+    bench.sync_tail()
     entries = bench.entries()
     bench.disk.fill()
     log = bench.crash()
@@ -63,7 +63,7 @@ def test_a_power_cut_at_any_step_of_that_changes_nothing(new_bench: Callable[...
         bench.checkpoint()
         for _ in range(12):
             bench.append(size=300)
-        bench.sync()
+        bench.sync_tail()
         entries = bench.entries()
         bench.disk.release_handles()
         bench.disk.fill()

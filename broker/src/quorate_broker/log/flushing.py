@@ -107,6 +107,11 @@ class Flusher:
         self._add_writes(job, pending, settings)
         if self._wants_checkpoint:
             self._add_checkpoint(job)
+            self.bytes_since_checkpoint = 0
+        elif any(write.seal for write in job.writes):
+            # Recovery notices a missing segment only if a checkpoint lists it. This checkpoint has
+            # no new producer state, so it must not postpone the next regular one.
+            self._add_checkpoint(job)
         job.strays, self._strays = self._strays, []
         self._strays_in_flight = job.strays
         self.job = job
@@ -181,7 +186,6 @@ class Flusher:
         job.removals, self._removals = self._removals, []
         self._on_disk_index = job.last_index
         self._wants_checkpoint = False
-        self.bytes_since_checkpoint = 0
 
     def _build_checkpoint(self) -> checkpoints.Checkpoint:
         known = checkpoints.from_layout(self._layout, self.extra_index, self.extra)

@@ -471,6 +471,15 @@ def test_a_flipped_bit_before_a_valid_batch_is_no_hole(bench: Bench) -> None:
     assert "valid batch after" in str(bench.open().corrupt)
 
 
+def test_a_lost_segment_is_corruption_as_soon_as_its_first_write_is_synced(bench: Bench) -> None:
+    while len(bench.files()) < 2:
+        bench.append(size=700)
+        bench.sync()
+    assert bench.log.bytes_since_checkpoint == bench.log.size_bytes
+    bench.disk.unlink(bench.files()[-1])
+    assert "is gone" in str(bench.open().corrupt)
+
+
 def test_a_hole_before_a_later_segment_is_corruption(new_bench: Callable[..., Bench]) -> None:
     """A segment is begun when the one before it is synced, so this hole was on disk once."""
     bench = new_bench(LogSettings(segment_bytes=3_000, preallocate_bytes=0, cache_bytes=0))
@@ -478,7 +487,7 @@ def test_a_hole_before_a_later_segment_is_corruption(new_bench: Callable[..., Be
     bench.checkpoint()
     for _ in range(6):
         bench.append(size=700)
-    bench.sync()
+    bench.sync_tail()
     assert len(bench.files()) == 2
     bench.overwrite(bench.files()[0], 1_024, bytes(512))
     assert "valid batch after" in str(bench.open().corrupt)

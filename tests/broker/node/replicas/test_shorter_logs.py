@@ -203,6 +203,21 @@ def test_two_replicas_elect_no_leader_if_one_is_corrupt_and_the_other_is_damaged
     scene.check_no_leader(first, second)
 
 
+@pytest.mark.parametrize("native", [0.0, 1.0])
+def test_a_replica_whose_newest_segment_was_deleted_elects_no_lagging_replica(start, native):
+    scene = start(native=native, segment_bytes=4_096)
+    complete, damaged, lagging = scene.create_topics()
+    lagging.kill()
+    scene.write(8)
+    complete.kill()
+    path = find_replica(damaged).log.active_path
+    damaged.kill()
+    damaged.disk.unlink(path)
+    scene.restarting = (damaged, lagging)
+    scene.check_no_leader(damaged, lagging)
+    scene.finish()
+
+
 def test_a_corrupt_replica_of_three_elects_no_lagging_replica(start):
     scene = start()
     complete, damaged, lagging = scene.create_topics()
