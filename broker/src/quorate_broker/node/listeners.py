@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from quorate_broker import config
@@ -17,6 +18,8 @@ from quorate_broker.net.clients.limits import ConnectionLimits, choose_max_idle_
 from quorate_broker.net.tls_ports import make_https
 from quorate_broker.node import forwarded_appends, peer_requests
 from quorate_broker.node.broker import Broker
+from quorate_broker.node.components import BrokerComponents
+from quorate_broker.node.replicas.scheduler import MANY_REPLICAS
 from quorate_broker.node.security.http_sign_in import make_sign_in
 from quorate_broker.node.security.security_status import SecurityState
 from quorate_broker.proxy import app as proxy_app
@@ -33,23 +36,77 @@ if TYPE_CHECKING:
     from quorate_broker.proxy.consumers.forwarding import Cluster
 
 
-async def open_all(
-    stack: contextlib.AsyncExitStack,
-    tasks: asyncio.TaskGroup,
-    broker: Broker,
-    security: SecurityState,
-    requests: peer_requests.PeerRequests,
-) -> list[server.Server]:
-    """Open the listeners, which `stack` closes again. Raises OSError if a port is in use."""
-    parts, context, settings = broker.parts, broker.context, broker.parts.settings
-    lending = None if broker.data_path is None else broker.data_path.clients
-    opened = []
-    for listener in settings.listeners:
-        opened.append(await server.serve(context, listener, limits(settings), tasks, lending))
-        stack.push_async_callback(opened[-1].close)
+POLL_S = 0.05
+ELECTIONS_S = 1.5
+"""The longest time for which queued clients wait for the elections."""
 
+
+class Listeners:
+    """The client listeners of a starting broker. `stack` closes them."""
+
+    def __init__(
+        self, stack: contextlib.AsyncExitStack, tasks: asyncio.TaskGroup, broker: Broker
+    ) -> None:
+        self._stack, self._tasks, self._broker = stack, tasks, broker
+        settings = broker.parts.settings
+        self._servers = [
+            server.Server(broker.context, one, limits(settings), tasks)
+            for one in settings.listeners
+        ]
+        for each in self._servers:
+            each.lending = None if broker.data_path is None else broker.data_path.clients
+            stack.push_async_callback(each.close)
+        self._is_open = self._has_queue = False
+        stack.callback(tasks.create_task(self._queue_clients(), name="queue clients").cancel)
+
+    async def _queue_clients(self) -> None:
+        """Let Kafka clients connect early if no other broker could serve them. A client whose
+        connection is refused backs off for up to a second."""
+        while not self._is_open:
+            if is_large_cluster_starting(self._broker.parts):
+                self._has_queue = True
+                for each in self._servers:
+                    await each.queue_clients()
+                return
+            await asyncio.sleep(POLL_S)
+
+    async def _wait_for_leaders(self) -> None:
+        """Clients that find no leader would repeat their requests, and slow down the elections."""
+        leaderless = list(self._broker.parts.replica_manager)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(ELECTIONS_S):
+                while True:
+                    leaderless = [one for one in leaderless if one.state.leader_id < 0]
+                    if not leaderless:
+                        return
+                    await asyncio.sleep(POLL_S)
+
+    async def open(
+        self, security: SecurityState, requests: peer_requests.PeerRequests
+    ) -> list[server.Server]:
+        """Serve clients, and return the Kafka listeners. Raises OSError if a port is in use."""
+        self._is_open = True
+        if self._has_queue:
+            await self._wait_for_leaders()
+        _follow_limits(self._broker.parts, self._servers)
+        for each in self._servers:
+            await each.open()
+        await _open_proxy(self._stack, self._tasks, self._broker, security, requests)
+        if self._broker.parts.settings.registry_enable:
+            await _open_registry(self._stack, self._broker, security)
+        return self._servers
+
+
+def is_large_cluster_starting(parts: BrokerComponents) -> bool:
+    """Whether this broker has many replicas, and all voters of the metadata are starting too."""
+    voters = {one.node_id for one in parts.controller.partition.state.members.voters}
+    is_large = parts.replica_manager.scheduler.replica_count >= MANY_REPLICAS
+    return is_large and bool(voters) and voters <= parts.leaders.starting
+
+
+def _follow_limits(parts: BrokerComponents, servers: Sequence[server.Server]) -> None:
     def limit() -> None:
-        for each in opened:
+        for each in servers:
             each.limit(limits(parts.settings))
 
     parts.dynamic_config.on_change(
@@ -61,11 +118,7 @@ async def open_all(
         ),
         limit,
     )
-
-    await _open_proxy(stack, tasks, broker, security, requests)
-    if settings.registry_enable:
-        await _open_registry(stack, broker, security)
-    return opened
+    limit()
 
 
 async def _open_registry(

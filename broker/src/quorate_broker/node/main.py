@@ -292,6 +292,7 @@ class Node:
                 keeper = tasks.create_task(work, name=name)
                 stack.callback(keeper.cancel)
             await parts.controller.form(genesis, self._peers)
+            ports = listeners.Listeners(stack, tasks, member) if self._environment.listens else None
             await registration.register(parts, self._view.version)
             if self.dynamic_config.needs_restart and await member.config_publisher.save():
                 log.info("Restarting to apply the cluster's current settings")
@@ -312,11 +313,8 @@ class Node:
                     async with asyncio.timeout(REPLICA_OPEN_TIMEOUT_S):
                         await member.users.wait_for_first()
             await self._authorization.follow(parts.controller)
-            if self._environment.listens:
-                opened = await listeners.open_all(
-                    stack, tasks, member, self._security, self._requests
-                )
-                self._view.servers.extend(opened)
+            if ports is not None:
+                self._view.servers.extend(await ports.open(self._security, self._requests))
             self._view.serving = self._has_served = True
             self._view.refresh()
             log.info("Broker %d of cluster %s serves clients", settings.node_id, genesis.cluster_id)

@@ -338,8 +338,8 @@ async def proxy_body(one: Running) -> None:
 async def open_doors(one: Running):  # type: ignore[no-untyped-def]
     """Open the listeners of a broker whose environment has none."""
     async with asyncio.TaskGroup() as tasks, contextlib.AsyncExitStack() as stack:
-        node = one.single.node
-        yield await listeners.open_all(stack, tasks, node.broker, node._security, node._requests)
+        ports = listeners.Listeners(stack, tasks, one.single.node.broker)
+        yield await ports.open(one.single.node._security, one.single.node._requests)
 
 
 async def offsets_topic(one: Running) -> None:

@@ -9,6 +9,7 @@ Next: `connection`.
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections import Counter
 from collections.abc import Coroutine, Iterable
 from typing import TYPE_CHECKING, Any
@@ -32,7 +33,7 @@ _BACKLOG = 1024
 
 
 class Server:
-    """An open Kafka listener. Create it with `serve`."""
+    """A Kafka listener. `serve` creates and opens one."""
 
     def __init__(
         self,
@@ -62,6 +63,7 @@ class Server:
         self._empty = asyncio.Event()
         self._empty.set()
         self._listening: asyncio.Server | None = None
+        self._binding = asyncio.Lock()
         self._sweeper: asyncio.TimerHandle | None = None
         self.tls: tls.TlsServer | None = None
         if listener.uses_tls:
@@ -92,21 +94,33 @@ class Server:
     def has_java_clients(self) -> bool:
         return any(one.software.startswith("apache-kafka-java ") for one in self._connections)
 
+    async def queue_clients(self) -> None:
+        """Let clients connect before `open`. They wait in the operating system's backlog."""
+        for each in (await self._bind()).sockets:
+            # asyncio's wrapper of the socket has no `listen`.
+            with socket.fromfd(each.fileno(), each.family, each.type) as same:
+                same.listen(_BACKLOG)
+
     async def open(self) -> None:
         """Bind the port and start accepting connections."""
-        loop = asyncio.get_running_loop()
-        self._listening = await loop.create_server(
-            self._accept,
-            listening.hosts(self.listener.host),
-            self.listener.port,
-            backlog=_BACKLOG,
-            start_serving=False,
-        )
-        descriptors.limit_server(self._listening)
+        bound = await self._bind()
         self._sweep()
         if self.tls is not None:
             self.tls.open()
-        await self._listening.start_serving()
+        await bound.start_serving()
+
+    async def _bind(self) -> asyncio.Server:
+        async with self._binding:
+            if self._listening is None:
+                self._listening = await asyncio.get_running_loop().create_server(
+                    self._accept,
+                    listening.hosts(self.listener.host),
+                    self.listener.port,
+                    backlog=_BACKLOG,
+                    start_serving=False,
+                )
+                descriptors.limit_server(self._listening)
+            return self._listening
 
     def _accept(self) -> asyncio.BufferedProtocol:
         connection = Connection(self)
