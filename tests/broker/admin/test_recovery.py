@@ -52,7 +52,7 @@ def test_ten_thousand_partitions_fit_a_screen_with_the_worst_topics_first() -> N
     text = "\n".join(lines)
     assert "broker 2: declared lost with --lost" in text
     assert "   7000 continue, and may lack the newest acknowledged records" in text
-    assert "   1000 have no replica left" in text
+    assert "   1000 have no replica left (a broker keeps a replaced log in retired/)" in text
     assert "and 991 more topics" in text
 
 

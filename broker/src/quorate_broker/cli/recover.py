@@ -208,12 +208,11 @@ def summary(found: Json) -> Iterator[str]:
     yield f"{counts['whole']:>7} partitions have a majority and need no recovery"
     yield f"{counts['complete']:>7} continue with every acknowledged record"
     yield f"{counts['incomplete']:>7} continue, and may lack the newest acknowledged records"
-    yield f"{counts['lost']:>7} have no replica left"
+    kept = " (a broker keeps a replaced log in retired/)" if counts["lost"] else ""
+    yield f"{counts['lost']:>7} have no replica left{kept}"
     if rebuilt := _list_rebuilt(found):
         yield f"{len(rebuilt):>7} of these are tiered, and keep their records in the object store"
     yield from _topics(found["partitions"])
-    if counts["incomplete"] or counts["lost"]:
-        yield "If a replica was corrupt, its broker has moved its files to the folder retired/."
 
 
 def _sentence(outlook: Json) -> str:
