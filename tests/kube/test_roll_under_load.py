@@ -79,8 +79,8 @@ def started(pod: kube.ClientPod, *words: str) -> contextlib.closing[LoadProgram]
 
 @pytest.fixture
 def admin(released: BrokerCluster) -> Iterator[LoadProgram]:
-    """One admin client for all readings of the placement, as in the benchmark. Starting a process
-    for each reading would take the CPU from the brokers that are being measured."""
+    """An admin client that reports leaders and in-sync replicas. It keeps running, as in the
+    benchmark, because starting a process for each request would take the CPU from the brokers."""
     arguments = (released.bootstrap, *timeline.TOPIC_NAMES)
     with started(released.client, "python3", "-c", READ_PLACEMENT, *arguments) as program:
         yield program

@@ -71,7 +71,7 @@ class Listeners:
             await asyncio.sleep(POLL_S)
 
     async def _wait_for_leaders(self) -> None:
-        """Clients that find no leader would repeat their requests, and slow down the elections."""
+        """Wait until the local partitions have leaders, because clients' retries slow elections."""
         leaderless = list(self._broker.parts.replica_manager)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(ELECTIONS_S):

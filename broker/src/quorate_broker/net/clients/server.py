@@ -33,7 +33,7 @@ _BACKLOG = 1024
 
 
 class Server:
-    """A Kafka listener. `serve` creates and opens one."""
+    """A Kafka listener. It serves clients from `open` until `close`."""
 
     def __init__(
         self,
