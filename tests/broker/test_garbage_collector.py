@@ -29,28 +29,28 @@ def _freeze_other_objects():
 def freeze_garbage(collector: Collector) -> weakref.ref:
     """Returns a cycle that has become garbage after it was frozen."""
     cycle, others = Cycle(), [[] for _ in range(UNFROZEN_OBJECTS)]
-    collector.review(10, False, False, 0)
+    collector.review(10, 0)
     assert len(gc.get_objects()) < len(others) / 10
     return weakref.ref(cycle)
 
 
-def test_young_cycles_are_collected_only_two_seconds_after_elections():
+def test_young_cycles_are_collected_twice_a_second():
     collector = Collector()
-    collector.review(1_000, True, True, 0)
+    collector.review(1_000, 0)
     cycles = [weakref.ref(Cycle()) for _ in range(20_000)]
-    collector.review(1_000, False, True, 1_999)
+    collector.review(1_000, 499)
     assert all(one() for one in cycles)
-    collector.review(1_000, False, True, 2_000)
+    collector.review(1_000, 500)
     assert not any(one() for one in cycles)
 
 
 def test_a_cycle_that_lives_for_minutes_is_collected_without_a_full_collection():
     collector, cycle = Collector(), Cycle()
     for now_ms in range(0, 4 * MEASURE_EVERY_MS, 10_000):
-        collector.review(10, False, False, now_ms)
+        collector.review(10, now_ms)
     old = weakref.ref(cycle)
     del cycle
-    collector.review(10, False, False, 4 * MEASURE_EVERY_MS)
+    collector.review(10, 4 * MEASURE_EVERY_MS)
     assert old() is None
 
 
@@ -62,7 +62,7 @@ def test_no_collection_of_a_growing_broker_visits_many_objects(monkeypatch):
     )
     for step in range(40):
         kept += [[] for _ in range(5_000)]
-        collector.review(10, False, False, step * 5_000)
+        collector.review(10, step * 5_000)
     assert len(visited) == 40
     assert max(visited) < 2 * UNFROZEN_OBJECTS
 
@@ -70,33 +70,32 @@ def test_no_collection_of_a_growing_broker_visits_many_objects(monkeypatch):
 def test_an_idle_broker_does_not_list_its_old_objects(monkeypatch):
     collector, listed, get_objects = Collector(), [], gc.get_objects
     old = [[] for _ in range(UNFROZEN_OBJECTS // 4)]
-    collector.review(10, False, False, 0)
+    collector.review(10, 0)
     monkeypatch.setattr(
         gc, "get_objects", lambda *age: listed.append(len(get_objects(*age))) or get_objects(*age)
     )
     for now_ms in range(0, MEASURE_EVERY_MS, 500):
-        collector.review(10, False, False, now_ms)
+        collector.review(10, now_ms)
     assert 0 < sum(listed) < len(old)
 
 
 @pytest.mark.parametrize(
-    ("frozen", "replicas", "is_moving", "is_collected"),
+    ("frozen", "replicas", "is_collected"),
     [
-        (590_000, 10, False, False),
-        (610_000, 10, False, True),
-        (610_000, 10, True, False),
-        (1_200_000, 3_500, False, False),
-        (1_300_000, 3_500, False, True),
+        (590_000, 10, False),
+        (610_000, 10, True),
+        (1_200_000, 3_500, False),
+        (1_300_000, 3_500, True),
     ],
 )
 def test_frozen_cycles_wait_until_the_replicas_cannot_explain_the_objects(
-    monkeypatch, frozen, replicas, is_moving, is_collected
+    monkeypatch, frozen, replicas, is_collected
 ):
     monkeypatch.setattr(gc, "get_freeze_count", iter([100_000, frozen]).__next__)
     collector = Collector()
     old = freeze_garbage(collector)
     collector._most_frozen = 2 * frozen  # half of them have been freed
-    collector.review(replicas, False, is_moving, MEASURE_EVERY_MS)
+    collector.review(replicas, MEASURE_EVERY_MS)
     assert (old() is None) == is_collected
 
 
@@ -107,7 +106,7 @@ def test_frozen_cycles_are_collected_whenever_scarce_memory_has_grown(monkeypatc
     with monkeypatch.context() as patch:
         for step, size in enumerate(sizes[1:], 1):
             patch.setattr(gc, "unfreeze", lambda size=size: collected.append(size))
-            collector.review(10, False, False, step * MEASURE_EVERY_MS)
+            collector.review(10, step * MEASURE_EVERY_MS)
     assert collected == [760, 850]
     assert gc.get_threshold() == garbage_collector.SCHEDULED_THRESHOLDS
 

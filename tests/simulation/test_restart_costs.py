@@ -18,10 +18,9 @@ from quorate_broker.core.wire.messages import fetch
 from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.runtime.data_path import client_lending
 from quorate_broker.runtime.data_path.data_path import DataPath
-from quorate_broker.runtime.membership.gossip import GossipService
-from quorate_broker.runtime.replicas import election_gate, hand_over, scheduler, turns
+from quorate_broker.runtime.replicas import election_gate
 from quorate_broker.runtime.replicas.partition_health import HealthScan
-from quorate_broker.runtime.storage.log_maintenance.retention import LogRetention
+from quorate_broker.shared.restart_limits import RESTARTS
 from quorate_testkit.broker.simulation.whole import options
 from quorate_testkit.broker.simulation.whole.clients import TOPIC, Client
 from quorate_testkit.broker.simulation.whole.machine import Machine
@@ -36,8 +35,6 @@ COUNTED = {
     "pre-votes": (election, "start_pre_vote"),
     "pre-vote replies": (election, "_answer_pre_vote"),
     "sources": (client_lending, "_make_source"),
-    "retention": (LogRetention, "_apply_in_steps"),
-    "full gossip": (GossipService, "send_all"),
 }
 
 
@@ -176,7 +173,7 @@ def test_each_event_costs_a_partition_only_a_few_messages_passes_and_recalls(
 
 
 def test_one_follower_replaces_a_killed_leader_without_waiting_for_a_timer(counts, monkeypatch):
-    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
+    monkeypatch.setitem(vars(RESTARTS), "many_elections", 4)
     monkeypatch.setattr(election_gate.ElectionGate, "review", lambda *_: None)
 
     def story(brokers):
@@ -246,8 +243,8 @@ def test_five_replicas_replace_a_crashed_candidate_before_the_election_timeout(g
 
 @pytest.mark.usefixtures("counts")
 def test_elections_and_transfers_wait_for_their_turn(monkeypatch):
-    monkeypatch.setattr(scheduler, "MAX_ELECTIONS", 2)
-    monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
+    monkeypatch.setitem(vars(RESTARTS), "max_elections", 2)
+    monkeypatch.setitem(vars(RESTARTS), "min_wave", 2)
 
     def find_most(brokers, count):
         return max(brokers._pass(2_000) or count() for _ in range(500))
@@ -305,7 +302,7 @@ def test_an_overload_does_not_delay_the_first_elections_after_a_restart():
 
 @pytest.mark.usefixtures("counts")
 def test_no_turn_is_wasted_on_a_follower_and_new_leaders_are_lent_at_once(monkeypatch):
-    monkeypatch.setattr(scheduler, "MAX_ELECTIONS", 2)
+    monkeypatch.setitem(vars(RESTARTS), "max_elections", 2)
 
     def story(brokers):
         brokers.wait(4)
@@ -316,7 +313,7 @@ def test_no_turn_is_wasted_on_a_follower_and_new_leaders_are_lent_at_once(monkey
         assert all(one.state.loan for one in brokers.leaders())
         assert (any(closed), closed[-1]) == (True, False)
 
-    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
+    monkeypatch.setitem(vars(RESTARTS), "many_elections", 4)
     Brokers(150, 1, story).run()
 
 
@@ -325,7 +322,7 @@ def test_no_turn_is_wasted_on_a_follower_and_new_leaders_are_lent_at_once(monkey
 def test_the_gate_closes_before_the_first_election_and_opens_even_without_a_majority(
     killed, monkeypatch
 ):
-    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
+    monkeypatch.setitem(vars(RESTARTS), "many_elections", 4)
 
     def story(brokers):
         survivor = brokers.machines[-1].parts.replica_manager.scheduler
@@ -341,25 +338,8 @@ def test_the_gate_closes_before_the_first_election_and_opens_even_without_a_majo
 
 
 @pytest.mark.usefixtures("counts")
-def test_a_broker_with_little_time_stops_in_larger_waves(monkeypatch):
-    monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
-    monkeypatch.setattr(scheduler, "TRANSFER_PACE", scheduler.TRANSFER_PACE._replace(total_ms=20))
-
-    def story(brokers):
-        replicas = brokers.replicas(brokers.machines[0])
-        brokers.machines[0].stop()
-        waves = (
-            brokers._pass(1_000) or sum(one.state.is_transferring for one in replicas)
-            for _ in range(500)
-        )
-        assert 2 < max(waves) < brokers.count // 3
-
-    Brokers(45, 0, story).run()
-
-
-@pytest.mark.usefixtures("counts")
 def test_the_others_elect_leaders_while_a_stopping_broker_closes_its_logs(monkeypatch):
-    monkeypatch.setattr(hand_over, "MAX_HAND_OVER_MS", 0)
+    monkeypatch.setitem(vars(RESTARTS), "max_hand_over_ms", 0)
 
     def story(brokers):
         first, *others = brokers.machines
@@ -390,7 +370,7 @@ def test_a_crash_does_not_answer_the_pre_votes_of_an_earlier_restart(counts):
 
 @pytest.mark.usefixtures("counts")
 def test_the_gate_opens_only_when_clients_can_find_every_new_leader(monkeypatch):
-    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 1)
+    monkeypatch.setitem(vars(RESTARTS), "many_elections", 1)
 
     def story(brokers):
         first, second, third = brokers.machines
@@ -405,9 +385,10 @@ def test_the_gate_opens_only_when_clients_can_find_every_new_leader(monkeypatch)
     Brokers(45, 0, story).run()
 
 
-def test_a_hand_over_holds_background_work_and_leaves_the_health_unchanged(counts, monkeypatch):
-    monkeypatch.setattr(scheduler, "MANY_REPLICAS", 10)
-    monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 1)
+@pytest.mark.usefixtures("counts")
+def test_a_hand_over_leaves_the_health_unchanged(monkeypatch):
+    monkeypatch.setitem(vars(RESTARTS), "min_wave", 1)
+    monkeypatch.setitem(vars(RESTARTS), "waves", 100)
 
     def story(brokers):
         first, second, _ = brokers.machines
@@ -415,41 +396,13 @@ def test_a_hand_over_holds_background_work_and_leaves_the_health_unchanged(count
             machine.draw_work_us = lambda: 100_000
         first.stop()
         brokers._pass(300_000)
-        counts.clear()
         for _ in range(104):
             brokers._pass(50_000)
             assert not HealthScan().measure(second.parts).leaderless
         assert 0 < len(brokers.leaders(first)) < brokers.count // 3
-        assert counts["retention"] == counts["full gossip"] == 0
         brokers.wait(15)
-        assert min(counts["retention"], counts["full gossip"]) > 0
 
     Brokers(60, 0, story).run()
-
-
-@pytest.mark.usefixtures("counts")
-def test_all_brokers_hold_background_work_while_leaderships_return(monkeypatch):
-    monkeypatch.setattr(scheduler, "MANY_REPLICAS", 10)
-    monkeypatch.setattr(scheduler, "MAX_TRANSFERS", 2)
-
-    def story(brokers):
-        def list_held():
-            schedulers = (one.parts.replica_manager.scheduler for one in brokers.machines)
-            return [one.background_gate.is_closed for one in schedulers]
-
-        first = brokers.machines[0]
-        first.kill()
-        brokers.wait(5)
-        brokers.start(first)
-        brokers.wait(4)
-        first.draw_work_us = lambda: 50_000
-        brokers._until(lambda: len(brokers.leaders(first)) > 8, 20 * SECOND, "no balancing")
-        assert all(list_held())
-        brokers.wait(10)
-        assert not any(list_held())
-        brokers.check_normal()
-
-    Brokers(45, 0, story).run()
 
 
 @pytest.mark.usefixtures("counts")
@@ -472,13 +425,16 @@ def test_a_stopping_broker_stays_connected_while_its_clients_move():
         first.stop()
         assert any(brokers._pass(5_000) or not brokers.leaders(first) for _ in range(1_000))
         contacts = second.parts.replica_manager.scheduler.contacts
-        assert [brokers._pass(90_000) or 1 in contacts.reachable for _ in range(2)] == [True, False]
+        assert [brokers._pass(us) or 1 in contacts.reachable for us in (40_000, 90_000)] == [
+            True,
+            False,
+        ]
 
     Brokers(150, 0, story).run()
 
 
 def test_the_other_follower_waits_longer_on_a_broker_with_many_replicas(counts, monkeypatch):
-    monkeypatch.setattr(scheduler, "REPLICAS_PER_MS", 0.05)
+    monkeypatch.setitem(vars(RESTARTS), "replicas_per_ms", 0.05)
 
     def story(brokers):
         first, second, third = brokers.machines
@@ -505,30 +461,8 @@ def test_a_stopping_broker_follows_its_successors_on_the_native_path():
     Brokers(150, 1, story).run()
 
 
-def test_many_slow_elections_cause_no_rival_elections(counts, monkeypatch):
-    # With a higher threshold, the timers of the last few partitions would run by design.
-    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 1)
-    monkeypatch.setattr(scheduler, "MAX_ELECTIONS", 2)
-    due, tick = [], election.tick
-
-    def story(brokers):
-        first, *others = brokers.machines
-        for machine in others:
-            machine.draw_work_us = lambda: 30_000
-        groups = {one.group for one in brokers.leaders(first)}
-        monkeypatch.setattr(election, "tick", lambda state: due.append(state.group) or tick(state))
-        first.kill()
-        brokers.wait(3)
-        assert len(brokers.leaders()) == brokers.count
-        assert groups.isdisjoint(due)
-
-    Brokers(90, 0, story).run()
-
-
 @pytest.mark.usefixtures("counts")
-def test_held_timers_replace_a_candidate_that_hangs(monkeypatch):
-    monkeypatch.setattr(election_gate, "MANY_ELECTIONS", 4)
-
+def test_the_other_followers_replace_a_candidate_that_hangs():
     def story(brokers):
         first, second, *others = brokers.machines
         groups = {one.group for one in brokers.leaders(first)}
@@ -538,38 +472,6 @@ def test_held_timers_replace_a_candidate_that_hangs(monkeypatch):
         assert groups <= {one.group for one in brokers.leaders(*others)}
 
     Brokers(60, 0, story, size=5).run()
-
-
-@pytest.mark.usefixtures("counts")
-def test_the_pause_after_the_coordinators_does_not_abort_a_hand_over(monkeypatch):
-    monkeypatch.setattr(turns, "MANY_WAITING", 2)
-    monkeypatch.setattr(turns, "COORDINATOR_REST_MS", 4_000)
-
-    def story(brokers):
-        (leader,) = (one for one in brokers.machines if one.parts.controller.partition.is_leader)
-        leader.stop()
-        brokers._pass(3_800_000)
-        assert len(brokers.leaders(leader)) == brokers.count // 3
-        brokers.wait(2)
-        assert (leader.is_up, len(brokers.leaders())) == (False, brokers.count)
-
-    Brokers(12, 0, story).run()
-
-
-@pytest.mark.usefixtures("counts")
-@pytest.mark.parametrize(("many", "kept"), [(4, 4), (100, 0)])
-def test_only_a_large_hand_over_begins_with_a_pause(monkeypatch, many, kept):
-    monkeypatch.setattr(hand_over, "MANY_WAITING", many)
-
-    def story(brokers):
-        first, *others = brokers.machines
-        first.stop()
-        brokers._pass(900_000)
-        assert len(brokers.leaders(*others)) == brokers.count - kept
-        brokers.wait(2)
-        assert (first.is_up, len(brokers.leaders())) == (False, brokers.count)
-
-    Brokers(12, 0, story).run()
 
 
 class Consumer:

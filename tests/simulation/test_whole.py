@@ -12,6 +12,7 @@ from quorate_broker.core.partition.transaction_table import TransactionTable
 from quorate_broker.interfaces.kafka.fetch import offset_for_leader_epoch
 from quorate_broker.node.broker import Broker
 from quorate_broker.runtime.data_path.data_path import DataPath
+from quorate_broker.runtime.replicas.replica_reconciler import ReplicaReconciler
 from quorate_broker.runtime.storage import read_offsets
 from quorate_testkit.broker.simulation import journal_mutations
 from quorate_testkit.broker.simulation.batch import Batch, run_twice
@@ -20,6 +21,7 @@ from quorate_testkit.broker.simulation.layers import TRANSACTIONS, WHOLE
 from quorate_testkit.broker.simulation.mutations import Mutation
 from quorate_testkit.broker.simulation.mutations import is_caught as is_violation
 from quorate_testkit.broker.simulation.whole import mutations, options, recreated, run
+from quorate_testkit.broker.simulation.whole.undeleted import UNDELETED
 
 SHORT, ROWS = 1, 4
 """Each row has every kind of fault; the last ones run with the long tests."""
@@ -227,6 +229,13 @@ def test_a_restored_topic_whose_open_replicas_announce_no_leader_is_caught(
     def restore_silently(broker: Broker, groups: list[str]) -> None:
         broker._replicas.leaders.restore(groups)
 
+    async def shut_others(reconciler: ReplicaReconciler, topic_id: uuid.UUID, index: int) -> None:
+        """Few seeds would restore the topic before its replicas have closed."""
+        if reconciler._parts.controller.image.deleted_topics[topic_id].topic.name != UNDELETED:
+            await shut(reconciler, topic_id, index)
+
+    shut = ReplicaReconciler._shut
+    monkeypatch.setattr(ReplicaReconciler, "_shut", shut_others)
     monkeypatch.setattr(Broker, "_restore_leaders", restore_silently)
     restoring = (seed for seed in range(2 * MOST_SEEDS) if options.of_seed(seed).undelete)
     assert is_caught("does not name itself", 8, restoring)

@@ -27,6 +27,7 @@ from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.runtime.storage.drop_report import DropReport
 from quorate_broker.shared import config, pacing
 from quorate_broker.shared.clock import SystemClock
+from quorate_broker.shared.restart_limits import RESTARTS
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.scheduler import ImmediateScheduler
 from quorate_testkit.broker.harnesses.call_counter import calls_by_pass
@@ -227,7 +228,7 @@ def test_the_health_scan_skips_a_large_topic_only_while_nothing_changes(monkeypa
         lambda: setattr(parts, "settings", config.Settings(min_insync_replicas=2)),
         lambda: image._update_partitions(image.topics["t"], {3: TargetChanged((ONE,))}),
         lambda: leaders.update_from_replica(groups[5], 2, NO_LEADER, 0),
-        lambda: setattr(parts.clock, "monotonic_ms", lambda: partition_health.TRANSFER_MS),
+        lambda: setattr(parts.clock, "monotonic_ms", lambda: RESTARTS.transfer_ms),
         lambda: setattr(parts.peers, "alive", lambda _: False),
     ):
         change()

@@ -8,7 +8,7 @@ import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from quorate_broker.core.raft.health import MAX_FACTOR
+from quorate_broker.shared.restart_limits import RESTARTS
 from quorate_testkit.broker import processes, small_disk, usage
 from quorate_testkit.broker.processes import eventually
 
@@ -131,7 +131,7 @@ def test_all_brokers_extend_their_timeouts_while_one_lacks_cpu_time(tmp_path):
                 time.sleep(0.35)
                 cluster.signal(3, signal.SIGCONT)
                 time.sleep(0.05)
-            return read_factor() == MAX_FACTOR
+            return read_factor() == RESTARTS.max_factor
 
         eventually(starve, "broker 1 extends its timeouts", PATIENCE_S)
-        eventually(lambda: read_factor() < MAX_FACTOR, "the factor decays", PATIENCE_S)
+        eventually(lambda: read_factor() < RESTARTS.max_factor, "the factor decays", PATIENCE_S)

@@ -219,8 +219,7 @@ class Broker:
             now_ms = self._clock.monotonic_ms()
             liveness.tick(now_ms)
             if (collector := self._resources.environment.collector) is not None:
-                gates = scheduler.election_gate.is_closed, scheduler.background_gate.is_closed
-                collector.review(scheduler.replica_count, *gates, now_ms)
+                collector.review(scheduler.replica_count, now_ms)
             if self._view.serving and self.replica_reconciler.has_tried_all:
                 self.parts.leaders.starting.discard(self._peers.me.node_id)
             before, alive = alive, self._alive_brokers()

@@ -27,7 +27,6 @@ from quorate_broker.node import peer_requests
 from quorate_broker.node.broker import Broker
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas import forwarded_appends
-from quorate_broker.runtime.replicas.scheduler import MANY_REPLICAS
 from quorate_broker.runtime.security.http_sign_in import make_sign_in
 from quorate_broker.runtime.security.security_status import SecurityState
 from quorate_broker.shared import config, lazy_imports
@@ -35,11 +34,6 @@ from quorate_broker.shared import config, lazy_imports
 if TYPE_CHECKING:
     from quorate_broker.features.proxy.consumers.forwarding import Cluster
     from quorate_broker.features.proxy.reading.on_broker import LocalBackend
-
-
-POLL_S = 0.05
-ELECTIONS_S = 1.5
-"""The longest time for which queued clients wait for the elections."""
 
 
 class Listeners:
@@ -57,38 +51,11 @@ class Listeners:
         for each in self._servers:
             each.lending = None if broker.data_path is None else broker.data_path.clients
             stack.push_async_callback(each.close)
-        self._is_open = self._has_queue = False
-        stack.callback(tasks.create_task(self._queue_clients(), name="queue clients").cancel)
-
-    async def _queue_clients(self) -> None:
-        """Let Kafka clients connect early if no other broker could serve them. A client whose
-        connection is refused backs off for up to a second."""
-        while not self._is_open:
-            if is_large_cluster_starting(self._broker.parts):
-                self._has_queue = True
-                for each in self._servers:
-                    await each.queue_clients()
-                return
-            await asyncio.sleep(POLL_S)
-
-    async def _wait_for_leaders(self) -> None:
-        """Wait until the local partitions have leaders, because clients' retries slow elections."""
-        leaderless = list(self._broker.parts.replica_manager)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(ELECTIONS_S):
-                while True:
-                    leaderless = [one for one in leaderless if one.state.leader_id < 0]
-                    if not leaderless:
-                        return
-                    await asyncio.sleep(POLL_S)
 
     async def open(
         self, security: SecurityState, requests: peer_requests.PeerRequests
     ) -> list[server.Server]:
         """Serve clients, and return the Kafka listeners. Raises OSError if a port is in use."""
-        self._is_open = True
-        if self._has_queue:
-            await self._wait_for_leaders()
         _follow_limits(self._broker.parts, self._servers)
         for each in self._servers:
             await each.open()
@@ -96,13 +63,6 @@ class Listeners:
         if self._broker.parts.settings.registry_enable:
             await _open_registry(self._stack, self._broker, security)
         return self._servers
-
-
-def is_large_cluster_starting(parts: BrokerComponents) -> bool:
-    """Whether this broker has many replicas, and all voters of the metadata are starting too."""
-    voters = {one.node_id for one in parts.controller.partition.state.members.voters}
-    is_large = parts.replica_manager.scheduler.replica_count >= MANY_REPLICAS
-    return is_large and bool(voters) and voters <= parts.leaders.starting
 
 
 def _follow_limits(parts: BrokerComponents, servers: Sequence[server.Server]) -> None:

@@ -57,6 +57,7 @@ from quorate_broker.shared import config, long_passes, native
 from quorate_broker.shared.clock import Clock, new_uuid
 from quorate_broker.shared.cluster_clock import ClusterClock
 from quorate_broker.shared.garbage_collector import Collector
+from quorate_broker.shared.restart_limits import RESTARTS
 
 log = logging.getLogger("quorate_broker.node.main")
 
@@ -64,9 +65,6 @@ EXIT_FAILED = 1
 EXPECTED_ERRORS = (DataDirError, JournalError, OSError)
 """Errors that the environment causes. They are not bugs, so they are logged without a traceback."""
 EARLY_MESSAGES = 16
-DISMISSAL_FACTOR = 5
-"""Closing the idle connections takes this many times as long as the wait after a hand-over."""
-HAND_OVER_MS = 3_000
 REPLICA_OPEN_TIMEOUT_S = 5.0
 """How long startup waits for the local replicas to open before it opens the listeners.
 
@@ -149,7 +147,6 @@ class Node:
         self._stopping = asyncio.Event()
         """Set when the broker is asked to stop, or is retired."""
         self._has_served = self._has_left = False
-        self._follow_ms = 0
         self._settings = settings
         """The startup settings, which provide the node id and the listeners. All other settings
         come from `dynamic_config`."""
@@ -296,7 +293,7 @@ class Node:
             member = await self._open_broker(self._founders(genesis))
             parts = member.parts
             self._start_data_path(member, stack)
-            stack.push_async_callback(self._disconnect, peering)
+            stack.callback(self._disconnect, peering)
             for feature in self.features:
                 stack.push_async_callback(feature.close)
             for name, work in member.background_tasks().items():
@@ -336,7 +333,8 @@ class Node:
             self._view.serving = False
             if not (self._disks.journal_lost or self._retired):
                 async with self._start_check.recording_stop(parts):
-                    await self._hand_over(member)
+                    follow_ms = await member.hand_over(RESTARTS.hand_over_stall_ms)
+                    await asyncio.sleep(follow_ms / 1000)
 
     async def _record_start(self, parts: BrokerComponents) -> None:
         """Returns only if the data directory may be used. Otherwise the broker restarts."""
@@ -349,27 +347,14 @@ class Node:
             await self._view.changed(self._view.overview().version)
         await self._record_start(parts)
 
-    async def _hand_over(self, member: Broker) -> None:
-        """Move the leaderships to other brokers, and give the clients time to follow."""
-        self._follow_ms = await member.hand_over(HAND_OVER_MS)
-        if not self._follow_ms:
-            return  # dismissed clients would only reconnect to this broker
-        await asyncio.sleep(self._follow_ms / 1000)
-        seconds = DISMISSAL_FACTOR * self._follow_ms / 1000
-        await asyncio.gather(*(one.dismiss_idle_clients(seconds) for one in self._view.servers))
-
-    async def _disconnect(self, peering: asyncio.Task[None]) -> None:
+    def _disconnect(self, peering: asyncio.Task[None]) -> None:
         """Leave the other brokers, after the clients' connections have closed and before the logs.
 
-        The departure keeps the other brokers busy, so the clients get time to move first. The logs
-        can take seconds to close, and the partitions that this broker still leads need elections.
+        The logs can take seconds to close, and the partitions that this broker still leads need
+        elections.
         """
-        try:
-            if self._follow_ms:
-                await asyncio.sleep(self._follow_ms / 1000)
-        finally:
-            self._has_left = True
-            peering.cancel()
+        self._has_left = True
+        peering.cancel()
 
     async def _form(self) -> Genesis:
         restorer = self.features.backups.restorer

@@ -20,8 +20,6 @@ THRESHOLDS = 10_000, 10, 10
 SCHEDULED_THRESHOLDS = 200_000, 10, 1 << 30
 """While `Collector` schedules the collections, Python's own collections only bound the garbage."""
 YOUNG_EVERY_MS, MEASURE_EVERY_MS = 500, 30_000
-CATCH_UP_MS = 2_000
-"""The time after many elections in which the clients follow the new leaders."""
 UNFROZEN_OBJECTS = 20_000
 """The number of objects that a short collection can visit. They take 20 ms on a slow core."""
 LEAKED_OBJECTS = 500_000
@@ -67,17 +65,15 @@ class Collector:
         self._baseline: tuple[int, int] | None = None
         """The numbers of frozen objects and of replicas after the last full collection."""
 
-    def review(self, replicas: int, is_electing: bool, is_moving: bool, now_ms: int) -> None:
+    def review(self, replicas: int, now_ms: int) -> None:
         """Runs the collections that are due. Call it several times a second."""
         gc.set_threshold(*SCHEDULED_THRESHOLDS)
-        if is_electing:
-            self._young_ms = now_ms + CATCH_UP_MS
         if now_ms < self._young_ms:
             return
         self._young_ms = now_ms + YOUNG_EVERY_MS
         if now_ms >= self._measure_ms:
             self._measure_ms = now_ms + MEASURE_EVERY_MS
-            if self._is_memory_scarce() or (not is_moving and self._may_leak(replicas)):
+            if self._is_memory_scarce() or self._may_leak(replicas):
                 gc.unfreeze()
                 self._baseline = None
             self._collect_unfrozen()

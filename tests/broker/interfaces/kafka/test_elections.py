@@ -1,7 +1,6 @@
 """Metadata, FindCoordinator, Fetch and Produce responses during elections."""
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
@@ -10,10 +9,9 @@ from quorate_broker.core.wire.messages import fetch, find_coordinator, metadata
 from quorate_broker.interfaces.kafka import current_leaders, elections
 from quorate_broker.interfaces.kafka.context import Leadership
 from quorate_broker.shared.errors import ErrorCode
+from quorate_broker.shared.restart_limits import RESTARTS
 from quorate_testkit.broker.clients.kafka_client import (
-    KafkaClient,
     produce_request,
-    serving,
     some_batch,
 )
 from quorate_testkit.broker.fakes import virtual_time
@@ -92,7 +90,7 @@ def test_an_election_without_a_winner_delays_only_the_first_responses():
         node.leaders[node.image.topics["t"].id, 0] = Leadership(-1, 7, (), began_ms)
         for _ in range(3):
             assert await find_leader(node, LIBRDKAFKA) == -1
-            assert 0 <= node.clock.monotonic_ms() - began_ms - elections.MAX_DELAY_MS < 10
+            assert 0 <= node.clock.monotonic_ms() - began_ms - RESTARTS.election_ms < 10
 
     virtual_time.run(main())
 
@@ -104,45 +102,6 @@ def make_electing_node():
     place = node.image.topics["t"].id, 0
     node.leaders[place] = Leadership(-1, 7, (), node.clock.monotonic_ms(), Leadership(2, 6, (1, 2)))
     return node, place
-
-
-@pytest.mark.parametrize(("version", "expected"), [(9, (3, 7)), (10, (2, 6))])
-def test_only_a_client_that_follows_leaders_gets_the_former_leader(version, expected, monkeypatch):
-    node, place = make_electing_node()
-    node.topic("other")
-    wait = elections.wait
-
-    def elect(*arguments):
-        node.leaders[place] = Leadership(3, 7, (3,))
-        return wait(*arguments)
-
-    async def main():
-        async with serving(node) as server:
-            client = await KafkaClient.connect(server.port)
-            await client.ask(produce_request("other", some_batch()), version)
-            response = await client.ask(metadata.MetadataRequest(topics=None), 12)
-            await client.close()
-        return response.topics[0].partitions[0]
-
-    monkeypatch.setattr(elections, "MAX_DELAY_MS", 60_000)
-    monkeypatch.setattr(elections, "wait", elect)
-    found = asyncio.run(main())
-    assert (found.error_code, found.leader_id, found.leader_epoch) == (0, *expected)
-
-
-def test_the_former_leader_is_named_only_while_the_election_is_young():
-    async def main():
-        node, place = make_electing_node()
-        node.clock, found = virtual_time.LoopClock(), []
-        node.leaders[place] = replace(node.leaders[place], election_ms=node.clock.monotonic_ms())
-        for _ in range(2):
-            request = metadata.MetadataRequest(topics=None)
-            response = await ask(node, request, 12, follows_leaders=True)
-            found.append(response.topics[0].partitions[0].leader_id)
-            await virtual_time.advance(0.6)
-        assert found == [2, -1]
-
-    virtual_time.run(main())
 
 
 @pytest.mark.parametrize(

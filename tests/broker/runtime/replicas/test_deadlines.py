@@ -7,7 +7,6 @@ from collections.abc import Awaitable, Callable
 from typing import Any, cast
 
 from quorate_broker.runtime.replicas.deadlines import NO_DEADLINE_MS, Deadlines
-from quorate_broker.runtime.replicas.timer_hold import TimerHold
 from quorate_broker.shared.clock import SystemClock
 from quorate_testkit.broker.harnesses.partition_harness import ManualClock
 
@@ -142,38 +141,5 @@ def test_shrunken_timeouts_are_read_a_few_at_a_time_and_distant_deadlines_not_at
             one.deadline_ms = 0
         bedside.deadlines.update_all()
         assert [bedside.due(now_ms) for now_ms in (0, 1, 2)] == [sleepers[:2], sleepers[2:4], []]
-
-    run(test)
-
-
-def hold_two(bedside: Bedside) -> tuple[TimerHold, Any, Any]:
-    hold, sleepers = TimerHold(bedside.deadlines), cast(Any, (Sleeper(10), Sleeper(20)))
-    bedside.moved(*sleepers)
-    hold.begin(sleepers, 0)
-    return hold, *sleepers
-
-
-def test_held_timers_wait_until_no_election_advances() -> None:
-    async def test(bedside: Bedside) -> None:
-        hold, one, other = hold_two(bedside)
-        for now_ms in (400, 800):
-            assert hold.absorb(one)
-            hold.review(500, now_ms)
-        bedside.deadlines.update_all(hold)
-        hold.review(500, 1_299)
-        assert bedside.due(1_299) == []
-        hold.review(500, 1_300)
-        assert bedside.due(1_300) == [one, other]
-
-    run(test)
-
-
-def test_a_hold_ends_with_the_election_or_after_ten_seconds() -> None:
-    async def test(bedside: Bedside) -> None:
-        hold, one, other = hold_two(bedside)
-        hold.release(one)
-        assert (bedside.due(9_999), hold.absorb(one), hold.absorb(other)) == ([one], False, True)
-        hold.review(500, 10_000)
-        assert (bedside.due(10_000), hold.absorb(other)) == ([other], False)
 
     run(test)

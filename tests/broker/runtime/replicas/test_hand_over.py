@@ -7,9 +7,10 @@ from types import SimpleNamespace
 import pytest
 
 from quorate_broker.runtime.replicas.fitness import Ranking
-from quorate_broker.runtime.replicas.hand_over import RETRY_DELAY_MS, HandOver
+from quorate_broker.runtime.replicas.hand_over import HandOver
 from quorate_broker.runtime.replicas.leaders import Leaders
 from quorate_broker.shared.errors import ErrorCode, KafkaError
+from quorate_broker.shared.restart_limits import RESTARTS
 from quorate_testkit.broker.fakes import virtual_time
 from quorate_testkit.broker.fakes.scheduler import ImmediateScheduler
 
@@ -47,10 +48,6 @@ class Partition:
         return 2 if self._broker.monotonic_ms() >= self.other_leads_ms else -1
 
 
-class Queue(tuple):
-    min_rest_ms = 0
-
-
 class Broker(list):
     """The partitions of broker 1. Each keyword names the brokers that are in that condition."""
 
@@ -58,7 +55,6 @@ class Broker(list):
         super().__init__(Partition(self, str(number), replicas) for number in range(partitions))
         self.now_ms, self._loop = 0, None
         self.scheduler = ImmediateScheduler()
-        self.scheduler.transfers = Queue()
         leaders, dead, unresolved = Leaders(), set(), set()
         image = SimpleNamespace(maintenance=set(), draining=set())
         self.sets = vars(leaders) | vars(image) | {"dead": dead, "unresolved": unresolved}
@@ -152,7 +148,7 @@ def test_an_unresponsive_target_is_replaced_by_the_next_fittest_at_once():
 
 def test_a_transfer_without_effect_is_repeated_later_with_another_target():
     broker, found = Broker(1, hung={2}, unresolved={4}), []
-    for broker.now_ms in (0, 500, RETRY_DELAY_MS - 1, RETRY_DELAY_MS):
+    for broker.now_ms in (0, 500, RESTARTS.transfer_retry_ms - 1, RESTARTS.transfer_retry_ms):
         found.append(broker.review("maintenance"))
     assert found == [[3], [3], [3], [3, 4]]
 
@@ -176,9 +172,3 @@ def test_brokers_that_stop_at_the_same_time_do_not_wait_for_each_other():
     broker = Broker(1, stopping={2, 3, 4})
     broker.stop()
     assert (broker[0].targets, broker.now_ms) == ([], 0)
-
-
-def test_many_transfers_go_to_one_target_at_a_time_and_are_still_spread_evenly():
-    targets = Broker(300).review("stopping")
-    assert all(84 <= targets.count(node_id) <= 116 for node_id in (2, 3, 4))
-    assert len(list(itertools.groupby(targets))) < 50

@@ -143,20 +143,6 @@ def test_a_broker_is_listed_as_waiting_until_most_of_its_leaderships_have_return
     assert node.balance.list_waiting(0) == []
 
 
-@pytest.mark.parametrize("giver", ["this broker", "another broker"])
-def test_a_rolling_restart_waits_for_the_last_waves_of_a_large_return(giver: str) -> None:
-    node = Node(partitions=1)
-    node.look(0)
-    if giver == "this broker":
-        node.scheduler.is_balancing = True
-    else:
-        node.leaders.balancing.add(2)
-    assert node.balance.list_waiting(0) == [HOME.node_id]
-    (group,) = group_names(uuid.UUID(int=7), 1)
-    node.leaders.update_from_leader(LeaderClaim(group, 2, HOME.node_id, (1, 2)))
-    assert node.balance.list_waiting(0) == []
-
-
 def test_a_rolling_restart_does_not_wait_for_leaderships_that_will_not_return() -> None:
     late, full, disabled = (Node(partitions=100) for _ in range(3))
     late.look(0)

@@ -1,7 +1,11 @@
 """Partitions take turns: a few at a time, and the important ones first."""
 
-from quorate_broker.runtime.replicas.turns import STALL_MS, Priority, Turns
-from quorate_broker.runtime.replicas.waves import Pace
+import operator
+
+import pytest
+
+from quorate_broker.runtime.replicas.turns import Priority, Turns, Waves
+from quorate_broker.shared.restart_limits import RESTARTS
 from quorate_testkit.broker.fakes import virtual_time
 
 
@@ -10,9 +14,11 @@ class Part:
 
 
 class Queue:
-    def __init__(self, priorities, limit, pace=None):
+    def __init__(self, priorities, limit=None, are_urgent=True):
         self.clock, self.started = virtual_time.LoopClock(), []
-        self.turns = Turns(self.clock, limit, lambda one: one.is_busy, pace)
+        is_busy = operator.attrgetter("is_busy")
+        waves = Waves(self.clock, is_busy, are_urgent=are_urgent)
+        self.turns = Turns(self.clock, limit, is_busy) if limit else waves
         self.parts = [Part() for _ in priorities]
         for part, priority in zip(self.parts, priorities, strict=True):
             self.turns.add(part, priority, lambda one: self.started.append(self.parts.index(one)))
@@ -25,7 +31,7 @@ class Queue:
         return self.started
 
 
-def test_the_metadata_and_the_coordinators_go_first_and_then_what_clients_have_asked_for():
+def test_the_metadata_and_the_coordinators_go_first_and_then_the_active_partitions():
     async def main():
         queue = Queue(
             [
@@ -37,10 +43,9 @@ def test_the_metadata_and_the_coordinators_go_first_and_then_what_clients_have_a
             ],
             2,
         )
-        queue.turns.promote(queue.parts[2])
         assert await queue.after(100) == [4, 3]
-        assert await queue.after(1, 3) == [4, 3, 2]
-        assert await queue.after(1, 4, 2) == [4, 3, 2, 1, 0]
+        assert await queue.after(1, 3) == [4, 3, 1]
+        assert await queue.after(1, 4, 1) == [4, 3, 1, 0, 2]
 
     virtual_time.run(main())
 
@@ -50,19 +55,37 @@ def test_a_turn_that_is_stuck_expires_and_a_closed_partition_gets_none():
         queue = Queue([Priority.IDLE] * 3, 1)
         queue.parts[1].is_stopped = True
         for expected in ([0], [0, 2]):
-            await queue.after(STALL_MS * 0.6)
+            await queue.after(RESTARTS.turn_stall_ms * 0.6)
             queue.turns.expire(queue.clock.monotonic_ms())
             assert await queue.after(1) == expected
 
     virtual_time.run(main())
 
 
-def test_a_wave_begins_after_the_previous_wave_and_a_rest():
+@pytest.mark.parametrize(("wave_ms", "pause_ms"), [(100, 200), (900, 400)])
+def test_a_wave_begins_after_the_previous_wave_and_a_pause(wave_ms, pause_ms):
     async def main():
-        queue = Queue([Priority.IDLE] * 4, 2, Pace(smallest=2, rest=2, total_ms=10_000))
+        queue = Queue([Priority.IDLE] * 10)
         await queue.after(50)
-        assert await queue.after(50, 0) == [0, 1]
-        assert await queue.after(190, 1) == [0, 1]
-        assert await queue.after(20) == [0, 1, 2, 3]
+        assert len(await queue.after(wave_ms - 50, 0, 1, 2)) == 4
+        assert len(await queue.after(pause_ms - 10, 3)) == 4
+        assert len(await queue.after(20)) == 8
+
+    virtual_time.run(main())
+
+
+@pytest.mark.parametrize(
+    ("count", "are_urgent", "size"), [(100, True, 5), (1_000, True, 50), (200, False, 4)]
+)
+def test_only_urgent_waves_grow_with_the_number_of_transfers(count, are_urgent, size):
+    async def main():
+        queue, sizes = Queue([Priority.IDLE] * count, are_urgent=are_urgent), []
+        await queue.after(500)
+        while running := list(map(queue.parts.index, queue.turns.running)):
+            sizes.append(len(running))
+            await queue.after(500, *running)
+        assert sizes == [size] * (count // size)
+        queue.turns.add(Part(), Priority.IDLE, id)
+        assert queue.turns.limit == RESTARTS.min_wave
 
     virtual_time.run(main())

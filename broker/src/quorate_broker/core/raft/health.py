@@ -11,19 +11,7 @@ This module does no I/O. Read next: `election` and `leading`, which apply the fa
 from __future__ import annotations
 
 from quorate_broker.core.raft.progress import NEVER_MS
-
-MAX_FACTOR = 8
-TOLERATED_DELAY_MS = 50
-"""Timeouts are extended once the event loop delay reaches this value. An election takes about ten
-times the event loop delay."""
-HOLD_MS = 2_000
-"""The timeout factor is halved once no broker has needed its current value for this long."""
-ANNOUNCE_MS = 500
-"""After the timeout factor rises, heartbeats keep their interval for this long, so that the other
-brokers can extend their timeouts first."""
-PAUSE_MS = 250
-"""A broker whose periodic timer is this late has been paused."""
-MAX_GRACE_MS = 1_000
+from quorate_broker.shared.restart_limits import RESTARTS
 
 
 class BrokerHealth:
@@ -57,26 +45,29 @@ class BrokerHealth:
     def take_pause_ms(self, now_ms: int) -> int:
         """Returns for how long the broker has just been paused, or 0. A pause is returned once."""
         pause_ms = 0 if self.tick_due_ms is None else now_ms - self.tick_due_ms
-        if pause_ms < PAUSE_MS:
+        if pause_ms < RESTARTS.pause_ms:
             return 0
-        self.tick_due_ms, self.grace_until_ms = now_ms, now_ms + min(pause_ms, MAX_GRACE_MS)
+        self.tick_due_ms, self.grace_until_ms = (
+            now_ms,
+            now_ms + min(pause_ms, RESTARTS.after_pause_ms),
+        )
         return pause_ms
 
     def record_delay(self, delay_ms: int, now_ms: int) -> None:
         """Records how late a periodic timer has fired. A single late timer is not overload."""
         lasting_ms, self._last_delay_ms = min(delay_ms, self._last_delay_ms), delay_ms
         self.own_factor = min(
-            1 << (max(lasting_ms, 0) // TOLERATED_DELAY_MS).bit_length(), MAX_FACTOR
+            1 << (max(lasting_ms, 0) // RESTARTS.overload_ms).bit_length(), RESTARTS.max_factor
         )
         self.require_factor(self.own_factor, now_ms)
-        if now_ms - self._needed_ms >= HOLD_MS:
+        if now_ms - self._needed_ms >= RESTARTS.factor_decay_ms:
             self.timeout_factor, self._needed_ms = max(self.timeout_factor // 2, 1), now_ms
-        if now_ms - self._raised_ms >= ANNOUNCE_MS:
+        if now_ms - self._raised_ms >= RESTARTS.announce_ms:
             self.heartbeat_factor = max(self.timeout_factor // 2, 1)
 
     def require_factor(self, factor: int, now_ms: int) -> None:
         """Records that this broker or another broker needs `factor` now."""
-        factor = min(factor, MAX_FACTOR)
+        factor = min(factor, RESTARTS.max_factor)
         if factor > self.timeout_factor:
             self.timeout_factor, self._raised_ms = factor, now_ms
         if factor == self.timeout_factor:

@@ -55,7 +55,6 @@ class LagMonitor:
     async def run(self) -> None:
         while True:
             await asyncio.sleep(INTERVAL_S)
-            await self._parts.replica_manager.scheduler.background_gate.wait()
             await self.measure()
 
     async def measure(self) -> None:

@@ -68,8 +68,6 @@ class Call:
     """The number of the connection. A connection that was accepted later has a higher number."""
     port: int = 0
     """The client's source port."""
-    follows_leaders: bool = False
-    """Whether the connection has carried a request whose errors name the new leader (KIP-951)."""
     is_hurried: bool = False
     """Whether this Fetch request is in the way of its consumer's move to another broker."""
 

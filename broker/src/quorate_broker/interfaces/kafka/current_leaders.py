@@ -12,18 +12,15 @@ from collections.abc import Iterator
 
 from quorate_broker.core.metadata.image import BrokerRegistration, Topic
 from quorate_broker.core.metadata.records import Endpoint
-from quorate_broker.core.wire.messages.fetch import FetchRequest
 from quorate_broker.core.wire.messages.produce import ProduceRequest
 from quorate_broker.interfaces.kafka.context import Leadership, PartitionContext
 
 PRODUCE_SINCE_VERSION, FETCH_SINCE_VERSION = 10, 16
 
 
-def is_supported(request: object, version: int) -> bool:
+def is_supported(request: ProduceRequest, version: int) -> bool:
     """Whether the request has a response that can name a leader and its address."""
-    if type(request) is ProduceRequest:
-        return request.acks != 0 and version >= PRODUCE_SINCE_VERSION
-    return type(request) is FetchRequest and version >= FETCH_SINCE_VERSION
+    return request.acks != 0 and version >= PRODUCE_SINCE_VERSION
 
 
 class CurrentLeaders:

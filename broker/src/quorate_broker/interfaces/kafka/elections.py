@@ -4,25 +4,18 @@ Kafka replaces a leader in one step, whereas a Raft group has no leader during a
 in a planned transfer. If librdkafka first learns of a partition at that moment, it caches that the
 partition has no leader, and fails every query for its offsets until the cache expires. Other
 clients repeat their requests, which takes CPU time from the elections, and back off for up to a
-second.
-
-A client that follows the leaders in Produce and Fetch errors (KIP-951) gets a Metadata response at
-once, with the former leaders. Waiting would block its other requests on that connection.
-Next: `cluster.metadata`, `fetch.fetch`.
+second. Next: `cluster.metadata`, `fetch.fetch`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import copy
 import uuid
 
-from quorate_broker.core.wire.messages.metadata import MetadataResponse, MetadataResponsePartition
+from quorate_broker.core.wire.messages.metadata import MetadataResponse
 from quorate_broker.interfaces.kafka.context import PartitionContext
+from quorate_broker.shared.restart_limits import RESTARTS
 
-MAX_DELAY_MS = 500
-"""The longest delay of a response. It counts from the start of the election, so a
-partition that stays offline delays no later responses."""
 _POLL_INTERVAL_S = 0.005
 
 PartitionId = tuple[uuid.UUID, int]
@@ -36,22 +29,6 @@ def list_running(context: PartitionContext, response: MetadataResponse) -> list[
         for one in topic.partitions
         if one.leader_id < 0 and is_running(context, (topic.topic_id, one.partition_index))
     ]
-
-
-def name_former_leaders(context: PartitionContext, response: MetadataResponse) -> None:
-    """Give each partition that is electing a leader its former leader, if that one is alive."""
-    usable = context.live_brokers & {broker.node_id for broker in response.brokers}
-    topics = {topic.topic_id: topic for topic in response.topics}
-    copies: dict[uuid.UUID, list[MetadataResponsePartition]] = {}
-    for topic_id, index in list_running(context, response):
-        former = context.leader(topic_id, index).former
-        if former is None or former.leader_id not in usable:
-            continue
-        if topic_id not in copies:  # the original list is cached
-            topics[topic_id].partitions = copies[topic_id] = list(topics[topic_id].partitions)
-        one = copies[topic_id][index] = copy.copy(copies[topic_id][index])
-        one.error_code, one.isr_nodes = 0, former.isr
-        one.leader_id, one.leader_epoch = former.leader_id, former.epoch
 
 
 def keep_former_leaders(
@@ -105,4 +82,4 @@ def is_moving(context: PartitionContext, partition: PartitionId) -> bool:
 def is_running(context: PartitionContext, partition: PartitionId) -> bool:
     """Whether the partition is about to get a leader."""
     began_ms = context.leader(*partition).election_ms
-    return began_ms is not None and context.clock.monotonic_ms() - began_ms < MAX_DELAY_MS
+    return began_ms is not None and context.clock.monotonic_ms() - began_ms < RESTARTS.election_ms

@@ -9,8 +9,6 @@ waiting request on the same connection. A broker has two gates:
   more slowly than producers write them (`runtime.storage.disk_space`).
 - The *election gate* holds Fetch and Metadata requests while many partitions wait for an election
   (`runtime.replicas.election_gate`).
-
-A third gate holds background tasks instead of requests (`runtime.replicas.background_gate`).
 """
 
 from __future__ import annotations

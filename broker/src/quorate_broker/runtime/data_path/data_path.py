@@ -317,8 +317,7 @@ class DataPath:
         self._path.renew(self._lease_ms * self._health.timeout_factor)
         self._check_disk()
         self._remove_hung_followers()
-        is_held = parts.replica_manager.scheduler.background_gate.is_closed
-        self._apply(self._path.run_round(0 if is_held else QUIET_REPORTS))
+        self._apply(self._path.run_round(QUIET_REPORTS))
         max_idle_ms = choose_max_idle_ms(parts.settings.connections_max_idle_ms)
         self._path.limit_idle_clients(max_idle_ms, self._files.is_scarce)
         self._path.set_linger(parts.settings.native_linger_ms)

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.interfaces.kafka import elections
 from quorate_broker.interfaces.kafka.context import PartitionContext
+from quorate_broker.shared.restart_limits import RESTARTS
 
 
 class LeavingPartitions:
@@ -45,7 +46,7 @@ class LeavingPartitions:
                 del self._offsets[partition]
                 self._on_ended(partition)
 
-        deadline_ms = self._context.clock.monotonic_ms() + elections.MAX_DELAY_MS
+        deadline_ms = self._context.clock.monotonic_ms() + RESTARTS.election_ms
         elections.wait(self._context, list(wave.values()), deadline_ms).add_done_callback(end)
 
 

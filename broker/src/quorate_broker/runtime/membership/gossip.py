@@ -85,8 +85,7 @@ class GossipService:
             return
         self._due_ms = now_ms + INTERVAL_MS
         self._rounds += 1
-        is_held = self._replica_manager.scheduler.background_gate.is_closed
-        if self._has_failure or (self._rounds >= FULL_GOSSIP_ROUNDS and not is_held):
+        if self._has_failure or self._rounds >= FULL_GOSSIP_ROUNDS:
             self._rounds, self._has_failure = 0, False
             self.send_all()
         else:
@@ -177,7 +176,6 @@ class GossipService:
             (self._leaders.short, gossip.short),
             (self._leaders.stopping, gossip.stopping),
             (self._leaders.starting, gossip.starting),
-            (self._leaders.balancing, gossip.balancing is True),
             (self._leaders.hung, gossip.hung),
             (self._leaders.relocated, gossip.relocated is True),
         ):
@@ -255,6 +253,5 @@ class GossipService:
             starting=me in self._leaders.starting,
             relocated=me in self._leaders.relocated or msgspec.UNSET,
             wall_ms=self._clock.own.wall_ms(),
-            balancing=self._replica_manager.scheduler.is_balancing or msgspec.UNSET,
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

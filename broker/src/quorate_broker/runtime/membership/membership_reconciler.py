@@ -37,7 +37,6 @@ from quorate_broker.shared.errors import KafkaError
 
 log = logging.getLogger("quorate_broker.node.membership.membership_reconciler")
 
-MAX_HOLD_S = 5
 BUSY_INTERVAL_S = 0.1
 """The interval between passes while a membership change is in progress."""
 SCAN_US_PER_PARTITION = 12
@@ -77,10 +76,6 @@ class MembershipReconciler:
                 async with asyncio.timeout(BUSY_INTERVAL_S if self._busy else None):
                     await self._triggered.wait()
             await scheduler.election_gate.wait()
-            if not self._busy:  # one pass can handle many new leaderships
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(MAX_HOLD_S):
-                        await scheduler.background_gate.wait()
             self._triggered.clear()
             try:
                 await self._reconcile()

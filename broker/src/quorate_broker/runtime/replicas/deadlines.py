@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import heapq
 import itertools
-from collections.abc import Callable, Container
+from collections.abc import Callable
 
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.shared.clock import Clock
@@ -58,9 +58,9 @@ class Deadlines:
 
     def update(self, partition: Partition) -> None:
         """Reschedules a partition whose deadline may have changed."""
-        self.check_at(partition, partition.deadline_ms)
+        self._check_at(partition, partition.deadline_ms)
 
-    def check_at(self, partition: Partition, due_ms: int) -> None:
+    def _check_at(self, partition: Partition, due_ms: int) -> None:
         """Reads the partition's deadline at this time and not before, unless `update` is called."""
         self._latest[partition] = due_ms
         if due_ms < self._entered.get(partition, NO_DEADLINE_MS):
@@ -76,13 +76,13 @@ class Deadlines:
             self._heap = [(at, next(self._tie), id(one)) for one, at in self._entered.items()]
             heapq.heapify(self._heap)
 
-    def update_all(self, held: Container[Partition] = ()) -> None:
+    def update_all(self) -> None:
         """Reschedules the partitions that may wait for a timeout, because timeouts have shrunk."""
         now_ms = self._clock.monotonic_ms()
         waiting = [one for one, at_ms in self._entered.items() if at_ms <= now_ms + MAX_TIMEOUT_MS]
-        for number, partition in enumerate(one for one in waiting if one not in held):
+        for number, partition in enumerate(waiting):
             due_ms = now_ms + number // CHECKS_PER_MS
-            self.check_at(partition, min(due_ms, self._latest[partition]))
+            self._check_at(partition, min(due_ms, self._latest[partition]))
 
     def remove(self, partition: Partition) -> None:
         self._entered.pop(partition, None)

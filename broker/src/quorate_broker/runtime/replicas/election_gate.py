@@ -12,13 +12,7 @@ from collections.abc import Collection
 
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.interfaces.kafka.request_gate import RequestGate
-
-MANY_ELECTIONS = 48
-"""The gate closes when so many partitions wait for a leader."""
-HOLD_MS, MAX_HOLD_MS = 2_000, 10_000
-"""The longest wait of a request, without and with an overloaded event loop."""
-STALL_MS = 500
-"""If no partition gets a leader in this time, the remaining ones probably lack a majority."""
+from quorate_broker.shared.restart_limits import RESTARTS
 
 
 class ElectionGate(RequestGate):
@@ -33,7 +27,7 @@ class ElectionGate(RequestGate):
         self._admitted_ms = self._progress_ms = now_ms
 
     def leaders_lost(self, partitions: Collection[Partition], now_ms: int) -> None:
-        if len(partitions) >= MANY_ELECTIONS:
+        if len(partitions) >= RESTARTS.many_elections:
             self.leaderless.update(partitions)
             self._progress_ms = now_ms
             self.close()
@@ -50,7 +44,7 @@ class ElectionGate(RequestGate):
 
     def election_queued(self, elections: int) -> None:
         """`elections` is the number of this broker's elections that run or wait."""
-        if elections >= MANY_ELECTIONS:
+        if elections >= RESTARTS.many_elections:
             self.close()
 
     def elections_ended(self, now_ms: int) -> None:
@@ -60,13 +54,14 @@ class ElectionGate(RequestGate):
 
     def review(self, elections: int, timeout_factor: int, now_ms: int) -> None:
         """Opens the gate, or lets the waiting requests pass if they are overdue."""
-        is_stalled = now_ms - self._progress_ms >= STALL_MS * timeout_factor
-        is_over = not elections and len(self.leaderless) < MANY_ELECTIONS
-        if is_over or (is_stalled and elections < MANY_ELECTIONS):
+        is_stalled = now_ms - self._progress_ms >= RESTARTS.election_ms * timeout_factor
+        is_over = not elections and len(self.leaderless) < RESTARTS.many_elections
+        hold_ms = min(RESTARTS.gate_ms * timeout_factor, RESTARTS.max_gate_ms)
+        if is_over or (is_stalled and elections < RESTARTS.many_elections):
             self._admitted_ms = now_ms
             self.leaderless.clear()
             self._elected.clear()
             self.open()
-        elif now_ms - self._admitted_ms >= min(HOLD_MS * timeout_factor, MAX_HOLD_MS):
+        elif now_ms - self._admitted_ms >= hold_ms:
             self._admitted_ms = now_ms
             self.resume_waiting()

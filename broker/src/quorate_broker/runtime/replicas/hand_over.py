@@ -15,24 +15,11 @@ from quorate_broker.core.raft.quorum import majority
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.fitness import Fitness, Ranking
 from quorate_broker.runtime.replicas.leadership_transfer import POLL_INTERVAL_S, try_transfer
-from quorate_broker.runtime.replicas.turns import MANY_WAITING
+from quorate_broker.shared.restart_limits import RESTARTS
 
 log = logging.getLogger("quorate_broker.node.replicas.leadership_transfer")
 
 CHECK_INTERVAL_S = 0.5
-MAX_HAND_OVER_MS = 40_000
-"""A stopping broker gives up after this time, even if it still makes progress."""
-NOTICE_S = 1.0
-"""The wait before `MANY_WAITING` or more transfers. Meanwhile Kubernetes removes the pod from its
-Services, which keeps every node busy, and the other brokers finish their background work."""
-MAX_FOLLOW_MS = 400
-"""After a hand-over, clients get a millisecond for each leadership to follow, up to this limit.
-A broker that is silent for much longer counts as unreachable."""
-RETRY_DELAY_MS = 2_000
-"""How long to wait before retrying a transfer. By then the previous attempt has ended."""
-SINGLE_TRANSFERS, TRANSFERS_PER_TARGET = 32, 16
-"""From transfer number `SINGLE_TRANSFERS` on, `TRANSFERS_PER_TARGET` leaderships in a row move to
-the same broker. A wave then interrupts a consumer's Fetch request on only one new leader."""
 
 
 class HandOver:
@@ -59,7 +46,7 @@ class HandOver:
         if self._ranking.of_broker(self._me) < Fitness.IN_MAINTENANCE:
             self._attempts.clear()
         elif not manager.scheduler.transfers:
-            retry_ms = self._parts.clock.monotonic_ms() - RETRY_DELAY_MS
+            retry_ms = self._parts.clock.monotonic_ms() - RESTARTS.transfer_retry_ms
             for partition in manager:
                 asked_ms, _ = self._attempts.get(partition.group, (retry_ms, -1))
                 if asked_ms <= retry_ms and self._list_successors(partition):
@@ -71,17 +58,16 @@ class HandOver:
         The broker waits until each new leader is elected, because its own vote may be needed. It
         gives up `timeout_ms` after the last partition has begun its first transfer.
 
-        Returns how many milliseconds the clients need to follow, or 0 after giving up.
+        Returns the time for the clients to follow: a millisecond for each leadership, or 0 after
+        giving up.
         """
         manager, clock = self._parts.replica_manager, self._parts.clock
         transfers = manager.scheduler.transfers
         self._attempts.clear()
-        if sum(map(self._is_pending, manager)) >= MANY_WAITING:
-            await asyncio.sleep(NOTICE_S)
         began_ms = self._begun_ms = now_ms = clock.monotonic_ms()
-        while now_ms < min(self._begun_ms + timeout_ms, began_ms + MAX_HAND_OVER_MS):
+        while now_ms < min(self._begun_ms + timeout_ms, began_ms + RESTARTS.max_hand_over_ms):
             if not transfers and not any(map(self._is_pending, manager)):
-                return min(len(self._attempts), MAX_FOLLOW_MS)
+                return min(len(self._attempts), RESTARTS.max_follow_ms)
             self.review()
             await asyncio.sleep(POLL_INTERVAL_S)
             now_ms = clock.monotonic_ms()
@@ -98,11 +84,9 @@ class HandOver:
         The target of the previous attempt is the last choice.
         """
         now_ms, previous = self._parts.clock.monotonic_ms(), self._attempts.get(partition.group)
-        count = len(self._attempts) + 1
-        turn = count if count < SINGLE_TRANSFERS else count // TRANSFERS_PER_TARGET
-        successors = self._list_successors(partition, turn)
+        successors = self._list_successors(partition, len(self._attempts) + 1)
         if previous is None:
-            self._begun_ms = now_ms + self._parts.replica_manager.scheduler.transfers.min_rest_ms
+            self._begun_ms = now_ms
         else:
             successors.sort(key=lambda one: one == previous[1])
         target = next((one for one in successors if try_transfer(partition, one)), -1)

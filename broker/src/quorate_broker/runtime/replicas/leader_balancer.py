@@ -25,18 +25,10 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.fitness import Fitness, Ranking
 from quorate_broker.runtime.replicas.leadership_transfer import try_transfer
 from quorate_broker.shared import pacing
+from quorate_broker.shared.restart_limits import RESTARTS
 
 CHECK_INTERVAL_S = 1.0
-ALIVE_MS = 5_000
-MIN_LEADERSHIP_MS = 5_000
 MANUAL_HOLD_MS = 300_000
-RETRY_MS = 15_000
-"""The minimum wait before a failed transfer is retried."""
-FEW_LEADERSHIPS = 32
-"""A rolling restart does not wait for so few leaderships, because they move in an instant. It does
-wait for the last waves of a larger return, which would compete with the next hand-over."""
-MAX_RETURN_MS = 120_000
-"""How long after a broker's return a rolling restart waits for that broker's leaderships."""
 
 
 class LeaderBalancer:
@@ -67,10 +59,7 @@ class LeaderBalancer:
         self._track_alive(image, now_ms)
         scheduler = self._parts.replica_manager.scheduler
         is_busy = scheduler.balancing or scheduler.catch_ups or scheduler.election_gate.is_closed
-        # The broker that receives the leaderships has none to return, and saves its scans.
-        may_join = self._others_balance and self._balanced_at is None
-        is_held = scheduler.background_gate.is_closed and not may_join
-        if len(self._alive_since) < 2 or is_busy or is_held:
+        if len(self._alive_since) < 2 or is_busy:
             return 0
         versions = image.version, self._parts.leaders.version
         if versions == self._balanced_at and not self._asked_ms:
@@ -96,7 +85,9 @@ class LeaderBalancer:
                     scheduler.balancing, partition, functools.partial(self._start, info.wanted[0])
                 )
         self._led_since = led
-        self._asked_ms = {g: at for g, at in self._asked_ms.items() if now_ms < at + RETRY_MS}
+        self._asked_ms = {
+            g: at for g, at in self._asked_ms.items() if now_ms < at + RESTARTS.return_retry_ms
+        }
         return begun
 
     def list_waiting(self, now_ms: int) -> list[int]:
@@ -109,7 +100,7 @@ class LeaderBalancer:
         returned = {
             one
             for one in image.members
-            if now_ms - self._alive_since.get(one.node_id, now_ms) < MAX_RETURN_MS
+            if now_ms - self._alive_since.get(one.node_id, now_ms) < RESTARTS.max_return_ms
             and self._ranking.of_broker(one.node_id) <= Fitness.STARTING
         }
         if not (returned and self._parts.settings.auto_leader_rebalance_enable):
@@ -121,14 +112,7 @@ class LeaderBalancer:
             for info, lead in zip(topic.partitions, leaders, strict=True):
                 if info.target is None and lead.leader_id != info.wanted[0].node_id:
                     missing[info.wanted[0]] += 1
-        is_returning = self._others_balance or self._parts.replica_manager.scheduler.is_balancing
-        few = 0 if is_returning else FEW_LEADERSHIPS
-        return sorted(one.node_id for one in returned if missing[one] > few)
-
-    @property
-    def _others_balance(self) -> bool:
-        """Whether another live broker is returning many leaderships."""
-        return not self._parts.leaders.balancing.isdisjoint(self._alive_since)
+        return sorted(one.node_id for one in returned if missing[one] > RESTARTS.few_leaderships)
 
     def _start(self, preferred: Member, partition: Partition) -> None:
         """Begins a transfer, unless the situation has changed while the partition waited."""
@@ -148,9 +132,9 @@ class LeaderBalancer:
         """Whether the preferred replica, which is on another broker, can take over."""
         preferred = info.wanted[0]
         return (
-            now_ms - self._alive_since.get(preferred.node_id, now_ms) >= ALIVE_MS
+            now_ms - self._alive_since.get(preferred.node_id, now_ms) >= RESTARTS.settle_ms
             and led_ms
-            >= (MANUAL_HOLD_MS if self._was_moved_by_user(partition) else MIN_LEADERSHIP_MS)
+            >= (MANUAL_HOLD_MS if self._was_moved_by_user(partition) else RESTARTS.settle_ms)
             and info.target is None
             and partition.group not in self._asked_ms
             and self._can_lead(preferred, partition)

@@ -53,7 +53,6 @@ class Gossip(msgspec.Struct, frozen=True):
     - `lost`: the groups whose replica on the broker is offline or still empty. This list is filled
       only if `full` is true.
     - `stopping`: whether the broker is shutting down.
-    - `balancing`: whether the broker is returning many leaderships to their preferred leaders.
     - `starting`: whether the broker is still opening its replicas, or serves no clients yet.
     - `hung`: whether the broker's disk has stopped completing writes.
     - `timeout_factor`: the multiplier for Raft's timeouts that the broker requests.
@@ -79,7 +78,6 @@ class Gossip(msgspec.Struct, frozen=True):
     starting: bool = False
     relocated: bool | msgspec.UnsetType = msgspec.UNSET
     wall_ms: int | None = None
-    balancing: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 _NO_LEADER = Leadership()
@@ -110,8 +108,6 @@ class Leaders:
         """Brokers with low disk space. `fitness` ranks the brokers by this set and those below."""
         self.stopping: set[int] = set()
         """Brokers that are stopping."""
-        self.balancing: set[int] = set()
-        """The other brokers that are returning many leaderships to their preferred leaders."""
         self.starting: set[int] = set()
         """Brokers that are not ready for leaderships yet."""
         self.hung: set[int] = set()

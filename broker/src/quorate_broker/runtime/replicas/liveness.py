@@ -30,4 +30,4 @@ class Liveness:
         since_ms = now_ms - self._timeout_ms * scheduler.health.timeout_factor
         if changed := scheduler.contacts.update(frames_ms, usable, since_ms):
             scheduler.contacts_changed(changed)
-        scheduler.review(self._parts.leaders.stopping | self._parts.leaders.balancing, now_ms)
+        scheduler.review(now_ms)

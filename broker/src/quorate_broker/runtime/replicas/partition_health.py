@@ -22,9 +22,8 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.replicas.replica_manager import METADATA_GROUP
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config import Settings
+from quorate_broker.shared.restart_limits import RESTARTS
 
-TRANSFER_MS = 1_000
-"""A partition is not unavailable during so short an election, if its former leader is alive."""
 MANY_PARTITIONS = 16
 """The result for a topic with so many partitions is kept until the topic or its leaders change."""
 BUCKETS: Final = (1000, 100, 10, 1, 0)
@@ -182,7 +181,9 @@ def _judge(
 
 
 def _is_transfer(parts: BrokerComponents, former: Leadership, began_ms: int | None) -> bool:
-    is_recent = began_ms is not None and parts.clock.monotonic_ms() - began_ms < TRANSFER_MS
+    is_recent = (
+        began_ms is not None and parts.clock.monotonic_ms() - began_ms < RESTARTS.transfer_ms
+    )
     is_sound = parts.peers.alive(former.leader_id) and former.leader_id not in parts.leaders.hung
     return is_recent and is_sound
 

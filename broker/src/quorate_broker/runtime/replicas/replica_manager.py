@@ -202,8 +202,6 @@ class ReplicaManager:
         partition = self._by_place.get((topic_id.int, index))
         if partition is not None and partition.state.loan is not None:
             partition.refresh()
-        elif partition is not None:
-            self.scheduler.elections.promote(partition)
         return partition
 
     def peek(self, topic_id: uuid.UUID, index: int) -> Partition | None:

@@ -15,26 +15,11 @@ from quorate_broker.core.raft.contacts import BrokerContacts
 from quorate_broker.core.raft.health import BrokerHealth
 from quorate_broker.core.raft.state import Role
 from quorate_broker.runtime.replicas import election_gate
-from quorate_broker.runtime.replicas.background_gate import BackgroundGate
 from quorate_broker.runtime.replicas.deadlines import Deadlines
 from quorate_broker.runtime.replicas.group_names import METADATA_GROUP
-from quorate_broker.runtime.replicas.timer_hold import TimerHold
-from quorate_broker.runtime.replicas.turns import Priority, Start, Turns
-from quorate_broker.runtime.replicas.waves import Pace
+from quorate_broker.runtime.replicas.turns import Priority, Start, Turns, Waves
 from quorate_broker.shared.clock import Clock
-
-MAX_ELECTIONS, MAX_TRANSFERS, MAX_CATCH_UPS = 768, 16, 16
-TRANSFER_PACE = Pace(smallest=2, rest=0.5, total_ms=20_000, extra_ms=15_000)
-"""The waves of a stopping broker end before `hand_over.MAX_HAND_OVER_MS`."""
-BALANCING_PACE = Pace(smallest=1, rest=2, total_ms=40_000, extra_ms=15_000, growth=2)
-REPLICAS_PER_CATCH_UP = 64
-"""A large broker exceeds `MAX_CATCH_UPS`, so that its number of round trips stays the same."""
-MANY_REPLICAS = 250
-"""With fewer replicas, background work is too brief to delay clients."""
-REPLICAS_PER_MS = 3
-"""The speed at which a busy broker visits its replicas after it has lost a connection."""
-ACTIVE_MS = 120_000
-"""A partition with an append in this time probably has clients."""
+from quorate_broker.shared.restart_limits import RESTARTS
 
 
 class Scheduler:
@@ -48,18 +33,14 @@ class Scheduler:
         self._internal = Deadlines(clock, self.tick)
         self._ordinary = Deadlines(clock, self.tick)
         self._deadlines: dict[Partition, Deadlines] = {}
-        self._hold = TimerHold(self._ordinary)
-        self.elections = Turns(clock, MAX_ELECTIONS, _is_campaigning)
-        self.transfers = Turns(clock, MAX_TRANSFERS, _is_changing_leader, TRANSFER_PACE)
-        self.balancing = Turns(clock, MAX_TRANSFERS // 2, _is_changing_leader, BALANCING_PACE)
-        """The transfers to preferred leaders, which are in no hurry."""
-        self.is_balancing = False
-        """Whether this broker is returning many leaderships to their preferred leaders."""
-        self.catch_ups = Turns(clock, MAX_CATCH_UPS, _is_catching_up)
+        self.elections = Turns(clock, RESTARTS.max_elections, _is_campaigning)
+        self.transfers = Waves(clock, _is_changing_leader, are_urgent=True)
+        self.balancing = Waves(clock, _is_changing_leader, are_urgent=False)
+        """The transfers to preferred leaders. A hand-over does not wait for them."""
+        self.catch_ups = Turns(clock, RESTARTS.min_catch_ups, _is_catching_up)
         self._queues = (self.elections, self.transfers, self.balancing, self.catch_ups)
         self._timeout_factor = 1
         self.election_gate = election_gate.ElectionGate(clock.monotonic_ms())
-        self.background_gate = BackgroundGate()
 
     @property
     def replica_count(self) -> int:
@@ -69,11 +50,9 @@ class Scheduler:
         self._deadlines[partition] = self._internal if is_internal else self._ordinary
 
     def remove(self, partition: Partition) -> None:
-        self._hold.release(partition)
         self._deadlines.pop(partition).remove(partition)
 
     def close(self) -> None:
-        self._hold.release_all()
         self._deadlines.clear()
         self._internal.close()
         self._ordinary.close()
@@ -82,8 +61,7 @@ class Scheduler:
         """Reschedules a partition whose state may have changed."""
         if (deadlines := self._deadlines.get(partition)) is None:
             return
-        if not self._hold.absorb(partition):
-            deadlines.update(partition)
+        deadlines.update(partition)
         for turns in self._queues:
             if partition in turns.running:
                 turns.review(partition)
@@ -102,7 +80,6 @@ class Scheduler:
         if partition in gate.leaderless and self._has_leader(partition):
             if state.serving or self._is_led(partition):
                 gate.leader_found(partition, self._clock.monotonic_ms())
-                self._hold.release(partition)
             else:
                 gate.leader_elected(partition, self._clock.monotonic_ms())
         if gate.is_closed and not (gate.leaderless or self.elections):
@@ -115,7 +92,7 @@ class Scheduler:
     def _prioritize(self, partition: Partition) -> Priority:
         if self._deadlines.get(partition) is self._internal:
             return Priority.METADATA if partition.group == METADATA_GROUP else Priority.COORDINATOR
-        is_active = self._clock.monotonic_ms() - partition.state.appended_ms < ACTIVE_MS
+        is_active = self._clock.monotonic_ms() - partition.state.appended_ms < RESTARTS.active_ms
         return Priority.ACTIVE if is_active else Priority.IDLE
 
     def _has_leader(self, partition: Partition) -> bool:
@@ -146,39 +123,27 @@ class Scheduler:
         if pause_ms := self.health.take_pause_ms(now_ms):
             self.contacts.subtract_pause(pause_ms, now_ms)
 
-    def review(self, transferring: Set[int], now_ms: int) -> None:
-        """Ends overdue turns, and shortens the timers after an overload. Call it regularly.
-
-        `transferring` has the other brokers that are giving up many leaderships.
-        """
-        self.is_balancing = len(self.balancing) > (0 if self.is_balancing else MAX_TRANSFERS)
-        is_busy = self.transfers or self.is_balancing or self.election_gate.is_closed
-        is_moving = bool(is_busy or transferring & self.contacts.reachable)
-        self.background_gate.review(is_moving and self.replica_count >= MANY_REPLICAS, now_ms)
+    def review(self, now_ms: int) -> None:
+        """Ends overdue turns, and shortens the timers after an overload. Call it regularly."""
         for turns in self._queues:
             turns.expire(now_ms)
         self.election_gate.review(len(self.elections), self.health.timeout_factor, now_ms)
-        if self.election_gate.is_closed:
-            self._hold.review(self.contacts.notice_ms, now_ms)
-        else:
-            self._hold.release_all()
-        self.catch_ups.limit = max(MAX_CATCH_UPS, self.replica_count // REPLICAS_PER_CATCH_UP)
+        self.catch_ups.limit = max(
+            RESTARTS.min_catch_ups, self.replica_count // RESTARTS.replicas_per_catch_up
+        )
         before, self._timeout_factor = self._timeout_factor, self.health.timeout_factor
         if self._timeout_factor < before:
             self._internal.update_all()
-            self._ordinary.update_all(self._hold)
+            self._ordinary.update_all()
 
     # -- other brokers
 
     def peer_lost(self, node_id: int) -> None:
         """Handles a broken connection to another broker, which is reported several times."""
         self.contacts.record_disconnect(node_id)
-        self.contacts.notice_ms = self.replica_count // REPLICAS_PER_MS
+        self.contacts.notice_ms = self.replica_count // RESTARTS.replicas_per_ms
         affected = [one for one in self._deadlines if one.state.relies_on(node_id)]
         leaderless = [one for one in affected if one.state.leader_id == node_id]
-        if len(leaderless) >= election_gate.MANY_ELECTIONS:
-            ordinary = [one for one in leaderless if self._deadlines[one] is self._ordinary]
-            self._hold.begin(ordinary, self._clock.monotonic_ms())
         for partition in affected:
             partition.peer_lost(node_id)
         for partition in self.catch_ups.list_waiting():

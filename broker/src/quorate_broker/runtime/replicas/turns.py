@@ -11,20 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import enum
+import math
 from collections import OrderedDict
 from collections.abc import Callable
 
 from quorate_broker.core.partition.partition import Partition
-from quorate_broker.runtime.replicas.waves import Pace, Waves
 from quorate_broker.shared.clock import Clock
-
-STALL_MS, MAX_TURN_MS = 1_000, 5_000
-"""A turn expires when no turn has ended for `STALL_MS`, or else after `MAX_TURN_MS`. Its work
-continues, but no longer keeps the other partitions waiting."""
-
-MANY_WAITING, COORDINATOR_REST_MS = 100, 1_500
-"""If at least `MANY_WAITING` leadership transfers are queued, they pause after the internal
-partitions have moved, so that the new coordinators can load their logs."""
+from quorate_broker.shared.restart_limits import RESTARTS
 
 Start = Callable[[Partition], object]
 
@@ -34,26 +27,14 @@ class Priority(enum.IntEnum):
 
     METADATA = 0
     COORDINATOR = 1
-    REQUESTED = 2
-    """A client has asked for the partition while it was waiting."""
-    ACTIVE = 3
-    IDLE = 4
+    ACTIVE = 2
+    IDLE = 3
 
 
 class Turns:
-    """A queue of partitions. At most `limit` of them have a turn, which lasts while `is_busy`.
+    """A queue of partitions. At most `limit` of them have a turn, which lasts while `is_busy`."""
 
-    With a `pace`, the turns begin in `waves`, and `limit` is their usual size.
-    """
-
-    def __init__(
-        self,
-        clock: Clock,
-        limit: int,
-        is_busy: Callable[[Partition], bool],
-        pace: Pace | None = None,
-    ) -> None:
-        self._pace = pace
+    def __init__(self, clock: Clock, limit: int, is_busy: Callable[[Partition], bool]) -> None:
         self._clock, self.limit, self._is_busy = clock, limit, is_busy
         self._loop = asyncio.get_running_loop()
         self._queues: list[OrderedDict[Partition, Start]] = [OrderedDict() for _ in Priority]
@@ -62,9 +43,6 @@ class Turns:
         """The time at which each turn began."""
         self._began_ms = self._ended_ms = clock.monotonic_ms()
         self._is_scheduled = False
-        self._waves: Waves | None = None
-        self.min_rest_ms = 0
-        """The pause that is planned after the current wave, however short that wave is."""
 
     def __len__(self) -> int:
         return len(self._waiting) + len(self.running)
@@ -78,8 +56,6 @@ class Turns:
     def add(self, partition: Partition, priority: Priority, start: Start) -> None:
         """Calls `start` when it is the partition's turn. A waiting partition keeps its place."""
         self.running.pop(partition, None)
-        if self._pace and not self._waiting:
-            self._waves = Waves(self._pace, self.limit, self._clock.monotonic_ms())
         self._queues[self._waiting.setdefault(partition, priority)][partition] = start
         self._schedule()
 
@@ -87,13 +63,6 @@ class Turns:
         """Removes a waiting partition that no longer needs its turn."""
         if (priority := self._waiting.pop(partition, None)) is not None:
             del self._queues[priority][partition]
-
-    def promote(self, partition: Partition) -> None:
-        """Moves a waiting partition forward, because a client needs it."""
-        priority = self._waiting.get(partition)
-        if priority is not None and priority > Priority.REQUESTED:
-            self._waiting[partition] = Priority.REQUESTED
-            self._queues[Priority.REQUESTED][partition] = self._queues[priority].pop(partition)
 
     def review(self, partition: Partition) -> None:
         """Ends the turn of a `running` partition if its work is done."""
@@ -105,32 +74,19 @@ class Turns:
     def expire(self, now_ms: int) -> None:
         """Ends the turns that take too long. Call it several times a second."""
         if self.running:
-            oldest_ms = now_ms - (STALL_MS if now_ms - self._ended_ms >= STALL_MS else MAX_TURN_MS)
+            is_stalled = now_ms - self._ended_ms >= RESTARTS.turn_stall_ms
+            oldest_ms = now_ms - (RESTARTS.turn_stall_ms if is_stalled else RESTARTS.max_turn_ms)
             self.running = {one: at_ms for one, at_ms in self.running.items() if at_ms > oldest_ms}
             self._schedule()
 
     def _schedule(self) -> None:
-        has_room = len(self.running) < (1 if self._pace else self.limit)
-        if not (self._waiting and has_room) or self._is_scheduled:
-            return
-        self._is_scheduled = True
-        now_ms, wave_ms = self._clock.monotonic_ms(), self._ended_ms - self._began_ms
-        waves = self._waves
-        rest_ms = waves.choose_rest_ms(len(self._waiting), wave_ms, now_ms) if waves else 0
-        delay_ms = max(self._ended_ms + max(rest_ms, self.min_rest_ms) - now_ms, 0)
-        self._loop.call_later(delay_ms / 1000, self._start_turns)
+        if self._waiting and not self._is_scheduled and len(self.running) < self.limit:
+            self._is_scheduled = True
+            self._loop.call_later(0, self._start_turns)
 
     def _start_turns(self) -> None:
-        limit, now_ms = self.limit, self._clock.monotonic_ms()
-        if self._waves is not None:
-            limit = self._waves.begin(len(self._waiting), self._ended_ms - self._began_ms, now_ms)
-            internal = sum(map(len, self._queues[: Priority.REQUESTED]))
-            self.min_rest_ms = 0
-            if 0 < internal <= limit and len(self._waiting) >= MANY_WAITING:
-                limit, self.min_rest_ms = internal, COORDINATOR_REST_MS
-                self._waves.plan_pause(COORDINATOR_REST_MS)
-        self._is_scheduled, self._began_ms = False, now_ms
-        for _ in range(min(limit - len(self.running), len(self._waiting))):
+        self._is_scheduled, self._began_ms = False, self._clock.monotonic_ms()
+        for _ in range(min(self.limit - len(self.running), len(self._waiting))):
             partition, start = next(filter(None, self._queues)).popitem(last=False)
             del self._waiting[partition]
             if not partition.is_stopped:
@@ -138,3 +94,31 @@ class Turns:
                 if self._is_busy(partition):
                     self.running[partition] = self._began_ms
         self._schedule()
+
+
+class Waves(Turns):
+    """A queue of leadership transfers, which begin together in *waves*.
+
+    After each wave, the clients get time to follow. If the transfers `are_urgent`, the waves grow
+    so that their number is limited. Large waves can overload a slow machine.
+    """
+
+    def __init__(
+        self, clock: Clock, is_busy: Callable[[Partition], bool], *, are_urgent: bool
+    ) -> None:
+        super().__init__(clock, RESTARTS.min_wave, is_busy)
+        self._are_urgent = are_urgent
+
+    def add(self, partition: Partition, priority: Priority, start: Start) -> None:
+        least = self.limit if self._waiting else RESTARTS.min_wave
+        super().add(partition, priority, start)
+        if self._are_urgent:
+            self.limit = max(least, math.ceil(len(self._waiting) / RESTARTS.waves))
+
+    def _schedule(self) -> None:
+        if self._waiting and not self._is_scheduled and not self.running:
+            self._is_scheduled = True
+            follow_ms = RESTARTS.follow_factor * (self._ended_ms - self._began_ms)
+            due_ms = self._ended_ms + min(follow_ms, RESTARTS.max_follow_ms)
+            delay_ms = max(due_ms - self._clock.monotonic_ms(), 0)
+            self._loop.call_later(delay_ms / 1000, self._start_turns)

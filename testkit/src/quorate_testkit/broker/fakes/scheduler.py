@@ -16,10 +16,9 @@ class ImmediateScheduler:
     transfers: Sequence[object] = ()
     balancing: Sequence[object] = ()
     catch_ups: Sequence[object] = ()
-    is_balancing = False
 
     def __init__(self) -> None:
-        self.election_gate, self.background_gate = RequestGate(), RequestGate()
+        self.election_gate = RequestGate()
 
     def review_leader(self, partition: object) -> None:
         """Does nothing, because the election gate never closes by itself."""

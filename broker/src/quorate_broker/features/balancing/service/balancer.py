@@ -107,7 +107,7 @@ class Balancer:
             members = (one.node_id for one in parts.controller.image.members)
             alive = {node_id: parts.peers.alive(node_id) for node_id in members}
             self._absences.observe(alive, now_ms, settings.balancer_broker_absence_ms)
-            if scheduler.background_gate.is_closed or scheduler.election_gate.leaderless:
+            if scheduler.election_gate.leaderless:
                 continue  # a plan would delay the elections, and be outdated after them
             if now_ms - self._meter.sampled_ms >= settings.balancer_interval_ms:
                 await run_steps(self._meter.sample())

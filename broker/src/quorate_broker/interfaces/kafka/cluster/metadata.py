@@ -39,6 +39,7 @@ from quorate_broker.interfaces.kafka.topics import lookup, topic_names
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import Steps
+from quorate_broker.shared.restart_limits import RESTARTS
 
 Answer = metadata.MetadataResponseTopic
 Response = metadata.MetadataResponse | CloseAfterResponse[metadata.MetadataResponse]
@@ -82,8 +83,6 @@ def _follow_elections(
 ) -> Response | Coroutine[object, None, Response]:
     if isinstance(response, CloseAfterResponse):
         return response
-    if call.follows_leaders:
-        elections.name_former_leaders(context, response)
     if running := elections.list_running(context, response):
         respond = functools.partial(_response, context, call, request, refusals)
         return _respond_after(running, context, response, respond)
@@ -111,7 +110,7 @@ async def _respond_after(
     respond: Callable[[], Steps[Response]],
 ) -> Response:
     """Wait for these elections, and for later ones of partitions that had no leader at `first`."""
-    deadline_ms = context.clock.monotonic_ms() + elections.MAX_DELAY_MS
+    deadline_ms = context.clock.monotonic_ms() + RESTARTS.election_ms
     for _ in range(_MAX_WAITS):
         has_time = await elections.wait(context, running, deadline_ms)
         if isinstance(response := await pacing.finish(respond()), CloseAfterResponse):

@@ -43,6 +43,7 @@ from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import Steps
+from quorate_broker.shared.restart_limits import RESTARTS
 
 _ZSTD_SINCE_VERSION = 10
 _STORAGE_ERROR_SINCE_VERSION = 6
@@ -111,7 +112,7 @@ class _Fetch:
             yield from wait.begin(self._may_pause)
             return Pending((wait.done, *self._warming), self._respond, wait.end)
         if electing and request.max_wait_ms > 0:  # the error can soon name the new leader
-            end_ms = context.clock.monotonic_ms() + min(request.max_wait_ms, elections.MAX_DELAY_MS)
+            end_ms = context.clock.monotonic_ms() + min(request.max_wait_ms, RESTARTS.election_ms)
             elected = elections.wait(context, electing, end_ms)
             return Pending((elected, *self._warming), self._respond)
         if self._warming:

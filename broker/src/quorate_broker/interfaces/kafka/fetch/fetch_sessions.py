@@ -25,6 +25,7 @@ from collections.abc import Callable
 
 from quorate_broker.core.wire.messages import fetch
 from quorate_broker.shared.errors import ErrorCode, KafkaError
+from quorate_broker.shared.restart_limits import RESTARTS
 
 MAX_PARTITIONS = 200_000
 """The limit on the partitions in all sessions of a broker. Each partition takes about 400 bytes."""
@@ -32,8 +33,6 @@ PROTECTED_MS = 120_000
 """The time for which a new session cannot be evicted by a larger session. It is also the idle time
 after which any session can be evicted."""
 TOPIC_IDS_SINCE_VERSION = 13
-MAX_PARTIAL = 3
-"""The limit on consecutive responses that skip partitions, so that no partition starves."""
 
 _NONE, FIRST_EPOCH, _LAST = -1, 0, (1 << 31) - 1
 """The special session epochs: "no session", "new session" and the maximum. After the maximum, the
@@ -215,7 +214,7 @@ class FetchSessions:
         """Whether this request, after `open`, may skip partitions. If so, that is recorded."""
         session, epoch = self._sessions[request.session_id], request.session_epoch
         first = session.partial.start if session.partial.stop == epoch else epoch
-        if epoch - first >= MAX_PARTIAL:
+        if epoch - first >= RESTARTS.max_partial:
             return False
         session.partial = range(first, epoch + 1)
         return True

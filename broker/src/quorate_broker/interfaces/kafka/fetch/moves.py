@@ -16,12 +16,7 @@ from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.kafka.fetch import replica_selection
 from quorate_broker.interfaces.kafka.fetch.context import FetchContext
 from quorate_broker.interfaces.kafka.topics import lookup
-
-MANY_PARTITIONS = 16
-"""A smaller session is always read completely."""
-MAX_NAMED = 8
-"""A shortened Fetch response omits the named partitions too if there are more than this many.
-The native data path then reads them for the next request, which is faster."""
+from quorate_broker.shared.restart_limits import RESTARTS
 
 
 def shorten(
@@ -36,7 +31,7 @@ def shorten(
     sent.
     """
     size = sum(len(wanted.partitions) for wanted in request.topics)
-    if size < MANY_PARTITIONS or replica_selection.rack_of(context, request):
+    if size < RESTARTS.large_session or replica_selection.rack_of(context, request):
         return
     moved: set[int] = set()
     electing: set[int] = set()
@@ -52,7 +47,7 @@ def shorten(
                 (electing if is_moving else moved).add(id(one))
     if (moved or call.is_hurried) and context.fetch_sessions.try_partial(request):
         kept = {id(one) for wanted in named for one in wanted.partitions} - electing
-        kept = moved if len(kept) > MAX_NAMED else moved | kept
+        kept = moved if len(kept) > RESTARTS.max_named else moved | kept
         for wanted in request.topics:
             wanted.partitions = [one for one in wanted.partitions if id(one) in kept]
         request.topics = [wanted for wanted in request.topics if wanted.partitions]

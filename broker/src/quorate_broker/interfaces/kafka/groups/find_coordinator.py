@@ -23,6 +23,7 @@ from quorate_broker.interfaces.kafka.groups.context import InternalTopicsContext
 from quorate_broker.interfaces.kafka.transactions import coordination as transactions
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
+from quorate_broker.shared.restart_limits import RESTARTS
 
 _GROUP, _TRANSACTION = 0, 1
 _TOPICS = {_GROUP: placement.TOPIC, _TRANSACTION: records.TOPIC}
@@ -86,7 +87,7 @@ def _list_transfers(
 async def _await_transfers_first(
     context: InternalTopicsContext, call: Call, topic: str, keys: Sequence[str], errors: Refusals
 ) -> Response:
-    deadline_ms = context.clock.monotonic_ms() + elections.MAX_DELAY_MS
+    deadline_ms = context.clock.monotonic_ms() + RESTARTS.election_ms
     await elections.wait(context, _list_transfers(context, topic, errors), deadline_ms)
     return _find_all(context, call, topic, keys, errors)
 

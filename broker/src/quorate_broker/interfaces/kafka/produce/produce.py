@@ -26,6 +26,7 @@ from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_broker.shared.pacing import Steps
+from quorate_broker.shared.restart_limits import RESTARTS
 
 if TYPE_CHECKING:
     from quorate_broker.core.metadata.image import Topic
@@ -108,7 +109,7 @@ def _append_in_steps(
         future.done() and future.exception() for future in futures
     )
     if is_refused and (moving := _list_moving(context, call, request)):
-        end_ms = context.clock.monotonic_ms() + min(request.timeout_ms, elections.MAX_DELAY_MS)
+        end_ms = context.clock.monotonic_ms() + min(request.timeout_ms, RESTARTS.election_ms)
         futures.append(elections.wait(context, moving, end_ms))
     return Pending(tuple(futures), finish) if futures else finish()
 

@@ -33,7 +33,7 @@ from quorate_broker.core.wire import frames
 from quorate_broker.core.wire.apis import ApiKey
 from quorate_broker.core.wire.codec import WireError
 from quorate_broker.core.wire.messages.api_versions import ApiVersionsRequest
-from quorate_broker.interfaces.kafka import current_leaders, dispatch
+from quorate_broker.interfaces.kafka import dispatch
 from quorate_broker.interfaces.kafka.context import Call, CloseAfterResponse, Pending
 from quorate_broker.interfaces.net.clients import long_polls, orphaned_requests, receive_buffer
 from quorate_broker.interfaces.net.clients.connection_loan import ConnectionLoan
@@ -89,7 +89,6 @@ class Connection(asyncio.BufferedProtocol):
         self._session: Session
         self.software = ""
         self._previous_api_key = -1
-        self._follows_leaders = False
         self._number = next(_numbers)
         self._authentication_deadline: asyncio.TimerHandle | None = None
         self.peer_host = ""
@@ -444,7 +443,6 @@ class Connection(asyncio.BufferedProtocol):
         if type(request) is ApiVersionsRequest:
             software = f"{request.client_software_name} {request.client_software_version}"
             self.software = software[:_MAX_SOFTWARE_LENGTH]
-        self._follows_leaders |= current_leaders.is_supported(request, header.api_version)
         was_held = self._has_awaited_elections and not self._election_gate.is_closed
         call = Call(
             header.api_version,
@@ -454,7 +452,6 @@ class Connection(asyncio.BufferedProtocol):
             software=self.software,
             connection=self._number,
             port=self._peer_port,
-            follows_leaders=self._follows_leaders,
             is_hurried=long_polls.hurry(request, self._previous_api_key, self._received, was_held),
         )
         self._previous_api_key = header.api_key

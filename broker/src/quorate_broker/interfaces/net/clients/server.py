@@ -9,7 +9,6 @@ Next: `connection`.
 from __future__ import annotations
 
 import asyncio
-import socket
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any
@@ -63,7 +62,6 @@ class Server:
         self._empty = asyncio.Event()
         self._empty.set()
         self._listening: asyncio.Server | None = None
-        self._binding = asyncio.Lock()
         self._sweeper: asyncio.TimerHandle | None = None
         self.tls: tls.TlsServer | None = None
         if listener.uses_tls:
@@ -94,51 +92,24 @@ class Server:
     def has_java_clients(self) -> bool:
         return any(one.software.startswith("apache-kafka-java ") for one in self._connections)
 
-    async def queue_clients(self) -> None:
-        """Let clients connect before `open`. They wait in the operating system's backlog."""
-        for each in (await self._bind()).sockets:
-            # asyncio's wrapper of the socket has no `listen`.
-            with socket.fromfd(each.fileno(), each.family, each.type) as same:
-                same.listen(_BACKLOG)
-
     async def open(self) -> None:
         """Bind the port and start accepting connections."""
-        bound = await self._bind()
+        self._listening = await asyncio.get_running_loop().create_server(
+            self._accept,
+            listening.hosts(self.listener.host),
+            self.listener.port,
+            backlog=_BACKLOG,
+            start_serving=False,
+        )
+        descriptors.limit_server(self._listening)
         self._sweep()
         if self.tls is not None:
             self.tls.open()
-        await bound.start_serving()
-
-    async def _bind(self) -> asyncio.Server:
-        async with self._binding:
-            if self._listening is None:
-                self._listening = await asyncio.get_running_loop().create_server(
-                    self._accept,
-                    listening.hosts(self.listener.host),
-                    self.listener.port,
-                    backlog=_BACKLOG,
-                    start_serving=False,
-                )
-                descriptors.limit_server(self._listening)
-            return self._listening
+        await self._listening.start_serving()
 
     def _accept(self) -> asyncio.BufferedProtocol:
         connection = Connection(self)
         return connection if self.tls is None else self.tls.accept(connection)
-
-    async def dismiss_idle_clients(self, seconds: float) -> None:
-        """Close the idle connections one by one within `seconds`, in preparation for `close`.
-
-        Each client that loses a connection asks another broker for metadata. If all clients did
-        that at once, they would delay the producers that still have to find a new leader.
-        """
-        idle = [one for one in self._connections if not (one.busy or one.waiting)]
-        loop = asyncio.get_running_loop()
-        began_s = loop.time()
-        for number, connection in enumerate(idle, 1):
-            if not (connection.busy or connection.waiting or connection.partial_frame_bytes):
-                connection.close()
-            await asyncio.sleep(began_s + seconds * number / len(idle) - loop.time())
 
     async def close(self) -> None:
         """Stop accepting, wait briefly for requests in progress, then close all connections."""

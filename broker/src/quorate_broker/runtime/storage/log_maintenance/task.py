@@ -33,15 +33,10 @@ class MaintenanceTask:
         self._woken.set()
 
     async def _wait(self, seconds: float | None = None) -> None:
-        """Wait until the task is woken, or for `seconds` and until background work may run."""
-        gate = self._parts.replica_manager.scheduler.background_gate
+        """Wait until the task is woken, or for `seconds`."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._woken.wait()
-        if gate.is_closed:
-            gate.defer(self.wake)
-            await self._woken.wait()
-            gate.cancel(self.wake)
         self._woken.clear()
 
     def _is_pinned(self, partition: Partition) -> bool:
