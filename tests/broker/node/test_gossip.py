@@ -220,11 +220,18 @@ def test_a_message_that_is_not_full_wakes_no_group() -> None:
 def test_delayed_gossip_does_not_restore_a_deleted_group() -> None:
     leaders = Leaders()
     leaders.update_from_leader(LeaderClaim("g", 4, 2, (1, 2)))
-    leaders.remove(["g"])
+    leaders.remove(["g"], 0)
     assert not leaders.update_from_leader(LeaderClaim("g", 5, 2, (1, 2)))
     assert not leaders.update_from_replica("g", 6, 1, now_ms=7)
     assert leaders.get("g").leader_id == -1
     assert len(leaders) == 0
+
+
+def test_deleted_groups_do_not_accumulate() -> None:
+    leaders = Leaders()
+    for minute in range(100):
+        leaders.remove([f"g{minute}"], 60_000 * minute)
+    assert list(leaders._deleted) == ["g95", "g96", "g97", "g98", "g99"]
 
 
 def test_followers_receive_the_offset_that_all_members_hold() -> None:
@@ -236,7 +243,7 @@ def test_followers_receive_the_offset_that_all_members_hold() -> None:
     assert (leaders.held["g"], leaders.version) == (20, version)
     leaders.update_from_leader(LeaderClaim("g", 3, 1, (1, 2), 99))
     assert leaders.held["g"] == 20
-    leaders.remove(["g"])
+    leaders.remove(["g"], 0)
     assert leaders.held == {}
 
 

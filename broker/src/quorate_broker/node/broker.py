@@ -312,13 +312,14 @@ class Broker:
 
     def _drop_deleted_topics(self, image: Image) -> None:
         """Remove the partitions of deleted topics from the leader table and the event log."""
+        now_ms = self.context.clock.monotonic_ms()
         for topic_id in self._topics.keys() - image.topics_by_id.keys():
             name, count = self._topics.pop(topic_id)
             self._replicas.manager.names.retain_deleted(topic_id, name)
-            self.context.recent_deletions.add(name, self.context.clock.monotonic_ms())
+            self.context.recent_deletions.add(name, now_ms)
             self.context.metadata_cache.partitions.forget(topic_id)
             groups = [*group_names(topic_id, count)]
-            self._replicas.leaders.remove(groups)
+            self._replicas.leaders.remove(groups, now_ms)
             self.replica_reconciler.topic_deleted(topic_id, count)
             for group in groups:
                 self._replicas.events.remove(group)

@@ -20,6 +20,8 @@ SECONDS = 3_600
 PARTS = 6
 CYCLE_S = 4
 PARTITIONS, RECORDS = 12, 240
+PRODUCERS = 4
+"""The producers of a cycle. A partition keeps its last 1,000, so the run needs several thousand."""
 STEADY = "steady"
 KEPT_SHARE = 12
 """The brokers forget what has been unused for this part of the run."""
@@ -52,6 +54,7 @@ def _list_settings(kept_s: int) -> list[str]:
     return [
         f"transactional.id.expiration.ms={1000 * kept_s}",
         f"producer.id.expiration.ms={1000 * kept_s}",
+        f"topic.delete.retention.ms={1000 * kept_s}",
         f"offsets.retention.minutes={kept_s // 60}",
         "transaction.remove.expired.transaction.cleanup.interval.ms=30000",
         "offsets.retention.check.interval.ms=30000",
@@ -77,15 +80,19 @@ def _run_cycle(bootstrap: str, name: str) -> bool:
 
 
 def _produce(servers: dict[str, str | int], name: str) -> None:
-    producer = confluent_kafka.Producer({**servers, "transactional.id": name})
-    producer.init_transactions(PATIENCE_S)
-    producer.list_topics(timeout=PATIENCE_S)
-    for end in (producer.abort_transaction, producer.commit_transaction):
+    """Runs one transaction for each of `PRODUCERS`. Every second one is committed."""
+    producers = [
+        confluent_kafka.Producer({**servers, "transactional.id": f"{name}-{number}"})
+        for number in range(PRODUCERS)
+    ]
+    for producer, commits in zip(producers, itertools.cycle((False, True))):
+        producer.init_transactions(PATIENCE_S)
+        producer.list_topics(timeout=PATIENCE_S)
         producer.begin_transaction()
-        for number, topic in itertools.product(range(RECORDS), (name, STEADY)):
+        for number, topic in itertools.product(range(2 * RECORDS // PRODUCERS), (name, STEADY)):
             producer.produce(topic, clusters.RECORD.value, partition=number % PARTITIONS)
         producer.flush(PATIENCE_S)
-        end(PATIENCE_S)
+        (producer.commit_transaction if commits else producer.abort_transaction)(PATIENCE_S)
 
 
 def _consume(servers: dict[str, str | int], name: str) -> None:
@@ -104,9 +111,9 @@ def _consume(servers: dict[str, str | int], name: str) -> None:
 CASE = CostCase(
     "A long run",
     f"""Every {CYCLE_S} s, new clients create a topic of {PARTITIONS} partitions on three brokers of
-    Quorate. They abort and commit a transaction with a new transactional id, which also writes to a
-    permanent topic. They then read the new topic with a new group, and delete it. Unused producers,
-    transactional ids, groups and records expire after five minutes instead of days. The figures are
-    the sum of all brokers.""",
+    Quorate. {PRODUCERS} producers with new transactional ids each abort or commit a transaction,
+    which also writes to a permanent topic. A new group then reads the new topic, which is deleted.
+    Unused producers, transactional ids, groups, records and deleted topics expire after five
+    minutes instead of days. The figures are the sum of all brokers.""",
     measure,
 )

@@ -23,6 +23,8 @@ from quorate_broker.interfaces.kafka.context import Leadership
 from quorate_broker.shared.bounded_map import BoundedMap
 
 MAX_DELETED = 20_000
+DELETED_MS = 300_000
+"""How long gossip about a deleted group is expected. A later claim only wastes one entry."""
 
 
 class LeaderClaim(msgspec.Struct, frozen=True, array_like=True):
@@ -94,8 +96,8 @@ class Leaders:
         self, on_elected: Callable[[str, int, int], None] = lambda group, leader, term: None
     ) -> None:
         self._table: dict[str, Leadership] = {}
-        self._deleted: BoundedMap[str, LeaderClaim | None] = BoundedMap(MAX_DELETED)
-        """The groups of deleted topics, each with the latest claim received since the deletion.
+        self._deleted: BoundedMap[str, tuple[int, LeaderClaim | None]] = BoundedMap(MAX_DELETED)
+        """The groups of deleted topics, each with the time of deletion and the latest claim since.
 
         The claim is kept in case the topic has been restored and this broker does not know yet.
         """
@@ -139,9 +141,9 @@ class Leaders:
     def update_from_leader(self, lead: LeaderClaim) -> bool:
         """Apply a leader's claim, and return whether the table changed."""
         if lead.group in self._deleted:
-            former = self._deleted[lead.group]
+            deleted_ms, former = self._deleted[lead.group]
             if former is None or lead.term >= former.term:
-                self._deleted[lead.group] = lead
+                self._deleted[lead.group] = deleted_ms, lead
             return False
         known = self._table.get(lead.group, _NO_LEADER)
         claimed = Leadership(lead.leader, lead.term, lead.isr)
@@ -189,20 +191,21 @@ class Leaders:
             self._table[group] = Leadership(-1, known.epoch, ())
             self.version += 1
 
-    def remove(self, groups: Iterable[str]) -> None:
+    def remove(self, groups: Iterable[str], now_ms: int) -> None:
         """Remove the groups of deleted topics."""
+        self._deleted.evict_while(lambda deleted: deleted[0] <= now_ms - DELETED_MS)
         for group in groups:
             self._table.pop(group, None)
             self._serves.pop(group, None)
             self.held.pop(group, None)
             self.extents.pop(group, None)
             self.by_hand.pop(group, None)
-            self._deleted[group] = None
+            self._deleted.put_last(group, (now_ms, None))
         self.version += 1
 
     def restore(self, groups: Iterable[str]) -> None:
         """Accept claims again for the groups of a restored topic."""
         for group in groups:
-            claim = self._deleted.pop(group, None)
+            _, claim = self._deleted.pop(group, (0, None))
             if claim is not None:
                 self.update_from_leader(claim)

@@ -350,7 +350,8 @@ class ReplicaReconciler:
         self._context.unhost_groups(topic_id, index)
         self._context.transactions.unhost(topic_id, index)
         if topic_id not in self._parts.controller.image.topics_by_id:
-            self._parts.leaders.remove([group_name(topic_id, index)])
+            now_ms = self._parts.clock.monotonic_ms()
+            self._parts.leaders.remove([group_name(topic_id, index)], now_ms)
 
     async def _remove(self, topic_id: uuid.UUID, index: int) -> None:
         if (topic_id, index) in self._parts.backups.unrestored:

@@ -20,6 +20,7 @@ class RecentDeletions:
         self._deleted_ms: BoundedMap[str, int] = BoundedMap(MAX_NAMES)
 
     def add(self, name: str, now_ms: int) -> None:
+        self._deleted_ms.evict_while(lambda deleted_ms: now_ms - deleted_ms >= PERIOD_MS)
         self._deleted_ms.put_last(name, now_ms)
 
     def includes(self, name: str, now_ms: int) -> bool:
