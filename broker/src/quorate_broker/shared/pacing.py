@@ -178,7 +178,7 @@ def detach(steps: Steps[None]) -> None:
         asyncio.get_running_loop().call_soon(detach, steps)
 
 
-def at_once(steps: Steps[T]) -> T:
+def at_once(steps: Generator[object, None, T]) -> T:
     """Runs the work without a pause, for a caller that cannot wait."""
     try:
         while True:

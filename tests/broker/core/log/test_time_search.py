@@ -6,6 +6,7 @@ from quorate_broker.core.log.log import LogSettings
 from quorate_broker.core.log.segments import lookup
 from quorate_broker.core.log.view import LogView
 from quorate_broker.core.wire import batch
+from quorate_broker.shared import pacing
 
 
 def append(bench, times: list[int], attributes: int = 0) -> None:
@@ -38,7 +39,7 @@ def test_the_newest_record_is_found_although_a_newer_one_is_deleted_during_the_s
     search = lookup.newest(bench.log, 2)
     next(search)
     bench.start_at(1)
-    assert lookup.run_blocking(search) == (1, 3_000)
+    assert pacing.at_once(search) == (1, 3_000)
 
 
 def test_the_search_for_the_newest_record_passes_each_segment_twice(new_bench):

@@ -32,6 +32,7 @@ from quorate_broker.core.log.segments.terms import TermTable
 from quorate_broker.core.log.suspicion import Suspicion
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.batch import BatchHeader
+from quorate_broker.shared import pacing
 
 FOREVER_MS = 2**63 - 1
 _FEW_ENTRIES = 16
@@ -486,12 +487,12 @@ class LogView:
     def offset_for_time(self, timestamp_ms: int, end_offset: int) -> tuple[int, int] | None:
         """Returns (offset, timestamp) of the first record below `end_offset` whose timestamp is at
         least `timestamp_ms`. Blocking."""
-        return lookup.run_blocking(lookup.first_not_older(self, timestamp_ms, end_offset))
+        return pacing.at_once(lookup.first_not_older(self, timestamp_ms, end_offset))
 
     def max_timestamp(self, end_offset: int) -> tuple[int, int] | None:
         """Return the offset and timestamp of the record with the highest timestamp below
         `end_offset`. If several records share that timestamp, the first one is returned."""
-        return lookup.run_blocking(lookup.newest(self, end_offset))
+        return pacing.at_once(lookup.newest(self, end_offset))
 
     def find_segment(self, offset: int, least_ms: int) -> lookup.Steps[tuple[Segment, int] | None]:
         """Finds the first segment that ends after `offset`, and has a timestamp at or after

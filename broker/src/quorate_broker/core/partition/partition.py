@@ -33,15 +33,14 @@ from quorate_broker.core.log.remote_log import RemoteLog
 from quorate_broker.core.log.segments.prefetch import Prefetch
 from quorate_broker.core.partition.arrivals import Arrivals
 from quorate_broker.core.partition.effects import Effects
-from quorate_broker.core.partition.empty_batches import read_past_empty
 from quorate_broker.core.partition.ports import Ports
 from quorate_broker.core.partition.ports import Traffic as Traffic
-from quorate_broker.core.partition.reading import PartitionReads
+from quorate_broker.core.partition.reading import PartitionReads, read_past_empty
 from quorate_broker.core.partition.replica import CorruptReplica, Replica
-from quorate_broker.core.partition.running_io import RunningIo
 from quorate_broker.core.partition.verifications import Verification, Verifications
 from quorate_broker.core.partition.waiters import AppendResult as AppendResult
 from quorate_broker.core.partition.waiters import (
+    RunningIo,
     Waiter,
     Waiters,
     as_write_error,

@@ -16,6 +16,7 @@ from quorate_broker.core.log.segments.prefetch import Prefetch, ReadBudget
 from quorate_broker.core.partition.arrivals import RangeJob
 from quorate_broker.core.partition.ports import Ports
 from quorate_broker.core.partition.replica import Replica
+from quorate_broker.core.wire import batch
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 T = TypeVar("T")
@@ -99,3 +100,25 @@ class PartitionReads(abc.ABC):
         except (OSError, CorruptLogError) as error:
             self.fail(error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
+
+
+def read_past_empty(
+    scan: Callable[[int], list[memoryview]], offset: int, end_offset: int
+) -> list[memoryview]:
+    """Reads batches from `offset` on. Leading empty batches are returned only if no batch with
+    records follows them, because some clients stall at a response that compaction has emptied."""
+    first = read = scan(offset)
+    while read and batch.is_empty(read[0]):
+        offset = batch.parse_header(read[-1]).next_offset
+        read = _drop_empty(read)
+        if not read and offset < end_offset:
+            read = scan(offset)
+    return read or first
+
+
+def _drop_empty(buffers: list[memoryview]) -> list[memoryview]:
+    for number, data in enumerate(buffers):
+        for at, header in batch.headers(data):
+            if header.count:
+                return [data[at:], *buffers[number + 1 :]]
+    return []

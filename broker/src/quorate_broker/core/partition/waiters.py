@@ -1,4 +1,4 @@
-"""Requests that wait until a record is committed or on disk, or until they time out.
+"""Requests that wait until a record is committed or on disk, or until all I/O has ended.
 
 Next: `partition`, which completes these requests.
 """
@@ -107,3 +107,24 @@ def as_write_error(error: BaseException) -> KafkaError:
     if isinstance(error, OSError) and error.errno in FULL:
         return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the broker's disk is full; try again")
     return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
+
+
+class RunningIo:
+    """Counts a partition's I/O in progress, so that its files stay open while they are in use."""
+
+    def __init__(self) -> None:
+        self._count = 0
+        self._idle = asyncio.Event()
+        self._idle.set()
+
+    def started(self) -> None:
+        self._count += 1
+        self._idle.clear()
+
+    def finished(self) -> None:
+        self._count -= 1
+        if not self._count:
+            self._idle.set()
+
+    async def wait_until_idle(self) -> None:
+        await self._idle.wait()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from quorate_broker.core.wire.limits import LIMITS
@@ -94,3 +94,36 @@ class ArrayCodecs(dict[int, Callable[..., Any]]):
         if count <= _CACHED_COUNTS:
             self[count] = run
         return run
+
+
+class Source:
+    """The source code of one generated function, and the names that it uses."""
+
+    def __init__(self, version: int, flexible: bool, in_steps: bool) -> None:
+        self._version, self._flexible, self._in_steps = version, flexible, in_steps
+        self._lines: list[str] = []
+        self._depth = 1
+        self._serial = 0
+        self._run: list[tuple[str, str]] = []
+        """The pending fixed-size fields, each with its `struct` format character."""
+        self._names: dict[str, object] = {}
+
+    def _define(self, name: str, parameters: str, cls: type, names: Mapping[str, object]) -> Any:
+        if self._in_steps:
+            self._lines = [f"    left = {STEP_ELEMENTS}", *self._lines, "    yield"]
+        text = "\n".join([f"def {name}({parameters}):", *self._lines])
+        self._names.update(names)
+        exec(compile(text, f"<{name} {cls.__name__} v{self._version}>", "exec"), self._names)
+        return self._names[name]
+
+    def _line(self, text: str) -> None:
+        self._lines.append("    " * self._depth + text)
+
+    def _new(self, prefix: str) -> str:
+        self._serial += 1
+        return f"{prefix}{self._serial}"
+
+    def _bind(self, prefix: str, value: object) -> str:
+        name = self._new(prefix)
+        self._names[name] = value
+        return name

@@ -26,6 +26,7 @@ from quorate_broker.core.wire import primitives, schema
 from quorate_broker.core.wire.limits import LIMITS
 
 Reader = Callable[[memoryview, int, int], tuple[Any, int]]
+_NAMES = {**vars(primitives), "UUID": uuid.UUID}
 
 
 def compile_reader(cls: type, version: int, flexible: bool, in_steps: bool = False) -> Any:
@@ -60,53 +61,16 @@ def _min_field_size(part: schema.Field, version: int, flexible: bool) -> int:
     return 1 if nullable else min_size(part.type, version, flexible)
 
 
-class _Source:
-    """The source code of one function, and the names that it uses."""
-
-    def __init__(self, version: int, flexible: bool, in_steps: bool) -> None:
-        self._in_steps = in_steps
-        self._version = version
-        self._flexible = flexible
-        self._lines: list[str] = []
-        self._depth = 1
-        self._serial = 0
-        # The pending fixed-size fields, as (`struct` format character, variable name).
-        self._run: list[tuple[str, str]] = []
-        self._names: dict[str, object] = {
-            "UUID": uuid.UUID,
-            "WireError": primitives.WireError,
-            "refuse": primitives.refuse,
-            "read_uvarint": primitives.read_uvarint,
-            "skip_tags": primitives.skip_tags,
-            "tag_count": primitives.tag_count,
-            "tag_head": primitives.tag_head,
-        }
+class _Source(primitives.Source):
+    """The source code of a reader. `_run` holds the names of variables."""
 
     def compile(self, cls: type) -> Reader:
         value = self._struct(cls)
         self._flush()
         self._line(f"return {value}, at")
-        if self._in_steps:
-            self._lines = [f"    left = {primitives.STEP_ELEMENTS}", *self._lines, "    yield"]
         self._lines.insert(0, f"    room = {LIMITS.message_elements}")
-        text = "def read(buf, at, end):\n" + "\n".join(self._lines)
-        exec(compile(text, f"<read {cls.__name__} v{self._version}>", "exec"), self._names)
-        reader: Reader = self._names["read"]  # type: ignore[assignment]
+        reader: Reader = self._define("read", "buf, at, end", cls, _NAMES)
         return reader
-
-    # ---- text
-
-    def _line(self, text: str) -> None:
-        self._lines.append("    " * self._depth + text)
-
-    def _new(self, prefix: str) -> str:
-        self._serial += 1
-        return f"{prefix}{self._serial}"
-
-    def _bind(self, prefix: str, value: object) -> str:
-        name = self._new(prefix)
-        self._names[name] = value
-        return name
 
     def _flush(self) -> None:
         """Emit one read for all pending fixed-size fields."""

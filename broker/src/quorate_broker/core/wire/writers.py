@@ -59,49 +59,22 @@ class SharedArray(list[T]):
         return encoded
 
 
-class _Source:
-    """The source code of one function, and the names that it uses."""
+class _Source(primitives.Source):
+    """The source code of a writer. `_run` holds expressions."""
 
-    def __init__(self, version: int, flexible: bool, in_steps: bool) -> None:
-        self._in_steps = in_steps
-        self._version = version
-        self._flexible = flexible
-        self._lines: list[str] = []
-        self._depth = 1
-        self._serial = 0
-        self._out = "w"  # the bytearray being written
-        # The pending fixed-size fields, as (`struct` format character, expression).
-        self._run: list[tuple[str, str]] = []
-        self._names: dict[str, object] = {
-            "BUFFERS": (bytes, bytearray, memoryview),
-            "SharedArray": SharedArray,
-            "uvarint": primitives.write_uvarint,
-        }
+    _out = "w"  # the bytearray being written
 
     def compile(self, cls: type) -> Writer:
         self._struct(cls, "m")
         self._flush()
         self._line("return w")
-        if self._in_steps:
-            self._lines = [f"    left = {primitives.STEP_ELEMENTS}", *self._lines, "    yield"]
-        text = "def write(m, w, out):\n" + "\n".join(self._lines)
-        exec(compile(text, f"<write {cls.__name__} v{self._version}>", "exec"), self._names)
-        writer: Writer = self._names["write"]  # type: ignore[assignment]
+        names = {
+            "BUFFERS": (bytes, bytearray, memoryview),
+            "SharedArray": SharedArray,
+            "uvarint": primitives.write_uvarint,
+        }
+        writer: Writer = self._define("write", "m, w, out", cls, names)
         return writer
-
-    # ---- text
-
-    def _line(self, text: str) -> None:
-        self._lines.append("    " * self._depth + text)
-
-    def _new(self, prefix: str) -> str:
-        self._serial += 1
-        return f"{prefix}{self._serial}"
-
-    def _bind(self, prefix: str, value: object) -> str:
-        name = self._new(prefix)
-        self._names[name] = value
-        return name
 
     def _packed(self, run: list[tuple[str, str]]) -> str:
         """Return the expression that packs `run`. The format character `x` is a zero byte and takes

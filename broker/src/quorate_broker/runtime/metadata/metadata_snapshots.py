@@ -9,12 +9,11 @@ snapshot. Read next: `partition.hosted`.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 from collections.abc import Callable
 
 from quorate_broker.core.partition.hosted import keep_state
-from quorate_broker.core.partition.partition import AppendResult, Partition
+from quorate_broker.core.partition.partition import Partition
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import KafkaError
 
@@ -61,11 +60,5 @@ class MetadataSnapshots:
         """
         if self._partition.is_leader:
             with contextlib.suppress(KafkaError):
-                moved = self._partition.move_start(offset)
-                moved.add_done_callback(_ignore_error)
-
-
-def _ignore_error(moved: asyncio.Future[AppendResult]) -> None:
-    """Ignore a failure to advance the log start offset. The next snapshot tries again."""
-    if not moved.cancelled():
-        moved.exception()
+                # Ignore a failure, because the next snapshot tries again.
+                self._partition.move_start(offset).add_done_callback(lambda done: done.exception())

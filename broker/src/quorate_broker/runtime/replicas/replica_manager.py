@@ -237,8 +237,7 @@ class ReplicaManager:
         for group, partition in self._partitions.items():
             topic_id = self._wanted[group].topic_id
             if partition.replica.write_caching != (wanted := topics.get(topic_id)):
-                partition.replica.set_write_caching(wanted)
-                partition.kick()
+                partition.feed(partition.replica.set_write_caching, wanted)
 
     # -- opening and removing
 

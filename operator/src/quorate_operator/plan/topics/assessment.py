@@ -13,6 +13,7 @@ a topic; `status.py`.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 from collections.abc import Iterator, Mapping
 from typing import ClassVar
@@ -24,7 +25,6 @@ from quorate_operator.plan.declared import owners
 from quorate_operator.plan.declared.assessment import Assessment
 from quorate_operator.plan.declared.owners import Problem
 from quorate_operator.plan.mirrors import topic_claims
-from quorate_operator.plan.topics import values
 from quorate_operator.plan.topics.context import TopicsContext
 
 
@@ -150,7 +150,7 @@ def _find_outdated_settings(wanted: Mapping[str, str], stored: Mapping[str, str]
     return {
         name: value
         for name, value in wanted.items()
-        if name not in stored or not values.are_equal(value, stored[name])
+        if name not in stored or not _are_equal(value, stored[name])
     }
 
 
@@ -177,3 +177,19 @@ def _find_difference(spec: BrokerTopicSpec, topic: Topic) -> Problem | None:
         message = f"The brokers are changing the replication factor to {topic.replicas}."
         return Problem("ChangingReplicas", message, needs_user=False)
     return None
+
+
+def _are_equal(one: str, other: str) -> bool:
+    """Brokers store " 2" as "2", "TRUE" as "true" and "compact, delete" as "compact,delete"."""
+    return one == other or _normalize(one) == _normalize(other)
+
+
+def _normalize(text: str) -> list[str | int | float]:
+    return [_normalize_part(part.strip()) for part in text.split(",") if part.strip()]
+
+
+def _normalize_part(text: str) -> str | int | float:
+    for kind in (int, float):
+        with contextlib.suppress(ValueError):
+            return kind(text)
+    return text.lower() if text.lower() in ("true", "false") else text

@@ -9,7 +9,6 @@ import inspect
 import msgspec
 import pytest
 
-from quorate_broker.core.log.segments import lookup
 from quorate_broker.core.metadata.mirrors import Reason, State, TopicMirror
 from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.mirror_mark import Mark, Phase
@@ -19,6 +18,7 @@ from quorate_broker.features.mirroring.copying import batches, deletions, fence
 from quorate_broker.features.mirroring.copying.batches import CannotCopy
 from quorate_broker.features.mirroring.copying.partition_copy import PartitionCopy
 from quorate_broker.features.mirroring.copying.rules import Rules
+from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import KafkaError
 from quorate_testkit.broker.harnesses.partition_harness import ALONE, PartitionHarness
 
@@ -272,7 +272,7 @@ async def test_retention_may_overtake_only_a_first_copy(leader):
 
 
 def follow_start(leader: Leader, delay_ms: int) -> None:
-    deletion = lookup.run_blocking(leader.copy.examine_deletion())
+    deletion = pacing.at_once(leader.copy.examine_deletion())
     leader.copy.follow_start(deletion, delay_ms, leader.clock.now_ms)
 
 
@@ -310,7 +310,7 @@ async def test_retention_is_followed_but_a_trim_is_not(leader, limit):
 async def test_a_deletion_is_ignored_if_the_retention_changes_while_it_is_examined(leader):
     await take_a_segment_a_day(leader)
     leader.copy.rules, leader.copy.source_start = RULES._replace(retention_ms=1), 3
-    deletion = lookup.run_blocking(leader.copy.examine_deletion())
+    deletion = pacing.at_once(leader.copy.examine_deletion())
     assert deletion.is_old
     leader.copy.rules = RULES
     leader.copy.follow_start(deletion, 0, leader.clock.now_ms)

@@ -4,7 +4,7 @@ The sparse index narrows the search to a few batches, and their headers identify
 that batch's records are decoded.
 
 A search is a generator that yields a `Prefetch` before each read from disk. Its caller may run the
-prefetch in a thread, and the log may change meanwhile. `run_blocking` lets the search read itself.
+prefetch in a thread, and the log may change meanwhile. `pacing.at_once` lets it read by itself.
 """
 
 from __future__ import annotations
@@ -37,15 +37,6 @@ class IndexedLog(Protocol):
     def query_index(self, offset: int, question: Callable[[SparseIndex], T]) -> Steps[T | None]: ...
     def prefetch(self, offset: int, max_bytes: int) -> Prefetch | None: ...
     def read(self, offset: int, max_bytes: int, end_offset: int) -> list[memoryview]: ...
-
-
-def run_blocking(search: Steps[T]) -> T:
-    try:
-        while True:
-            next(search)
-    except StopIteration as end:
-        result: T = end.value
-        return result
 
 
 def first_not_older(log: IndexedLog, timestamp_ms: int, end_offset: int) -> Steps[Found]:

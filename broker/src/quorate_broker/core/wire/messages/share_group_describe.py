@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Sequence
 
+from quorate_broker.core.wire.messages.consumer_group_describe import Assignment
 from quorate_broker.core.wire.schema import array, field, message, struct
 
 
@@ -12,18 +12,6 @@ from quorate_broker.core.wire.schema import array, field, message, struct
 class ShareGroupDescribeRequest:
     group_ids: Sequence[str] = array("string")
     include_authorized_operations: bool = field("bool")
-
-
-@struct
-class TopicPartitions:
-    topic_id: uuid.UUID = field("uuid")
-    topic_name: str = field("string")
-    partitions: Sequence[int] = array("int32")
-
-
-@struct
-class Assignment:
-    topic_partitions: Sequence[TopicPartitions] = array(TopicPartitions)
 
 
 @struct

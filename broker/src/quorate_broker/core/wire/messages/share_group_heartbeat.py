@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Sequence
 
-from quorate_broker.core.wire.schema import array, field, message, struct
+from quorate_broker.core.wire.messages.consumer_group_heartbeat import Assignment
+from quorate_broker.core.wire.schema import array, field, message
 
 
 @message(versions=(1, 1), flexible=0)
@@ -15,17 +15,6 @@ class ShareGroupHeartbeatRequest:
     member_epoch: int = field("int32")
     rack_id: str | None = field("string", nullable="0+", default=None)
     subscribed_topic_names: Sequence[str] | None = array("string", nullable="0+", default=None)
-
-
-@struct
-class TopicPartitions:
-    topic_id: uuid.UUID = field("uuid")
-    partitions: Sequence[int] = array("int32")
-
-
-@struct
-class Assignment:
-    topic_partitions: Sequence[TopicPartitions] = array(TopicPartitions)
 
 
 @message(versions=(1, 1), flexible=0)

@@ -14,7 +14,8 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Collection, Set
 
-from quorate_broker.features.proxy.consumers import calls, subscriptions
+from quorate_broker.core.groups.consumer.topic_regex import compile_regex
+from quorate_broker.features.proxy.consumers import calls
 from quorate_broker.features.proxy.consumers.calls import FAILURES, WRONG_STATE
 from quorate_broker.features.proxy.consumers.consumer import Consumer
 from quorate_broker.features.proxy.consumers.shapes import Commit, Options, Subscription
@@ -25,12 +26,15 @@ from quorate_broker.features.proxy.reading.pages import Page, Wanted
 from quorate_broker.features.proxy.reading.service import Reading
 from quorate_broker.interfaces.client import offsets
 from quorate_broker.interfaces.client.gateway import (
+    Gateway,
     NotFound,
     Partition,
     Positions,
     Recreated,
     by_topic,
+    check,
 )
+from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 HANDOVER_S = 30.0
 """How long a rebalance waits for a client that is still processing records."""
@@ -110,7 +114,7 @@ class Instance:
             await self._match(subscription)
 
     async def _match(self, subscription: Subscription) -> None:
-        topics = await subscriptions.resolve(self.access.gateway, subscription)
+        topics = await _resolve_topics(self.access.gateway, subscription)
         has_changed = topics.keys() != self.topics.keys()
         if has_changed:
             await self._finish_records()
@@ -136,7 +140,7 @@ class Instance:
                 raise _exclusive("a subscription")
             await self._check_partitions(partitions)
             named = Subscription(tuple(by_topic(partitions)))
-            topics = await subscriptions.resolve(self.access.gateway, named)
+            topics = await _resolve_topics(self.access.gateway, named)
             await self._finish_records()
             self._set_topics(topics)
             self._assigned = partitions
@@ -302,3 +306,20 @@ def _exclusive(present: str) -> Refusal:
         f"this instance has {present}, and cannot combine a subscription with assigned partitions: "
         "send DELETE to its /subscription first",
     )
+
+
+async def _resolve_topics(gateway: Gateway, subscription: Subscription) -> dict[str, int]:
+    """Return the partition count of each topic. A topic that does not exist yet has the count 0."""
+    pattern = subscription.topic_pattern or ""
+    try:
+        matches = compile_regex(pattern)  # with `re`, a slow pattern could block the node
+    except KafkaError as error:
+        raise Refusal(422, f"topic_pattern: {error.message}") from None
+    names = None if pattern else subscription.topics
+    found = {}
+    for one in (await gateway.retry(lambda: gateway.metadata(names))).topics:
+        if one.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            check(one.error_code, f"topic {one.name}")
+        if one.name and (not pattern or (matches(one.name) and not one.is_internal)):
+            found[one.name] = len(one.partitions)
+    return found

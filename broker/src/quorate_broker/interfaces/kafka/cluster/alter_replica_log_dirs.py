@@ -7,19 +7,17 @@ directory.
 
 from __future__ import annotations
 
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import alter_replica_log_dirs as messages
 from quorate_broker.interfaces.kafka.context import Call, PartitionContext
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.shared.errors import ErrorCode
 
 
 def handle(
     context: PartitionContext, call: Call, request: messages.AlterReplicaLogDirsRequest
 ) -> messages.AlterReplicaLogDirsResponse:
-    allowed = context.authorizer.allows(
-        call.client, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME
-    )
-    if not allowed:
+    if not is_allowed_on_cluster(context, call, Operation.ALTER):
         return failed(call, request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     return _response(
         {

@@ -15,7 +15,7 @@ from quorate_broker.interfaces.kafka.cluster import brokers
 from quorate_broker.interfaces.kafka.cluster.context import BrokersContext
 from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.kafka.failures import top_level
-from quorate_broker.interfaces.kafka.security.authorized_operations import authorized_operations
+from quorate_broker.interfaces.kafka.security.permissions import authorized_operations
 from quorate_broker.shared.errors import ErrorCode
 
 _BROKERS, _CONTROLLERS = 1, 2

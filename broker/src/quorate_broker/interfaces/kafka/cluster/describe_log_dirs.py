@@ -9,11 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import describe_log_dirs as messages
 from quorate_broker.interfaces.kafka.cluster.context import StorageContext
 from quorate_broker.interfaces.kafka.context import Call, Result
 from quorate_broker.interfaces.kafka.failures import top_level
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode
 from quorate_broker.shared.pacing import Steps
@@ -30,10 +31,7 @@ def handle(
 def _describe(
     context: StorageContext, call: Call, request: messages.DescribeLogDirsRequest
 ) -> Steps[messages.DescribeLogDirsResponse]:
-    allowed = context.authorizer.allows(
-        call.client, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME
-    )
-    if not allowed:
+    if not is_allowed_on_cluster(context, call, Operation.DESCRIBE):
         # Versions before 3 have no error field. Kafka clients treat an empty list of results as an
         # authorization failure.
         code = ErrorCode.CLUSTER_AUTHORIZATION_FAILED

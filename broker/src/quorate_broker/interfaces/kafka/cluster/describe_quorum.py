@@ -12,11 +12,12 @@ from collections.abc import Sequence
 
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.quorum_status import QuorumStatus, ReplicaStatus
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import describe_quorum as messages
 from quorate_broker.interfaces.kafka.cluster.context import StorageContext
 from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.kafka.failures import top_level
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.interfaces.kafka.topics.topic_names import METADATA_LOG
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -30,10 +31,7 @@ failed = top_level(messages.DescribeQuorumResponse)
 async def handle(
     context: StorageContext, call: Call, request: messages.DescribeQuorumRequest
 ) -> messages.DescribeQuorumResponse:
-    allowed = context.authorizer.allows(
-        call.client, Operation.DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME
-    )
-    if not allowed:
+    if not is_allowed_on_cluster(context, call, Operation.DESCRIBE):
         return messages.DescribeQuorumResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     asked = [
         (topic.topic_name, one.partition_index)

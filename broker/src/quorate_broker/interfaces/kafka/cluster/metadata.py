@@ -34,7 +34,7 @@ from quorate_broker.interfaces.kafka.cluster import brokers
 from quorate_broker.interfaces.kafka.cluster.context import BrokersContext, MetadataContext
 from quorate_broker.interfaces.kafka.cluster.partition_answers import Brokers
 from quorate_broker.interfaces.kafka.context import Call, CloseAfterResponse
-from quorate_broker.interfaces.kafka.security.authorized_operations import authorized_operations
+from quorate_broker.interfaces.kafka.security.permissions import authorized_operations
 from quorate_broker.interfaces.kafka.topics import lookup, topic_names
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError

@@ -10,11 +10,12 @@ import logging
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.settings import features
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import update_features as messages
 from quorate_broker.interfaces.kafka.audited import Audited
 from quorate_broker.interfaces.kafka.context import Call, ControllerContext
 from quorate_broker.interfaces.kafka.failures import top_level
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.api.cluster.update_features")
@@ -27,10 +28,7 @@ failed = top_level(messages.UpdateFeaturesResponse)
 async def handle(
     context: ControllerContext, call: Call, request: messages.UpdateFeaturesRequest
 ) -> messages.UpdateFeaturesResponse:
-    allowed = context.authorizer.allows(
-        call.client, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME
-    )
-    if not allowed:
+    if not is_allowed_on_cluster(context, call, Operation.ALTER):
         return messages.UpdateFeaturesResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     names = [one.feature for one in request.feature_updates]
     if len(names) != len(set(names)):

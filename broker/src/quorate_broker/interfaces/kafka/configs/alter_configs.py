@@ -21,7 +21,7 @@ from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.commands import ConfigChange
 from quorate_broker.core.metadata.settings import cluster_settings, list_configs, topic_configs
 from quorate_broker.core.security import audit
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.messages import alter_configs, incremental_alter_configs
 from quorate_broker.interfaces.kafka import metadata_commands
 from quorate_broker.interfaces.kafka.audited import Audited, describe_edit
@@ -29,6 +29,7 @@ from quorate_broker.interfaces.kafka.client_metrics import settings as client_me
 from quorate_broker.interfaces.kafka.configs import broker_loggers, config_entries
 from quorate_broker.interfaces.kafka.configs.context import ConfigContext
 from quorate_broker.interfaces.kafka.context import Call
+from quorate_broker.interfaces.kafka.security.permissions import require_on_cluster
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config import SETTINGS, Scope, topic_settings
@@ -140,7 +141,7 @@ async def _alter(
                     asked.resource_name, dict(wanted.put), wanted.drop, wanted.replace
                 )
             elif asked.resource_type == config_entries.Resource.CLIENT_METRICS:
-                _check_cluster(context, call)
+                require_on_cluster(context, call, Operation.ALTER_CONFIGS)
                 wanted = edit(asked.configs, client_metrics.is_list)
                 subscriptions[at] = _subscription_change(context, asked.resource_name, wanted)
             elif asked.resource_type == config_entries.Resource.BROKER_LOGGER:
@@ -253,16 +254,9 @@ def _subscription_change(context: ConfigContext, name: str, edit: Edit) -> Confi
     return ConfigChange(name, put, edit.drop, edit.replace)
 
 
-def _check_cluster(context: ConfigContext, call: Call) -> None:
-    if not context.authorizer.allows(
-        call.client, Operation.ALTER_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME
-    ):
-        raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
-
-
 def _check_broker(context: ConfigContext, call: Call, asked: Any) -> int:
     """Check authorization and return the broker id, or 0 for all brokers. Raises KafkaError."""
-    _check_cluster(context, call)
+    require_on_cluster(context, call, Operation.ALTER_CONFIGS)
     name = asked.resource_name
     if not name:
         return 0

@@ -17,10 +17,11 @@ from quorate_broker.core.metadata.commands import QuotaChange
 from quorate_broker.core.quotas import quotas
 from quorate_broker.core.quotas.quotas import Entity
 from quorate_broker.core.security import audit
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import alter_client_quotas, describe_client_quotas
 from quorate_broker.interfaces.kafka import metadata_commands
 from quorate_broker.interfaces.kafka.context import Call, ControllerContext
+from quorate_broker.interfaces.kafka.security.permissions import require_on_cluster
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -48,7 +49,7 @@ class Describe:
         request: describe_client_quotas.DescribeClientQuotasRequest,
     ) -> describe_client_quotas.DescribeClientQuotasResponse:
         try:
-            _authorize(context, call, Operation.DESCRIBE_CONFIGS)
+            require_on_cluster(context, call, Operation.DESCRIBE_CONFIGS)
             matches = _compile_filter(request)
         except KafkaError as error:
             return describe_client_quotas.DescribeClientQuotasResponse(
@@ -94,7 +95,7 @@ class Alter:
         first: dict[object, int] = {}
         async for at, entry in pacing.paced(enumerate(request.entries)):
             try:
-                _authorize(context, call, Operation.ALTER_CONFIGS)
+                require_on_cluster(context, call, Operation.ALTER_CONFIGS)
                 change = _parse_change(entry)
                 if first.setdefault((change.user, change.client_id, change.ip), at) != at:
                     raise KafkaError(ErrorCode.INVALID_REQUEST, "The entity is named twice.")
@@ -126,12 +127,6 @@ class Alter:
         return alter_client_quotas.AlterClientQuotasResponse(
             entries=[_make_result(entry, KafkaError(code)) for entry in request.entries]
         )
-
-
-def _authorize(context: ControllerContext, call: Call, operation: Operation) -> None:
-    """Raise KafkaError unless the client may perform the operation on the cluster."""
-    if not context.authorizer.allows(call.client, operation, ResourceType.CLUSTER, CLUSTER_NAME):
-        raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
 
 
 def _make_result(

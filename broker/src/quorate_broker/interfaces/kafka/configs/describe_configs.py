@@ -19,12 +19,13 @@ from quorate_broker.core.metadata.mirrors import (
     SELECTED_KEY,
 )
 from quorate_broker.core.metadata.topics import mirrored_topics
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.messages import describe_configs as messages
 from quorate_broker.core.wire.writers import SharedArray
 from quorate_broker.interfaces.kafka.configs import broker_loggers, config_entries
 from quorate_broker.interfaces.kafka.configs.context import ConfigContext
 from quorate_broker.interfaces.kafka.context import Call, Result
+from quorate_broker.interfaces.kafka.security.permissions import require_on_cluster
 from quorate_broker.interfaces.kafka.topics import lookup, topic_names
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -126,7 +127,7 @@ def _describe_role(
     if key == PEER_KEY:
         answer = mirrored_topics.describe_peer(context.image, name)
     elif key == REVOKED_KEY:
-        _check_cluster(context, call, Operation.DESCRIBE)
+        require_on_cluster(context, call, Operation.DESCRIBE)
         answer = mirrored_topics.list_revoked_acls(context.image, name)
     elif key == SELECTED_KEY:
         answer = _list_selecting(context, call, wanted)
@@ -186,7 +187,7 @@ def _describe_group(
 def _describe_client_metrics(
     context: ConfigContext, call: Call, name: str
 ) -> list[config_entries.Entry]:
-    _check_cluster(context, call)
+    require_on_cluster(context, call, Operation.DESCRIBE_CONFIGS)
     if not name:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, "Client metrics subscription name must not be empty"
@@ -206,19 +207,12 @@ def _check_broker(context: ConfigContext, call: Call, name: str) -> None:
 
     In addition, `name` must be this broker's id or empty.
     """
-    _check_cluster(context, call)
+    require_on_cluster(context, call, Operation.DESCRIBE_CONFIGS)
     if name not in ("", str(context.me)):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
             f"Unexpected broker id, expected {context.me} or empty string, but received {name}",
         )
-
-
-def _check_cluster(
-    context: ConfigContext, call: Call, operation: Operation = Operation.DESCRIBE_CONFIGS
-) -> None:
-    if not context.authorizer.allows(call.client, operation, ResourceType.CLUSTER, CLUSTER_NAME):
-        raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
 
 
 def _entry(

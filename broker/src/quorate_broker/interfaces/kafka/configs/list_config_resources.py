@@ -6,11 +6,12 @@ that have their own settings. Next: `describe_configs`.
 
 from __future__ import annotations
 
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import list_config_resources as messages
 from quorate_broker.interfaces.kafka.configs.config_entries import Resource
 from quorate_broker.interfaces.kafka.context import Call, Context
 from quorate_broker.interfaces.kafka.failures import top_level
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.shared.errors import ErrorCode
 
 _ALL_KINDS_SINCE_VERSION = 1
@@ -21,10 +22,7 @@ failed = top_level(messages.ListConfigResourcesResponse)
 def handle(
     context: Context, call: Call, request: messages.ListConfigResourcesRequest
 ) -> messages.ListConfigResourcesResponse:
-    allowed = context.authorizer.allows(
-        call.client, Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME
-    )
-    if not allowed:
+    if not is_allowed_on_cluster(context, call, Operation.DESCRIBE_CONFIGS):
         code = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
         return messages.ListConfigResourcesResponse(error_code=code)
     supported = frozenset(Resource)

@@ -5,8 +5,6 @@ Clients use DescribeGroups for all other groups. Next: `describe_groups`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from quorate_broker.core.groups.consumer.commands import DescribeConsumerGroup
 from quorate_broker.core.groups.consumer.member import Member, Partition
 from quorate_broker.core.security.principal import Operation
@@ -63,18 +61,9 @@ def _member(context: GroupContext, member: Member, target: frozenset[Partition])
         client_host=member.client_host,
         subscribed_topic_names=sorted(member.topics),
         subscribed_topic_regex=member.regex,
-        assignment=_assignment(context, member.assigned),
-        target_assignment=_assignment(context, target),
+        assignment=descriptions.describe_assignment(context, member.assigned),
+        target_assignment=descriptions.describe_assignment(context, target),
         member_type=_CONSUMER_MEMBER if member.classic is None else _CLASSIC_MEMBER,
-    )
-
-
-def _assignment(context: GroupContext, partitions: Iterable[Partition]) -> messages.Assignment:
-    return messages.Assignment(
-        topic_partitions=[
-            messages.TopicPartitions(topic_id=topic_id, topic_name=name, partitions=indexes)
-            for topic_id, name, indexes in descriptions.by_named_topic(context, partitions)
-        ]
     )
 
 

@@ -143,20 +143,20 @@ def _command(
 
 
 def _response(reply: ConsumerHeartbeatReply) -> messages.ConsumerGroupHeartbeatResponse:
-    assignment = None
-    if reply.assigned is not None:
-        assignment = messages.Assignment(
-            topic_partitions=[
-                messages.TopicPartitions(topic_id=topic_id, partitions=partitions)
-                for topic_id, partitions in by_topic(reply.assigned).items()
-            ]
-        )
     return messages.ConsumerGroupHeartbeatResponse(
         member_id=reply.member_id,
         member_epoch=reply.epoch,
         heartbeat_interval_ms=reply.heartbeat_interval_ms,
-        assignment=assignment,
+        assignment=assignment_of(reply.assigned),
     )
+
+
+def assignment_of(assigned: Iterable[tuple[uuid.UUID, int]] | None) -> messages.Assignment | None:
+    if assigned is None:
+        return None
+    topics = by_topic(assigned).items()
+    listed = [messages.TopicPartitions(topic_id=one, partitions=indexes) for one, indexes in topics]
+    return messages.Assignment(topic_partitions=listed)
 
 
 def by_topic(partitions: Iterable[tuple[uuid.UUID, int]]) -> dict[uuid.UUID, list[int]]:

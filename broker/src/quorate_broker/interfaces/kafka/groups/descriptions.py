@@ -7,17 +7,17 @@ perform on the group. Next: `describe_groups`.
 
 from __future__ import annotations
 
-import uuid
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
 from quorate_broker.core.groups.consumer.member import Partition
 from quorate_broker.core.security.principal import Operation, ResourceType
+from quorate_broker.core.wire.messages.consumer_group_describe import Assignment, TopicPartitions
 from quorate_broker.interfaces.kafka.context import Call, Context
 from quorate_broker.interfaces.kafka.groups.consumer_heartbeat import by_topic
 from quorate_broker.interfaces.kafka.groups.context import GroupContext
-from quorate_broker.interfaces.kafka.security.authorized_operations import authorized_operations
+from quorate_broker.interfaces.kafka.security.permissions import authorized_operations
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -80,11 +80,12 @@ def check_topics(context: Context, call: Call, partitions: Iterable[Partition]) 
         )
 
 
-def by_named_topic(
-    context: Context, partitions: Iterable[Partition]
-) -> Iterator[tuple[uuid.UUID, str, list[int]]]:
-    """Yield the id, name and partition indexes of each topic that has not been deleted."""
+def describe_assignment(context: Context, partitions: Iterable[Partition]) -> Assignment:
+    """Return the partitions by topic, without those of deleted topics."""
     known = context.image.topics_by_id
-    for topic_id, indexes in by_topic(partitions).items():
-        if topic_id in known:
-            yield topic_id, known[topic_id].name, indexes
+    topics = [
+        TopicPartitions(topic_id=topic_id, topic_name=known[topic_id].name, partitions=indexes)
+        for topic_id, indexes in by_topic(partitions).items()
+        if topic_id in known
+    ]
+    return Assignment(topic_partitions=topics)

@@ -16,10 +16,11 @@ from typing import Any, TypeVar
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.security.acls import check_count, check_filters, check_ranges
 from quorate_broker.core.security.acls import Acl, AclFilter, PatternType, Permission, problem_of
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.messages import acls
 from quorate_broker.interfaces.kafka import metadata_commands
 from quorate_broker.interfaces.kafka.context import Call, ControllerContext
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -37,8 +38,7 @@ E = TypeVar("E", bound=enum.IntEnum)
 def _refusal(context: ControllerContext, call: Call, operation: Operation) -> ErrorCode | None:
     if not context.settings.authorizer_class_name:
         return ErrorCode.SECURITY_DISABLED
-    allows = context.authorizer.allows
-    if not allows(call.client, operation, ResourceType.CLUSTER, CLUSTER_NAME):
+    if not is_allowed_on_cluster(context, call, operation):
         return ErrorCode.CLUSTER_AUTHORIZATION_FAILED
     return None
 

@@ -14,12 +14,13 @@ from collections.abc import Sequence
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.security.credentials import to_record
 from quorate_broker.core.security import audit
-from quorate_broker.core.security.principal import CLUSTER_NAME, Client, Operation, ResourceType
+from quorate_broker.core.security.principal import Client, Operation
 from quorate_broker.core.security.verifiers import ScramMechanism, from_salted_password
 from quorate_broker.core.wire.messages import scram_credentials as wire
 from quorate_broker.interfaces.kafka import metadata_commands
 from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.kafka.security.context import CredentialContext
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -39,7 +40,7 @@ class Describe:
     async def handle(
         context: CredentialContext, call: Call, request: wire.DescribeUserScramCredentialsRequest
     ) -> wire.DescribeUserScramCredentialsResponse:
-        if not _allowed(context, call, Operation.DESCRIBE):
+        if not is_allowed_on_cluster(context, call, Operation.DESCRIBE):
             return Describe.failed(call, request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         times = Counter(user.name for user in request.users or ())
         names = sorted(times) or context.image.credentials.users
@@ -61,7 +62,7 @@ class Alter:
     async def handle(
         context: CredentialContext, call: Call, request: wire.AlterUserScramCredentialsRequest
     ) -> wire.AlterUserScramCredentialsResponse:
-        if not _allowed(context, call, Operation.ALTER):
+        if not is_allowed_on_cluster(context, call, Operation.ALTER):
             return Alter.failed(call, request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         twice = [name for name, count in _count_users(request).items() if count > 1]
         refused = dict.fromkeys(twice, (ErrorCode.DUPLICATE_RESOURCE, _DUPLICATE_MESSAGE))
@@ -216,7 +217,3 @@ def _describe(
             for mechanism in sorted(found)
         ],
     )
-
-
-def _allowed(context: CredentialContext, call: Call, operation: Operation) -> bool:
-    return context.authorizer.allows(call.client, operation, ResourceType.CLUSTER, CLUSTER_NAME)

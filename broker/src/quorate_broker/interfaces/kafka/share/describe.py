@@ -52,12 +52,7 @@ def _member(context: GroupContext, member: DescribedMember) -> messages.Member:
         client_id=member.client_id,
         client_host=member.client_host,
         subscribed_topic_names=sorted(member.topics),
-        assignment=messages.Assignment(
-            topic_partitions=[
-                messages.TopicPartitions(topic_id=topic_id, topic_name=name, partitions=indexes)
-                for topic_id, name, indexes in descriptions.by_named_topic(context, member.assigned)
-            ]
-        ),
+        assignment=descriptions.describe_assignment(context, member.assigned),
     )
 
 

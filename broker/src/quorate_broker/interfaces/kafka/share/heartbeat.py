@@ -15,7 +15,7 @@ from quorate_broker.interfaces.kafka.failures import top_level
 from quorate_broker.interfaces.kafka.groups import coordination
 from quorate_broker.interfaces.kafka.groups.consumer_heartbeat import (
     MAX_SUBSCRIPTION_CHARACTERS,
-    by_topic,
+    assignment_of,
 )
 from quorate_broker.interfaces.kafka.groups.context import GroupContext
 from quorate_broker.interfaces.kafka.topics import lookup
@@ -45,19 +45,11 @@ async def handle(
             error_code=coordination.code_for_member(context, error, request.member_epoch),
             error_message=error.message,
         )
-    assignment = None
-    if reply.assigned is not None:
-        assignment = messages.Assignment(
-            topic_partitions=[
-                messages.TopicPartitions(topic_id=topic_id, partitions=partitions)
-                for topic_id, partitions in by_topic(reply.assigned).items()
-            ]
-        )
     return messages.ShareGroupHeartbeatResponse(
         member_id=reply.member_id,
         member_epoch=reply.epoch,
         heartbeat_interval_ms=reply.heartbeat_interval_ms,
-        assignment=assignment,
+        assignment=assignment_of(reply.assigned),
     )
 
 

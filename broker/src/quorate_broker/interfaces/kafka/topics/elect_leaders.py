@@ -12,10 +12,11 @@ import asyncio
 from collections.abc import Iterator
 
 from quorate_broker.core.metadata.image import Topic
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import elect_leaders as messages
 from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.kafka.failures import top_level
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.interfaces.kafka.topics.context import TopicContext
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -29,10 +30,7 @@ TopicPartition = tuple[str, int]
 async def handle(
     context: TopicContext, call: Call, request: messages.ElectLeadersRequest
 ) -> messages.ElectLeadersResponse:
-    allowed = context.authorizer.allows(
-        call.client, Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME
-    )
-    if not allowed:
+    if not is_allowed_on_cluster(context, call, Operation.ALTER):
         return messages.ElectLeadersResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     if request.election_type not in (_PREFERRED, _UNCLEAN):
         return messages.ElectLeadersResponse(error_code=ErrorCode.INVALID_REQUEST)

@@ -13,21 +13,18 @@ from collections import defaultdict
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.commands import Reassignment
 from quorate_broker.core.metadata.image import PartitionInfo
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import alter_partition_reassignments as alter_messages
 from quorate_broker.core.wire.messages import list_partition_reassignments as listing
 from quorate_broker.interfaces.kafka import metadata_commands
 from quorate_broker.interfaces.kafka.audited import Audited
 from quorate_broker.interfaces.kafka.context import Call, ControllerContext
 from quorate_broker.interfaces.kafka.failures import top_level
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode
 
 _REFUSED = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-
-
-def _allowed(context: ControllerContext, call: Call, operation: Operation) -> bool:
-    return context.authorizer.allows(call.client, operation, ResourceType.CLUSTER, CLUSTER_NAME)
 
 
 class Alter:
@@ -39,7 +36,7 @@ class Alter:
         call: Call,
         request: alter_messages.AlterPartitionReassignmentsRequest,
     ) -> alter_messages.AlterPartitionReassignmentsResponse:
-        if not _allowed(context, call, Operation.ALTER):
+        if not is_allowed_on_cluster(context, call, Operation.ALTER):
             return alter_messages.AlterPartitionReassignmentsResponse(error_code=_REFUSED)
         moves = tuple(
             Reassignment(
@@ -81,7 +78,7 @@ class List:
     def handle(
         context: ControllerContext, call: Call, request: listing.ListPartitionReassignmentsRequest
     ) -> listing.ListPartitionReassignmentsResponse:
-        if not _allowed(context, call, Operation.DESCRIBE):
+        if not is_allowed_on_cluster(context, call, Operation.DESCRIBE):
             return listing.ListPartitionReassignmentsResponse(error_code=_REFUSED)
         asked = {(one.name, i) for one in request.topics or () for i in one.partition_indexes}
         found = []

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 
 from quorate_broker.core.raft.state_machine import ProducerIdAndEpoch
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.transactions import commands
 from quorate_broker.core.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnPartitionResult,
@@ -24,6 +24,7 @@ from quorate_broker.core.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTransaction,
 )
 from quorate_broker.interfaces.kafka.context import Call
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.interfaces.kafka.transactions import coordination
 from quorate_broker.interfaces.kafka.transactions.context import TransactionContext
@@ -40,9 +41,7 @@ async def handle(
     context: TransactionContext, call: Call, request: AddPartitionsToTxnRequest
 ) -> AddPartitionsToTxnResponse:
     if call.version >= _FOR_BROKERS_SINCE_VERSION:
-        if not context.authorizer.allows(
-            call.client, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME
-        ):
+        if not is_allowed_on_cluster(context, call, Operation.CLUSTER_ACTION):
             return failed(call, request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         results = await pacing.gather(lambda one: _add(context, call, one), request.transactions)
         return AddPartitionsToTxnResponse(

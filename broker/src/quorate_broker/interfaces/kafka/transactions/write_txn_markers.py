@@ -8,10 +8,11 @@ tracks. Quorate's coordinators use their own request instead
 from __future__ import annotations
 
 from quorate_broker.core.metadata.mirrors import State
-from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
+from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import write_txn_markers as messages
 from quorate_broker.core.wire.transaction_marker import TransactionMarker
 from quorate_broker.interfaces.kafka.context import Call
+from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
 from quorate_broker.interfaces.kafka.transactions.context import TransactionContext
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -29,7 +30,7 @@ async def handle(
     context: TransactionContext, call: Call, request: messages.WriteTxnMarkersRequest
 ) -> messages.WriteTxnMarkersResponse:
     if not any(
-        context.authorizer.allows(call.client, operation, ResourceType.CLUSTER, CLUSTER_NAME)
+        is_allowed_on_cluster(context, call, operation)
         for operation in (Operation.ALTER, Operation.CLUSTER_ACTION)
     ):
         return failed(call, request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)

@@ -145,8 +145,7 @@ class LogRetention(MaintenanceTask):
         found = partition.replica.log
         _apply_settings(partition, wanted)
         if most != NO_LIMIT and found.segments and found.segments[-1].size > wanted.segment_bytes:
-            partition.replica.roll()
-            partition.kick()
+            partition.feed(partition.replica.roll)
 
     def _waits_for_backup(self, partition: Partition) -> bool:
         return self._is_pinned(partition) and not self._disk_space.is_scarce

@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import Awaitable, Callable
 
 from quorate_broker.cli import parsing
+from quorate_broker.runtime.storage import slow_disk
 from quorate_testkit.broker.harnesses.virtual_terminal import INTERRUPTED, Result, quorate
 from quorate_testkit.broker.simulation.administration.advice import Follower
 from quorate_testkit.broker.simulation.administration.applications import Applications
@@ -84,7 +85,7 @@ class Administrator:
         """Checks both laws."""
         await self.follower.follow()
         if any(one.is_hung for one in self.site.members):
-            await asyncio.sleep(12)  # a broker reports a hung disk only after ten seconds
+            await asyncio.sleep(slow_disk.STALL_MS / 1000 + 2)  # until the broker reports it
             await self.follower.follow()
         # An outage of the store is a finding only while a broker needs the store.
         self.site.store.is_down = False

@@ -1,12 +1,13 @@
-"""The bit field `authorized_operations` in responses: the operations that the client may perform.
+"""Checks a client's permissions on the cluster, and lists its permissions for responses (KIP-430).
 
-Source: KIP-430. Next: `security.principal`.
+Next: `security.principal`.
 """
 
 from __future__ import annotations
 
-from quorate_broker.core.security.principal import Operation, ResourceType
+from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.interfaces.kafka.context import Call, Context
+from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _TOPIC_OPERATIONS = (
     Operation.READ,
@@ -39,6 +40,15 @@ _OPERATIONS = {
     ResourceType.CLUSTER: _CLUSTER_OPERATIONS,
     ResourceType.GROUP: _GROUP_OPERATIONS,
 }
+
+
+def is_allowed_on_cluster(context: Context, call: Call, operation: Operation) -> bool:
+    return context.authorizer.allows(call.client, operation, ResourceType.CLUSTER, CLUSTER_NAME)
+
+
+def require_on_cluster(context: Context, call: Call, operation: Operation) -> None:
+    if not is_allowed_on_cluster(context, call, operation):
+        raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
 
 
 def authorized_operations(context: Context, call: Call, resource: ResourceType, name: str) -> int:
