@@ -34,6 +34,8 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(900)]
 FIRST = repository.FIRST_RELEASE
 BETWEEN_RELEASES = "2e4b7dee"
 """A late commit without the native extension, whose data must open too."""
+LATER = ("7cc8e888", "d87a5d9b")
+"""The commits with feature levels 11 and 12, which have the same guarantees as a release."""
 TIMEOUT_S = 60
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "20000", "retention.ms": "-1"}
@@ -44,13 +46,13 @@ YESTERDAY_MS = SystemClock().wall_ms() - 86_400_000
 
 def case(version: str, *others: str) -> Any:
     """A release needs a build of its native extension, so those in the middle are long tests."""
-    is_long = version in repository.RELEASES[1:-1]
+    is_long = version in (*repository.RELEASES[1:-1], *LATER)
     return pytest.param(version, *others, marks=[pytest.mark.full] if is_long else [])
 
 
 ENDS = (
-    *(case(version, "stopped") for version in (*repository.RELEASES, BETWEEN_RELEASES)),
-    *(case(version, "killed") for version in repository.RELEASES[1:]),
+    *(case(version, "stopped") for version in (*repository.RELEASES, BETWEEN_RELEASES, *LATER)),
+    *(case(version, "killed") for version in (*repository.RELEASES[1:], *LATER)),
 )
 """Each version, with the way in which its brokers end."""
 
@@ -248,7 +250,7 @@ def test_what_a_released_version_stored_opens_whole(
         cluster.stop()
 
 
-@pytest.fixture(params=list(map(case, repository.RELEASES)))
+@pytest.fixture(params=list(map(case, (*repository.RELEASES, *LATER))))
 def mixed(
     request: pytest.FixtureRequest,
     make_cluster: Callable[..., Cluster],
