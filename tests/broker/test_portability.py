@@ -8,7 +8,11 @@ import os
 import pathlib
 import re
 import resource
+import runpy
 import socket
+import subprocess
+import tomllib
+import types
 
 import pytest
 
@@ -83,3 +87,34 @@ def test_other_modules_do_not_use_linux_directly() -> None:
     files = [*ROOT.glob("broker/src/**/*.py"), *ROOT.glob("pytest-quorate/src/**/*.py")]
     users = {file.name for file in files if pattern.search(file.read_text(encoding="utf-8"))}
     assert users == {"portability.py", "bulk_read.py", "alive.py"}
+
+
+@pytest.mark.parametrize(
+    ("release", "is_new"),
+    [("6.12-rc1", True), ("6.12+bpo-amd64", True), ("5.8.0", True), ("5.4-x", False), ("x", False)],
+)
+def test_any_kernel_release_is_understood(monkeypatch, release: str, is_new: bool) -> None:
+    monkeypatch.setattr(os, "uname", lambda: types.SimpleNamespace(release=release))
+    found = runpy.run_path(portability.__file__)["SYNCFS_REPORTS_ERRORS"]
+    assert found == (is_new and portability.IS_LINUX)
+
+
+def test_git_for_windows_keeps_the_line_ends_of_scripts(tmp_path) -> None:
+    names = ["Makefile", "testbed/setup", ".ci/run", "broker/Dockerfile"]
+    command = ["git", "-c", "core.autocrlf=true", "checkout-index", f"--prefix={tmp_path}/"]
+    subprocess.run([*command, *names], cwd=ROOT, check=True)
+    assert [name for name in names if b"\r" in (tmp_path / name).read_bytes()] == []
+
+
+@pytest.mark.parametrize("machine", ["x86_64", "arm64"])
+def test_every_dependency_of_the_broker_has_a_wheel_for_macs(machine: str) -> None:
+    packages = tomllib.loads((ROOT / "uv.lock").read_text())["package"]
+    needed, wheels = [{"name": "quorate-broker"}], {}
+    for wanted in needed:
+        for one in (each for each in packages if each["name"] == wanted["name"]):
+            extras = [one["optional-dependencies"][name] for name in wanted.get("extra", ())]
+            for more in (one.get("dependencies", ()), *extras):
+                needed += [each for each in more if each not in needed]
+            wheels.setdefault(one["name"], []).extend(each["url"] for each in one.get("wheels", ()))
+    fits = re.compile(rf"none-any|macosx.*({machine}|universal2)").search
+    assert [name for name in wheels if not any(map(fits, wheels[name]))] == ["quorate-broker"]

@@ -13,6 +13,7 @@ import errno
 import fcntl
 import mmap
 import os
+import re
 import resource
 import signal
 import socket
@@ -24,7 +25,8 @@ from pathlib import Path, PurePosixPath
 from typing import IO, NamedTuple
 
 IS_LINUX = sys.platform == "linux"
-SYNCFS_REPORTS_ERRORS = IS_LINUX and tuple(map(int, os.uname().release.split(".")[:2])) >= (5, 8)
+_KERNEL = tuple(map(int, re.findall(r"[0-9]+", os.uname().release)[:2]))
+SYNCFS_REPORTS_ERRORS = IS_LINUX and _KERNEL >= (5, 8)
 """Whether syncfs exists and reports failed writes, as fdatasync does."""
 HAS_DIRECT_READS = hasattr(os, "RWF_NOWAIT") and hasattr(os, "O_DIRECT")
 """Whether `log.bulk_read` may be used."""
