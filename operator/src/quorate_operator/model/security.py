@@ -146,6 +146,6 @@ SECURITY_SETTINGS: Final = (
     "admin.authentication.required", "proxy.protocol", "proxy.ssl.client.auth",
     "proxy.authentication.required", "rpc.ssl.mode", "rpc.ssl.keystore.location",
     "rpc.ssl.keystore.key.location", "rpc.ssl.truststore.location", "authorizer.class.name",
-    "authorizer.log.only", "super.users", "bootstrap.users.location",
+    "authorizer.log.only", "super.users", "bootstrap.users.location", "rpc.ssl.broker.subjects",
 )  # fmt: skip
 """The broker settings that are derived from `tls`, `authorization` and `listeners`."""

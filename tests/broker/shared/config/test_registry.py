@@ -55,6 +55,7 @@ READ_WHILE_LOADING = {
     "registry.urls",
     "proxy.ssl.client.auth",
     "rpc.advertised.address",
+    "rpc.ssl.broker.subjects",
     "rpc.ssl.keystore.key.location",
     "rpc.ssl.keystore.location",
     "rpc.ssl.truststore.location",

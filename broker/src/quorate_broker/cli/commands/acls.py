@@ -9,7 +9,7 @@ from quorate_broker.cli import output
 from quorate_broker.cli.connection.kafka import Kafka
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
-from quorate_broker.core.security.acls import SUBJECT_PREFIX
+from quorate_broker.core.security.acls import SUBJECT_PREFIX, find_false_wildcard
 from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
 from quorate_broker.core.wire.messages import acls
 from quorate_broker.shared.text import counted
@@ -111,6 +111,8 @@ def create(session: Session, chosen: Namespace) -> None:
         creations=[acls.AclCreation(**one._asdict()) for one in wanted]
     )
     session.kafka.call("create all the ACLs", request, 3, lambda response: response.results)
+    if warning := find_false_wildcard([principal]):
+        output.note(f"Warning: {warning}.")
     rows = [one.row() for one in wanted]
     output.show(chosen, rows, [*output.table(rows), f"Created {counted(len(rows), 'ACL')}."])
 

@@ -13,6 +13,8 @@ import contextlib
 import logging
 from collections.abc import Callable, Iterable, Iterator
 
+from collections.abc import Iterable
+from quorate_broker.core.security import acls
 from quorate_broker.core.security.authorizer import Refusal
 from quorate_broker.core.security.principal import Client
 from quorate_broker.shared.errors import ErrorCode, KafkaError
@@ -112,3 +114,9 @@ def log_authorizer(mode: str, super_users: str) -> None:
 def quote(text: str) -> str:
     """Returns plain text unchanged, and any other text with quotes and escapes."""
     return text if text.isprintable() and " " not in text else repr(text)
+
+
+def warn_of_false_wildcard(created: Iterable[acls.Acl]) -> None:
+    """Log one warning if the principal of a new ACL looks like a pattern."""
+    if warning := acls.find_false_wildcard(one.principal for one in created):
+        log.warning("%s", warning)

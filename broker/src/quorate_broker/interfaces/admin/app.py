@@ -150,6 +150,7 @@ def build(
         ],
         ERROR_HANDLERS,
         [
+            *[Middleware(access.PublicHealth)] * view.settings.admin_health_public,
             *authentication.middleware(sign_in, error_response),
             Middleware(access.Guard, authorizer=authorizer),
             Middleware(auditing.RequestLog),

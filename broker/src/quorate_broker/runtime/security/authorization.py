@@ -24,7 +24,7 @@ from quorate_broker.core.security.principal import (
 from quorate_broker.runtime.metadata.controller import Controller
 from quorate_broker.shared import config
 from quorate_broker.shared.clock import Clock
-from quorate_broker.shared.config.loading.complete import split_principals
+from quorate_broker.shared.config.definitions.security_settings import split_principals
 
 POLL_S = 0.05
 

@@ -21,7 +21,7 @@ from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.security import users as user_changes
 from quorate_broker.core.metadata.security.credentials import find_problem, to_record
 from quorate_broker.core.quotas.quotas import Entity
-from quorate_broker.core.security import passwords, verifiers
+from quorate_broker.core.security import audit, passwords, verifiers
 from quorate_broker.core.security.acls import WILDCARD_PRINCIPAL, Acl
 from quorate_broker.core.security.principal import Client
 from quorate_broker.core.security.verifiers import ScramMechanism, Verifier
@@ -87,6 +87,7 @@ class Users:
         pairs = zip(reply.results, expected.results, strict=True)
         made = [line for one, same in pairs if not one.code for line in one.changes or same.changes]
         await metadata_commands.log_changes(client, made)
+        audit.warn_of_false_wildcard(acl for user in users for acl in user.acls or ())
         return reply.results
 
     async def set_password(

@@ -29,6 +29,8 @@ class TlsFiles:
     """The rules by which a server derives a user name from a certificate's subject DN."""
     is_optional: bool = False
     """Whether a server also accepts connections without TLS on the same port."""
+    peer_subjects: tuple[str, ...] = ()
+    """Between brokers: the subjects that identify brokers in place of URIs."""
 
     @property
     def paths(self) -> tuple[str, ...]:

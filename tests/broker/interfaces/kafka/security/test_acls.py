@@ -170,3 +170,10 @@ def test_changes_are_in_the_audit_log(node: StubNode, caplog: pytest.LogCaptureF
     caplog.clear()
     delete(node, "orders")
     assert caplog.messages[0].endswith(f"deleted an ACL: {what}")
+
+
+@pytest.mark.parametrize(("name", "warnings"), [("*.example.com", 1), ("*", 0), ("alice", 0)])
+def test_a_star_inside_a_principal_is_stored_with_a_warning(node, caplog, name, warnings) -> None:
+    both = (creation(topic, f"User:{name}") for topic in ("orders", "payments"))
+    assert create(node, *both) == [(0, None)] * 2
+    assert caplog.text.count("is not a wildcard") == warnings

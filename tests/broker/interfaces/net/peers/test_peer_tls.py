@@ -234,3 +234,45 @@ def test_a_broker_needs_a_certificate_of_its_own(authority: Authority) -> None:
         make_tls("allow", issue(authority, 3), authority, 2)
     with pytest.raises(CertificateError, match="is not a broker certificate"):
         make_tls("allow", authority.issue("client"), authority, 2)
+
+
+def by_subject(identity: Identity, trusted: Authority, node_id: int) -> PeerTls:
+    files = dataclasses.replace(files_of(identity, trusted), peer_subjects=("CN=broker",))
+    return PeerTls("require", files, node_id, RateLimitedLog(SystemClock().monotonic_ms))
+
+
+def test_brokers_with_a_listed_subject_need_no_uri(authority: Authority) -> None:
+    async def run() -> None:
+        shared = authority.issue("broker", hosts=("DNS:one", "DNS:two"))
+        async with connecting(*(by_subject(shared, authority, n) for n in (1, 2))) as (one, other):
+            await until(lambda: one.alive(2) and other.alive(1))
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize(
+    ("subject", "host"),
+    [
+        ("/CN=client", "DNS:broker"),
+        ("/CN=broker/O=Other", "DNS:broker"),
+        ("/CN=client", "URI:quorate://orders/brokers/2"),
+    ],
+)
+def test_a_client_of_the_same_ca_with_the_names_of_a_broker_is_no_broker(
+    subject: str, host: str, authority: Authority, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.INFO)
+    right = authority.issue("broker", hosts=("DNS:broker",))
+    client = authority.issue("client", subject, (host,))
+    with pytest.raises(CertificateError, match="its subject is not in"):
+        by_subject(client, authority, 2)
+
+    async def run() -> None:
+        first, second = (by_subject(right, authority, node_id) for node_id in (1, 2))
+        for context in (second._current.client, second._current.server):
+            context.load_cert_chain(client.certificate, client.key)
+        async with connecting(first, second) as (one, other):
+            await until(lambda: caplog.text.count("not in rpc.ssl.broker.subjects") >= 2)
+            assert (one.alive(2), other.alive(1)) == (False, False)
+
+    asyncio.run(run())

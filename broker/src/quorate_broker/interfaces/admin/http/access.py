@@ -25,12 +25,25 @@ from quorate_broker.core.security.principal import (
 from quorate_broker.interfaces.web.authentication import client_of as client_of
 
 OPEN_PATHS = frozenset({"/v1/status/ready"})
+HEALTH_PATH = "/v1/cluster/health_overview"
 READING = frozenset({"GET", "HEAD", "OPTIONS"})
 FLANKING_NODES = frozenset({Principal("quorate-flanking"), Principal("CN=quorate-flanking")})
 """The principals that a flanking node's certificate can map to: the common name, or the whole
 subject DN. By default, `ssl.principal.mapping.rules` uses the subject DN.
 """
 REGISTRATION = re.compile(r"/v1/flanking/[0-9]+(/processors)?")
+
+
+class PublicHealth:
+    """ASGI middleware for `admin.health.public`. It precedes authentication and authorization, and
+    hands the requests for the health overview directly to their route."""
+
+    def __init__(self, app: ASGIApp) -> None:
+        self._app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        is_public = scope.get("method") in ("GET", "HEAD") and scope["path"] == HEALTH_PATH
+        await (scope["app"].router if is_public else self._app)(scope, receive, send)
 
 
 class Guard:

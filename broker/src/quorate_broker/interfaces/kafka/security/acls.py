@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 
 from quorate_broker.core.metadata import commands
 from quorate_broker.core.metadata.security.acls import check_count, check_filters, check_ranges
+from quorate_broker.core.security import audit
 from quorate_broker.core.security.acls import Acl, AclFilter, PatternType, Permission, problem_of
 from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.messages import acls
@@ -126,6 +127,7 @@ async def _create(
             lines = [f"created an ACL: {acl}" for acl in part if acl not in context.image.acls]
             await metadata_commands.submit(context, commands.CreateAcls(part), _TIMEOUT_MS)
             await metadata_commands.log_changes(call.client, lines)
+            audit.warn_of_false_wildcard(part)
             del left[:size]
     except KafkaError as error:
         return dict.fromkeys(left, error)

@@ -72,6 +72,13 @@ class BrokerName:
     def __str__(self) -> str:
         return f"quorate://{self.cluster}/brokers/{self.node_id}"
 
+    def is_valid_for(self, node_id: int) -> bool:
+        return self is ANY_BROKER or self.node_id == node_id
+
+
+ANY_BROKER = BrokerName("", 0)
+"""Stands for a certificate whose subject is in `rpc.ssl.broker.subjects`. It names no id."""
+
 
 @dataclass(slots=True)
 class LocalPeer:
@@ -123,7 +130,7 @@ class LocalPeer:
         )
 
     def _refusal(self, hello: Hello, certified: BrokerName | None) -> str | None:
-        if certified is not None and certified.node_id != hello.node_id:
+        if certified is not None and not certified.is_valid_for(hello.node_id):
             return f"the certificate of broker {hello.node_id} was issued for {certified}"
         if hello.max_version < MIN_VERSION or hello.min_version > self.version:
             theirs = f"{hello.min_version}-{hello.max_version}"

@@ -15,6 +15,9 @@ A certificate identifies its cluster and broker with a URI in its subject altern
 `quorate://orders/brokers/3`. The cluster name must match the name in this broker's own certificate,
 and the broker id must match the id in the handshake. A valid CA signature is therefore not enough:
 a client, a broker of another cluster, or a broker with a different id cannot impersonate a broker.
+
+Some CAs issue no URIs. `rpc.ssl.broker.subjects` then lists the subjects of the brokers. DNS names
+would prove nothing, because a CA may put the brokers' names into clients' certificates too.
 Read next: `mesh`, `tcp.tls`.
 """
 
@@ -27,7 +30,7 @@ import re
 import ssl
 from collections.abc import Collection
 
-from quorate_broker.interfaces.net.peers.handshake import BrokerName
+from quorate_broker.interfaces.net.peers.handshake import ANY_BROKER, BrokerName
 from quorate_broker.interfaces.net.peers.rpc import RpcProtocol
 from quorate_broker.interfaces.net.rate_limited_log import RateLimitedLog
 from quorate_broker.shared.config.tls_files import TlsFiles
@@ -50,6 +53,7 @@ class PeerContexts:
     own: BrokerName
     server: ssl.SSLContext
     client: ssl.SSLContext
+    subjects: tuple[str, ...]
 
 
 def reached_mode(wanted: str, dialled: Collection[bool], accepted: Collection[bool]) -> str:
@@ -66,16 +70,23 @@ def reached_mode(wanted: str, dialled: Collection[bool], accepted: Collection[bo
     return "allow" if any(accepted) else wanted
 
 
-def read_name(certificate: bytes) -> BrokerName:
+def read_name(certificate: bytes, subjects: Collection[str] = ()) -> BrokerName:
     """Read the broker's name from a certificate. Raises ValueError if the certificate has no broker
-    name."""
+    name. If there are `subjects`, they alone decide."""
     found = x509.parse(certificate)
+    if found.subject in subjects:
+        return ANY_BROKER
+    if subjects:
+        raise ValueError(
+            f"the certificate of {found.subject!r} is not a broker certificate: its subject is not "
+            "in rpc.ssl.broker.subjects"
+        )
     for uri in found.uris:
         if (match := _URI.fullmatch(uri)) is not None:
             return BrokerName(match["cluster"], int(match["id"]))
     raise ValueError(
         f"the certificate of {found.subject!r} is not a broker certificate: it has no URI "
-        "quorate://CLUSTER/brokers/ID"
+        "quorate://CLUSTER/brokers/ID, and rpc.ssl.broker.subjects is not set"
     )
 
 
@@ -156,19 +167,19 @@ class PeerTls:
         client = certificates.client_context(files, read)
         client.check_hostname = False  # the broker's id is checked instead
         try:
-            own = read_name(certificates.read_own(files.keystore, read))
+            own = read_name(certificates.read_own(files.keystore, read), files.peer_subjects)
         except ValueError as error:
             raise CertificateError(f"{files.keystore}: {error}") from None
-        if own.node_id != self._node_id:
+        if not own.is_valid_for(self._node_id):
             raise CertificateError(
                 f"{files.keystore} was issued for {own}; this is broker {self._node_id}"
             )
         if self._is_native:
             server, client = map(allow_native_records, (server, client))
-        return PeerContexts(own, server, client)
+        return PeerContexts(own, server, client, files.peer_subjects)
 
     def _identify(self, certificate: bytes) -> BrokerName:
-        name, own = read_name(certificate), self._current.own
+        name, own = read_name(certificate, self._current.subjects), self._current.own
         if name.cluster != own.cluster:
             raise ValueError(
                 f"its certificate was issued for {name}, and this cluster is {own.cluster}"
@@ -199,7 +210,7 @@ class PeerTls:
 
         def identify(certificate: bytes) -> BrokerName:
             name = self._identify(certificate)
-            if name.node_id != node_id:
+            if not name.is_valid_for(node_id):
                 raise ValueError(f"its certificate was issued for {name}")
             return name
 

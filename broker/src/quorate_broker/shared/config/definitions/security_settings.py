@@ -16,6 +16,11 @@ HTTP_AND_HTTPS = "HTTP,HTTPS"
 _VERSION_LISTS = (DEFAULT_VERSIONS, *TLS_VERSIONS)
 
 
+def split_principals(text: str) -> tuple[str, ...]:
+    """Split a list at semicolons, as Kafka does, because certificate subjects contain commas."""
+    return tuple(part.strip() for part in text.split(";") if part.strip())
+
+
 @section
 class SecuritySettings:
     """The part of `settings.Settings` for TLS and authentication."""
@@ -94,6 +99,14 @@ class SecuritySettings:
         "Whether clients of the Admin API must authenticate. Health probes are exempt",
         alias="admin_api_require_auth",
     )
+    admin_health_public: bool = row(
+        "admin.health.public",
+        Kind.BOOLEAN,
+        False,
+        "Whether every client may read a broker's /v1/cluster/health_overview, without credentials"
+        " or an ACL. The response contains the IDs of brokers, and the names of topics that are at"
+        " risk",
+    )
     proxy_authentication_required: bool = row(
         "proxy.authentication.required",
         Kind.BOOLEAN,
@@ -131,7 +144,15 @@ class SecuritySettings:
         "rpc.ssl.truststore.location",
         "",
         "PEM file with the CAs that sign the certificates of brokers. Client certificates must"
-        " be signed by a different CA",
+        " be signed by a different CA, unless rpc.ssl.broker.subjects is set",
+        needs_restart=False,
+    )
+    rpc_ssl_broker_subjects: str = string(
+        "rpc.ssl.broker.subjects",
+        "",
+        "Semicolon-separated list of the subjects of the brokers' certificates, such as"
+        " `CN=broker.example.com,O=Shop`. If set, only certificates with exactly these subjects"
+        " identify brokers, and they need no URI. The CA must issue these subjects to nobody else",
         needs_restart=False,
     )
 
@@ -203,6 +224,7 @@ class SecuritySettings:
             self.rpc_ssl_keystore_key_location,
             self.rpc_ssl_truststore_location,
             "required",
+            peer_subjects=split_principals(self.rpc_ssl_broker_subjects),
         )
 
     @property

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from quorate_broker.shared.config import network, tls_files
 from quorate_broker.shared.config.compatibility import mapping_rules
+from quorate_broker.shared.config.definitions.security_settings import split_principals
 from quorate_broker.shared.config.listeners import Listener, resolve_listener
 from quorate_broker.shared.config.loading import unused_security
 from quorate_broker.shared.config.settings import SETTINGS, Settings
@@ -237,11 +238,6 @@ def _check_broker(settings: Settings) -> Iterator[str]:
             yield f"super.users: each entry must be a principal such as User:admin, not {text!r}"
     yield from _check_tokens(settings)
     yield from cross_problems(settings)
-
-
-def split_principals(text: str) -> tuple[str, ...]:
-    """Split a list at semicolons, as Kafka does, because certificate subjects contain commas."""
-    return tuple(part.strip() for part in text.split(";") if part.strip())
 
 
 def _check_tokens(settings: Settings) -> Iterator[str]:
