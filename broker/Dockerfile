@@ -65,6 +65,8 @@ ARG TARGETARCH
 RUN machine=$(echo "$TARGETARCH" | sed 's/amd64/x86_64/; s/arm64/aarch64/') \
  && uv pip install --python-platform "$machine-manylinux_2_28" --no-deps ./broker wheel/*.whl \
  && python3 -m compileall -q -j 0 --invalidation-mode unchecked-hash /opt/quorate/lib \
+ && /opt/quorate/bin/python3 -m quorate_broker.cli.kafka_image.files /kafka \
+ && mv /kafka/etc/confluent /confluent \
  && mkdir /empty
 
 # Without the option, older versions of buildah keep the platform of the previous stage.
@@ -76,6 +78,9 @@ COPY --from=package /opt/quorate/ /opt/quorate/
 COPY native/Cargo.lock /opt/quorate/share/quorate-native/
 COPY --from=package /empty /etc/quorate
 COPY --from=package --chown=10001:10001 /empty /var/lib/quorate
+# The scripts of Kafka's images. Testcontainers edits those of Confluent.
+COPY --from=package /kafka/ /
+COPY --from=package --chown=10001:10001 /confluent /etc/confluent
 ENV PATH=/opt/quorate/bin:/usr/local/bin:/usr/bin:/bin PYTHONUNBUFFERED=1
 USER 10001:10001
 WORKDIR /var/lib/quorate

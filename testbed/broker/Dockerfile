@@ -25,7 +25,9 @@ RUN python3 -m compileall -q -j 0 --invalidation-mode unchecked-hash \
 COPY package/ /opt/quorate/lib/python3.13/site-packages/
 COPY bin/ /opt/quorate/bin/
 RUN python3 -m compileall -q --invalidation-mode unchecked-hash \
-    /opt/quorate/lib/python3.13/site-packages/quorate_broker
+    /opt/quorate/lib/python3.13/site-packages/quorate_broker \
+ && /opt/quorate/bin/python3 -m quorate_broker.cli.kafka_image.files / \
+ && chown -R 10001:10001 /etc/confluent
 
 ENV PATH=/opt/quorate/bin:/usr/local/bin:/usr/bin:/bin PYTHONUNBUFFERED=1
 USER 10001:10001

@@ -1,4 +1,4 @@
-"""The guide "Run in Docker, Compose or Testcontainers", with podman in place of Docker."""
+"""The guides about containers, with podman in place of Docker."""
 
 import json
 import re
@@ -113,8 +113,9 @@ def test_compose_keeps_the_records_when_the_container_is_replaced(shell):
 @pytest.mark.full
 def test_the_testcontainers_example_for_python_passes(shell, tmp_path):
     folder = shutil.copytree(ROOT / "examples/testcontainers/python", tmp_path / "example")
+    shell("docker tag quorate-broker quorate-broker:7.9.0")
     packages = "--with 'testcontainers==4.*' --with confluent-kafka --python " + sys.executable
-    assert "2 passed" in shell(f"{binaries.uv()} tool run {packages} pytest", folder)
+    assert "4 passed" in shell(f"{binaries.uv()} tool run {packages} pytest", folder)
 
 
 @pytest.mark.full
@@ -122,4 +123,15 @@ def test_the_testcontainers_example_for_java_passes(shell, tmp_path):
     debian.install(debian.JAVA)
     folder = shutil.copytree(ROOT / "examples/testcontainers/java", tmp_path / "example")
     printed = shell("mvn --batch-mode --no-transfer-progress test", folder)
-    assert "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0" in printed
+    assert "Tests run: 5, Failures: 0, Errors: 0, Skipped: 0" in printed
+
+
+@pytest.mark.full
+def test_a_compose_file_for_kafka_creates_its_topic_and_keeps_its_records(shell):
+    (start,) = pages.blocks("swap-the-image", "bash")
+    assert "Created topic orders." in shell(f"exec < /dev/null\n{start.text}")
+    shell(f"echo kept | {QUORATE} produce orders")
+    compose = "docker compose --file examples/compose/for-kafka.yaml"
+    assert shell(f"{compose} logs kafka 2>&1").count("KAFKA_HEAP_OPTS") == 1
+    shell(f"{compose} kill; {compose} down; {compose} up --wait kafka")
+    assert "kept" in shell(f"{QUORATE} consume orders --until-end")

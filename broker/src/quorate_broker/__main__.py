@@ -1,6 +1,6 @@
 """The command line of the broker.
 
-    run       starts a node
+    run       starts a node; run-as-kafka does so from the variables of Kafka's images
     dev       starts a cluster on this machine
     processor runs a Python function on the records of topics
     config    lists and checks settings
@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import contextlib
 import enum
 import faulthandler
 import functools
@@ -32,8 +33,9 @@ import signal
 import socket
 import sys
 from collections.abc import Callable, Coroutine, Sequence
-from typing import NoReturn, TypeAlias
+from typing import TYPE_CHECKING, NoReturn, TypeAlias
 
+from quorate_broker.cli.kafka_image import files as image_files
 from quorate_broker.cli.printing import prepare_output, printing
 from quorate_broker.cli.version import Version
 from quorate_broker.features.processors import options as processor_options
@@ -48,6 +50,9 @@ from quorate_broker.shared import (
 from quorate_broker.shared.clock import SystemClock
 from quorate_broker.shared.config.compatibility import kafka_settings
 from quorate_broker.shared.config.loading import unused_security
+
+if TYPE_CHECKING:
+    from quorate_broker.node.main import Startup
 
 EXIT_MISTAKES = 1
 _STDERR = 2
@@ -112,6 +117,25 @@ def run(chosen: argparse.Namespace) -> NoReturn:
     sys.exit(_serve(dynamic_config, watched.follow(again, apply)))
 
 
+def run_as_kafka(chosen: argparse.Namespace) -> NoReturn:
+    """Run one broker with a configuration that was written for Kafka's container images.
+
+    Settings come from FILE, then from KAFKA_… variables, then from --override, then from QUORATE_…
+    variables; later ones win. The image runs this command by itself if it finds such settings.
+    """
+    from quorate_broker.cli.kafka_image import startup
+
+    faulthandler.enable(_STDERR, all_threads=False)
+    with contextlib.ExitStack() as kept:
+        try:
+            plan = startup.translate(chosen.file, chosen.override, kept)
+            logging_setup.Logs().begin(plan.settings)
+            steps = startup.Startup(plan)
+        except config.ConfigError as error:
+            _refuse(error)
+        sys.exit(_serve(config.DynamicConfig(plan.settings, plan.settings.given), startup=steps))
+
+
 def _overrides(chosen: argparse.Namespace) -> list[str]:
     role = [f"node.role={chosen.role}"] if chosen.role is not None else []
     return [*chosen.overrides, *role]
@@ -134,7 +158,9 @@ def _refuse(error: config.ConfigError, hint: str = "") -> NoReturn:
 
 
 def _serve(
-    dynamic_config: config.DynamicConfig, beside: Coroutine[None, None, None] | None = None
+    dynamic_config: config.DynamicConfig,
+    beside: Coroutine[None, None, None] | None = None,
+    startup: Startup | None = None,
 ) -> int:
     """Run one node. The coroutine `beside` runs concurrently until the node stops."""
     with asyncio.Runner(loop_factory=long_passes.MeteredLoop) as runner:
@@ -143,7 +169,7 @@ def _serve(
             runner.get_loop().add_signal_handler(number, stop.set)
         if path := os.environ.get(liveness_file.VARIABLE):
             liveness_file.keep_writing(runner.get_loop(), path)
-        return runner.run(_run(_prepare_node(dynamic_config, stop), beside))
+        return runner.run(_run(_prepare_node(dynamic_config, stop, startup), beside))
 
 
 async def _run(node: Coroutine[None, None, int], beside: Coroutine[None, None, None] | None) -> int:
@@ -156,7 +182,7 @@ async def _run(node: Coroutine[None, None, int], beside: Coroutine[None, None, N
 
 
 def _prepare_node(
-    dynamic_config: config.DynamicConfig, stop: asyncio.Event
+    dynamic_config: config.DynamicConfig, stop: asyncio.Event, startup: Startup | None
 ) -> Coroutine[None, None, int]:
     """Import a broker or a flanking node. That is too slow for --help, and for an event loop."""
     clock, source = SystemClock(), random.SystemRandom()  # must be secure: it generates keys
@@ -167,7 +193,7 @@ def _prepare_node(
     portability.raise_open_file_limit()  # each partition keeps a file open
     with garbage_collector.importing():
         from quorate_broker import node
-    return node.run(dynamic_config, clock, source, stop, owns_process=True)
+    return node.run(dynamic_config, clock, source, stop, owns_process=True, startup=startup)
 
 
 def dev(chosen: argparse.Namespace) -> NoReturn:
@@ -436,6 +462,7 @@ def _parser() -> argparse.ArgumentParser:
         return made
 
     _add_run(command("run", run).add_argument)
+    _add_run_as_kafka(command("run-as-kafka", run_as_kafka).add_argument)
     _add_dev(command("dev", dev).add_argument)
     _add_processor(command("processor", processor).add_argument)
     listing = command("config", show_settings)
@@ -489,6 +516,12 @@ def _add_run(add: Add) -> None:
     _add_role(add)
     _add_restore(add)
     _add_overrides(add)
+
+
+def _add_run_as_kafka(add: Add) -> None:
+    add("file", metavar="FILE", nargs="?", help="Kafka's server.properties.")
+    about = "Override a property of Kafka; may be repeated."
+    add("--override", metavar="KEY=VALUE", action="append", default=[], help=about)
 
 
 def _add_restore(add: Add) -> None:
@@ -606,6 +639,15 @@ def _add_processor(add: Add) -> None:
     processor_options.add_deployment(add)
 
 
+def _choose_in_image(words: Sequence[str]) -> Sequence[str]:
+    from quorate_broker.cli.kafka_image import entry
+
+    try:
+        return entry.choose_command(words)
+    except config.ConfigError as error:
+        _refuse(error)
+
+
 def main(arguments: Sequence[str] | None = None) -> None:
     """The console script."""
     prepare_output()
@@ -614,10 +656,13 @@ def main(arguments: Sequence[str] | None = None) -> None:
         words = sys.argv[1:] if arguments is None else arguments
         if not words:
             parser.print_help(sys.stderr)  # argparse's error would not list the commands
+        elif words[0] not in ("run", "processor") and os.path.exists(image_files.RUN):
+            words = _choose_in_image(words)
         chosen = parser.parse_args(words)
         if chosen.handler is dev and chosen.container:
             chosen = parser.parse_args([words[0], *CONTAINER_DEFAULTS, *words[1:]])
-        if chosen.handler not in (run, dev, processor, recover, list_deleted_topics, undelete):
+        servers = (run, run_as_kafka, dev, processor)
+        if chosen.handler not in (*servers, recover, list_deleted_topics, undelete):
             chosen.handler(chosen)
             return
     try:

@@ -49,6 +49,7 @@ ON_THEIR_OWN = {
     "balancing": "tests/broker/cli/test_with_brokers.py",
     "command-line": "tests/broker/cli/test_with_brokers.py",
     "containers": "tests/packages/test_containers.py",
+    "swap-the-image": "tests/packages/test_containers.py",
     "replace-redpanda": "tests/broker/processes/test_replace_redpanda.py",
     "dashboard": "tests/broker/dashboard/test_in_browser.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",

@@ -382,6 +382,12 @@ def test_a_processor_is_shown_with_its_lag_and_its_error(quorate, secured) -> No
         client.delete(url, params={"incarnation": "i"})
 
 
+def test_a_pattern_in_a_principal_causes_a_warning(quorate) -> None:
+    quorate("acls create --principal *.example.com --operation read --topic none")
+    assert "The * in 'User:*.example.com' is not a wildcard" in quorate.printed
+    quorate("acls delete --principal *.example.com --yes")
+
+
 def test_a_user_can_do_exactly_what_the_acls_allow(quorate) -> None:
     Path("secret").write_text("pass wörd\n")
     ann = "--user ann --password-file secret"

@@ -25,7 +25,9 @@ def rows(start: str) -> list[list[list[str]]]:
 
 
 def test_the_settings_and_commands_of_the_tables_exist() -> None:
-    assert {one for row in rows("## Translate the settings") for one in row[1]} <= {*config.SETTINGS}
+    assert {one for row in rows("## Translate the settings") for one in row[1]} <= {
+        *config.SETTINGS
+    }
     for theirs, ours, _ in rows("accepts both names"):
         assert [config.SETTINGS[name].alias for name in ours] == theirs
     assert set(re.findall(r"`quorate ([a-z ]+)`", PAGE)) <= {*index.COMMANDS}
@@ -36,7 +38,9 @@ def test_brokers_without_uris_form_a_cluster_and_show_only_its_health(tmp_path) 
     authority = Authority(tmp_path / "ca")
     broker = authority.issue("broker", "/O=Shop/CN=cluster.example.com")
     client = authority.issue("client", "/O=Shop/CN=api.infra.example.com")
-    lines = (block.text.strip().partition(" = ") for block in pages.blocks("replace-redpanda", "toml"))
+    lines = (
+        block.text.strip().partition(" = ") for block in pages.blocks("replace-redpanda", "toml")
+    )
     settings = {name: tomllib.loads(f"value = {text}")["value"] for name, _, text in lines} | {
         "rpc.ssl.mode": "require",
         "admin.protocol": "HTTP,HTTPS",

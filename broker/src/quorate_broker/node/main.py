@@ -17,6 +17,7 @@ import importlib.metadata
 import logging
 import random
 from collections.abc import AsyncIterator, Iterator
+from typing import Protocol
 
 from quorate_broker.core.log import vote_journal
 from quorate_broker.core.log.append_journal.journal import AppendJournal
@@ -75,6 +76,16 @@ slow down the opening of the replicas.
 FULL_DISK_TRIES = 8
 
 
+class Startup(Protocol):
+    """Further steps of the program that starts a broker."""
+
+    async def prepare(self, broker: Broker) -> None:
+        """Runs before the listeners open. An OSError stops the broker."""
+
+    def announce(self) -> None:
+        """Runs when the listeners are open."""
+
+
 async def run(  # noqa: PLR0913 - one argument per dependency
     dynamic_config: config.DynamicConfig,
     clock: Clock,
@@ -83,6 +94,7 @@ async def run(  # noqa: PLR0913 - one argument per dependency
     disk: Disk | None = None,
     *,
     owns_process: bool = False,
+    startup: Startup | None = None,
 ) -> int:
     """Run one broker until `stop` is set, and return the exit code of the process.
 
@@ -93,7 +105,7 @@ async def run(  # noqa: PLR0913 - one argument per dependency
     while True:
         environment = system_environment(dynamic_config.file, clock, source, disk or OsDisk())
         environment = dataclasses.replace(environment, collector=collector)
-        node = Node(dynamic_config.file, environment, stop, dynamic_config.pinned)
+        node = Node(dynamic_config.file, environment, stop, dynamic_config.pinned, startup)
         with dynamic_config.forward_rereads(node.dynamic_config):
             code = await _run(node)
         if not node.restarts:
@@ -132,7 +144,9 @@ class Node:
         environment: Environment,
         stop: asyncio.Event,
         pinned: frozenset[str] = frozenset(),
+        startup: Startup | None = None,
     ) -> None:
+        self._startup = startup
         self.failure: Exception | None = None
         self.restarts = False
         """Whether a new `Node` must start after `run` returns. A restart is needed if:
@@ -324,7 +338,7 @@ class Node:
                         await member.users.wait_for_first()
             await self._authorization.follow(parts.controller)
             if ports is not None:
-                self._view.servers.extend(await ports.open(self._security, self._requests))
+                await self._open_ports(member, ports)
             self._view.serving = self._has_served = True
             self._view.refresh()
             log.info("Broker %d of cluster %s serves clients", settings.node_id, genesis.cluster_id)
@@ -335,6 +349,13 @@ class Node:
                 async with self._start_check.recording_stop(parts):
                     follow_ms = await member.hand_over(RESTARTS.hand_over_stall_ms)
                     await asyncio.sleep(follow_ms / 1000)
+
+    async def _open_ports(self, member: Broker, ports: listeners.Listeners) -> None:
+        if self._startup is not None:
+            await self._startup.prepare(member)
+        self._view.servers.extend(await ports.open(self._security, self._requests))
+        if self._startup is not None:
+            self._startup.announce()
 
     async def _record_start(self, parts: BrokerComponents) -> None:
         """Returns only if the data directory may be used. Otherwise the broker restarts."""

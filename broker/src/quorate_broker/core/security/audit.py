@@ -13,7 +13,6 @@ import contextlib
 import logging
 from collections.abc import Callable, Iterable, Iterator
 
-from collections.abc import Iterable
 from quorate_broker.core.security import acls
 from quorate_broker.core.security.authorizer import Refusal
 from quorate_broker.core.security.principal import Client

@@ -16,13 +16,17 @@ from quorate_broker.shared.tcp import certificates
 CLIENT_ID = "quorate-mirror"
 
 
-def open_source(source: Source, cluster_id: str, nonces: random.Random) -> Transport:
+def open_source(
+    source: Source, cluster_id: str, nonces: random.Random, *, checks_host: bool = True
+) -> Transport:
     """Return a transport that connects at its first request. Raises ValueError.
 
     Unless `cluster_id` is empty, requests to a broker of another cluster fail with KafkaError
     INCONSISTENT_CLUSTER_ID.
     """
     context = _make_tls_context(source) if source.tls else None
+    if context is not None:
+        context.check_hostname = checks_host
     password = CheckPassword(source.username, source.password.encode()) if source.username else None
     dialer = Dialer(
         bootstrap=address.parse_list(source.bootstrap_servers),

@@ -1,0 +1,6 @@
+"""Lets the broker's image stand in for `apache/kafka` and `confluentinc/cp-kafka`.
+
+`files` adds their scripts to the image, and `entry` decides what a container runs. `translation`
+turns Kafka's variables into settings, `startup` applies them, and `tools` has the programs of
+health checks and init containers.
+"""

@@ -1,0 +1,163 @@
+"""Starts a broker from Kafka's variables and files.
+
+Kafka reads its settings and its PLAIN users at each start, whereas Quorate stores both in the
+cluster's metadata. A file beside the data therefore records what the variables said last time, and
+the broker applies the difference before it serves clients. Read next: `translation.plan`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import socket
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from quorate_broker.cli.kafka_image import entry, files
+from quorate_broker.cli.kafka_image.translation import plan, properties
+from quorate_broker.core.log.batched_sync import replace_file
+from quorate_broker.core.log.disk import OsDisk
+from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.security.principal import Client, Principal
+from quorate_broker.core.security.verifiers import ScramMechanism
+from quorate_broker.features.mirroring.migration.client_config import properties as java_properties
+from quorate_broker.shared import config, portability
+from quorate_broker.shared.config import dynamic_config
+from quorate_broker.shared.config.loading import text_file
+from quorate_broker.shared.errors import ErrorCode, KafkaError
+from quorate_broker.shared.tcp import certificates
+
+if TYPE_CHECKING:
+    from quorate_broker.node.broker import Broker
+
+log = logging.getLogger("quorate_broker.node.kafka_image")
+
+APPLIED = "quorate-variables.json"
+POLL_S = 0.05
+RETRY_S = 1.0
+AUTHOR = Client(Principal("kafka-variables"), "")
+"""The client that the audit log names."""
+READY = (
+    "Quorate is ready. For programs that wait for Kafka's log: [KafkaServer id={}] started "
+    "(kafka.server.KafkaServer), Transitioning from RECOVERY to RUNNING, Kafka Server started\n"
+)
+
+
+class Applied(msgspec.Struct, frozen=True):
+    """The cluster's settings and the names of the users that the variables had at a start."""
+
+    settings: dict[str, str] = {}
+    users: frozenset[str] = frozenset()
+
+
+def translate(file: str | None, overrides: Sequence[str], kept: contextlib.ExitStack) -> plan.Plan:
+    """Raises ConfigError. The converted key stores exist until `kept` is closed."""
+    paths = entry.find_property_files()
+    if file and file not in entry.PROPERTY_FILES:
+        paths.append(file)
+    try:
+        texts = {path: java_properties.parse(_read(path)) for path in paths}
+    except OSError as error:
+        raise config.ConfigError((str(error),)) from None
+    for found in texts.values():
+        found.update({name: java_properties.unescape(text) for name, text in found.items()})
+    own = os.path.dirname(entry.DEV_DATA)
+    container = properties.Container(
+        os.environ,
+        socket.gethostname(),
+        entry.find_volume() or (own if os.path.ismount(own) else files.DATA),
+        _read,
+        lambda pem: kept.enter_context(portability.private_file(pem.encode())).path,
+    )
+    return plan.make(properties.collect(texts, os.environ, overrides), container)
+
+
+def _read(path: str) -> bytes:
+    if len(data := certificates.read_file(path)) > text_file.MAX_BYTES:
+        raise OSError(f"{path}: is longer than {text_file.MAX_BYTES} bytes")
+    return data
+
+
+class Startup:
+    """Implements `node.main.Startup`. The constructor raises ConfigError."""
+
+    def __init__(self, planned: plan.Plan) -> None:
+        self._plan = planned
+        self._wanted = Applied(dynamic_config.seeds(planned.settings), frozenset(planned.users))
+        for note in planned.notes:
+            log.warning("%s", note)
+        self._applied = _open_folder(Path(planned.folder))
+
+    async def prepare(self, broker: Broker) -> None:
+        controller = broker.parts.controller
+        while not (  # noqa: ASYNC110 - these have no event
+            controller.caught_up
+            and controller.image.settings_version
+            and controller.image.feature_level >= records.SECURITY
+        ):
+            await asyncio.sleep(POLL_S)
+        # A user is recorded before it is created, so that no kill leaves it behind for ever.
+        await self._save(Applied(self._applied.settings, self._applied.users | self._wanted.users))
+        while True:
+            try:
+                await self._apply(broker)
+                break
+            except KafkaError as error:
+                if not error.code.retriable:
+                    raise OSError(f"cannot apply the KAFKA_… variables: {error.message}") from None
+                log.warning("Waiting to apply the KAFKA_… variables: %s", error)
+                await asyncio.sleep(RETRY_S)
+        await self._save(self._wanted)
+
+    async def _apply(self, broker: Broker) -> None:
+        before, wanted = self._applied, self._wanted
+        stored = broker.parts.controller.image.settings.get(0, {})
+        put = dict(wanted.settings.items() - before.settings.items() - stored.items())
+        drop = tuple(before.settings.keys() - wanted.settings.keys())
+        if put or drop:
+            reply = await broker.context.controller(commands.ChangeSettings(put=put, drop=drop))
+            if problems := "; ".join(map(": ".join, reply.problems.items())):
+                raise KafkaError(ErrorCode.INVALID_CONFIG, problems)
+            log.info("The variables have changed these settings: %s", ", ".join([*put, *drop]))
+        for name in before.users - wanted.users:
+            await broker.users.delete(AUTHOR, name)
+        for name, password in self._plan.users.items():
+            if not await broker.users.has(name, password, None):
+                await broker.users.set_password(AUTHOR, name, password, [*ScramMechanism])
+
+    async def _save(self, applied: Applied) -> None:
+        if applied != self._applied:
+            content = msgspec.json.encode(applied)
+            await asyncio.to_thread(replace_file, OsDisk(), self._plan.folder, APPLIED, content)
+            self._applied = applied
+
+    def announce(self) -> None:
+        sys.stdout.write(READY.format(self._plan.settings.node_id))
+        sys.stdout.flush()
+
+
+def _open_folder(folder: Path) -> Applied:
+    try:
+        if (folder / "meta.properties").exists():
+            problem = (
+                f"{folder} has Kafka's data, which Quorate cannot read. Use a new volume; a mirror "
+                "can copy the topics from Kafka"
+            )
+        else:
+            (folder / plan.SUBFOLDER).mkdir(parents=True, exist_ok=True)
+            file = folder / APPLIED
+            return msgspec.json.decode(_read(str(file)) if file.exists() else "{}", type=Applied)
+    except OSError as error:
+        problem = (
+            f"cannot use {folder}: {error.strerror or error}. Let user {os.getuid()} write to it, "
+            "or run the container as its owner"
+        )
+    except msgspec.DecodeError as error:
+        problem = f"{folder / APPLIED} is damaged ({error}). Delete it, and check the list of users"
+    raise config.ConfigError((problem,))

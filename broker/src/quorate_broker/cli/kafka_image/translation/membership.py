@@ -1,0 +1,114 @@
+"""Derives a broker's id and its seeds. The voters of KRaft become the brokers of the cluster, and
+the controller's port carries all traffic between them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate_broker.cli.kafka_image.translation.listeners import Listener
+from quorate_broker.cli.kafka_image.translation.properties import Container, Properties, split
+from quorate_broker.cli.kafka_image.translation.tls import Tls
+from quorate_broker.shared import config
+from quorate_broker.shared.config.loading.complete import LAST_BROKER_ID
+from quorate_broker.shared.config.network import SEED
+
+LOOPBACK = "127.0.0.1"
+_VOTERS = "controller.quorum.voters"
+_FACTORS = ("offsets.topic.replication.factor", "default.replication.factor")
+_PORT = config.Settings().rpc_port
+
+
+def translate(
+    given: Properties, container: Container, listeners: Sequence[Listener]
+) -> tuple[dict[str, str], list[str]]:
+    """Return the settings, and notes for the log. Raises ConfigError."""
+    if (roles := given.take("process.roles")) and {*split(roles)} != {"broker", "controller"}:
+        raise given.refuse(
+            "process.roles",
+            f"Quorate has no separate controllers, so use broker,controller instead of {roles}. "
+            f"Remove the controllers' services, and list the brokers in {given.origin(_VOTERS)}",
+        )
+    text = given.take("node.id", "broker.id") or "1"
+    if not text.removeprefix("-").isdecimal():
+        raise given.refuse("node.id", f"must be a number, not {text!r}")
+    own, voters, notes = int(text), _read_voters(given), []
+    if not voters:
+        _refuse_unknown_brokers(given, own)
+        voters = {own: config.Address(LOOPBACK, _PORT)}
+        notes.append(
+            f"This broker is a cluster by itself, since {given.origin(_VOTERS)} is not set"
+        )
+    if own not in voters:
+        raise given.refuse(_VOTERS, f"add this broker, whose id is {own}")
+    fits = all(1 <= one <= LAST_BROKER_ID for one in voters)
+    ids = {one: one if fits else rank for rank, one in enumerate(sorted(voters), 1)}
+    if ids[own] != own:
+        notes.append(f"Broker {own} gets the id {ids[own]}, since ids are 1 to {LAST_BROKER_ID}")
+    controllers = (one.address for one in listeners if one.is_controller)
+    address = next(controllers, config.Address("0.0.0.0", voters[own].port))
+    between = _find_listeners_of_brokers(given, listeners)
+    if len(voters) == 1:
+        voters[own] = address = config.Address(LOOPBACK, address.port)
+    settings = {
+        "node.id": str(ids[own]),
+        "seeds": ",".join(f"{ids[one]}@{voters[one]}" for one in voters),
+        "rpc.host": address.host,
+        "rpc.port": str(address.port),
+    }
+    if len(voters) > 1 and "QUORATE_RPC_SSL_MODE" not in container.environ:
+        return settings | _secure(given, container, between), notes
+    # The controller's port is closed to other machines, or the user has configured it directly.
+    prefixes = tuple(one.prefix for one in listeners if one.is_controller)
+    given.ignore(name for name in given.values if name.startswith(prefixes))
+    return settings, notes
+
+
+def _read_voters(given: Properties) -> dict[int, config.Address]:
+    voters = {}
+    for text in split(given.take(_VOTERS)):
+        try:
+            if (match := SEED.fullmatch(text)) is None:
+                raise ValueError(f"each voter must be ID@HOST:PORT, not {text!r}")
+            voters[int(match["id"])] = config.parse_address(match["address"])
+        except ValueError as error:
+            raise given.refuse(_VOTERS, str(error)) from None
+    return voters
+
+
+def _refuse_unknown_brokers(given: Properties, own: int) -> None:
+    """Brokers that would meet in ZooKeeper must not become separate clusters unnoticed."""
+    has_replicas = any(given.values.get(name, "") not in ("", "1", "-1") for name in _FACTORS)
+    if (
+        own > 1
+        or has_replicas
+        or "," in given.values.get("controller.quorum.bootstrap.servers", "")
+    ):
+        raise given.refuse(
+            _VOTERS,
+            "this broker seems to be one of several, and Quorate cannot find the others through "
+            "ZooKeeper or a dynamic quorum. List all brokers in this variable, even a single one, "
+            f"such as 1@kafka1:{_PORT},2@kafka2:{_PORT},3@kafka3:{_PORT}",
+        )
+
+
+def _find_listeners_of_brokers(given: Properties, listeners: Sequence[Listener]) -> list[Listener]:
+    """Return the listeners over which Kafka's brokers and controllers would connect."""
+    names = ("inter.broker.listener.name", "security.inter.broker.protocol")
+    name = given.take(*names).upper()
+    found = [one for one in listeners if one.name == (name or "PLAINTEXT")]
+    if name and not found:
+        raise given.refuse(names[names[0] not in given.values], f"there is no listener {name}")
+    return [*(found or listeners), *(one for one in listeners if one.is_controller)]
+
+
+def _secure(given: Properties, container: Container, between: Sequence[Listener]) -> dict[str, str]:
+    for one in between:
+        if one.protocol.startswith("SASL"):
+            raise given.refuse(
+                "listeners",
+                f"brokers would authenticate each other with SASL on {one.name}, but Quorate's "
+                "brokers use certificates. Use an SSL listener between brokers, or set "
+                "QUORATE_RPC_SSL_MODE=disabled if you trust all programs in their network",
+            )
+    secured = next((one for one in between if one.protocol == "SSL"), None)
+    return Tls(given, container, secured).between_brokers() if secured else {}

@@ -1,0 +1,71 @@
+"""What a container runs, and the scripts that Kafka's images have."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from quorate_broker.cli.kafka_image import entry, files
+from quorate_broker.cli.kafka_image.tools import __main__ as tools
+from quorate_broker.shared import config
+
+DEV, AS_KAFKA = entry.DEFAULT_COMMAND, ["run-as-kafka"]
+
+
+@pytest.fixture
+def choose(monkeypatch, tmp_path):
+    monkeypatch.setattr(entry, "DEV_DATA", str(tmp_path / "node-1"))
+    monkeypatch.setattr(entry, "PROPERTY_FILES", [str(tmp_path / "server.properties")])
+
+    def choose(words, **variables):
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "environ", variables | {"PATH": str(tmp_path)})
+            return entry.choose_command(words)
+
+    return choose
+
+
+def test_only_the_settings_of_a_broker_replace_the_default_command(choose, tmp_path, capsys):
+    assert choose(DEV) == choose(DEV, KAFKA_BOOTSTRAP_SERVERS="kafka:9092") == DEV
+    assert capsys.readouterr().err.count("KAFKA_BOOTSTRAP_SERVERS") == 1
+    for name in ("ADVERTISED_LISTENERS", "NUM_PARTITIONS", "ZOOKEEPER_CONNECT", "SUPER_USERS"):
+        assert choose(DEV, **{f"KAFKA_{name}": "1"}) == AS_KAFKA
+    assert choose(["config"], KAFKA_NODE_ID="1") == ["config"]
+    (tmp_path / "server.properties").touch()
+    assert choose(DEV) == AS_KAFKA
+
+
+def test_a_volume_at_the_place_of_kafka_gets_the_data(choose, monkeypatch):
+    monkeypatch.setattr(os.path, "ismount", lambda path: path == "/tmp/kafka-logs")
+    assert (choose(DEV), entry.find_volume()) == (AS_KAFKA, "/tmp/kafka-logs")
+
+
+def test_neither_security_nor_the_data_of_dev_is_ignored(choose, tmp_path):
+    with pytest.raises(config.ConfigError, match="KAFKA_LISTENERS: `dev` cannot apply"):
+        choose([*DEV, "--nodes=3"], KAFKA_LISTENERS="SSL://:9092")
+    (tmp_path / "node-1").mkdir()
+    with pytest.raises(config.ConfigError, match="has the data of `dev`"):
+        choose(DEV, KAFKA_NODE_ID="1")
+
+
+def test_another_program_replaces_the_process():
+    code = f"import {entry.__name__} as entry; entry.choose_command(['sh', '-c', 'exit 7'])"
+    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 7
+
+
+def test_every_tool_has_a_script_and_a_missing_one_names_its_substitute(tmp_path):
+    files.write(tmp_path)
+    for name in tools.FUNCTIONS:
+        assert f".tools {name} " in (tmp_path / "usr/bin" / name).read_text()
+    done = subprocess.run(
+        tmp_path / "opt/kafka/bin/kafka-acls.sh", capture_output=True, check=False
+    )
+    assert (done.returncode, b"quorate acls" in done.stderr) == (127, True)
+
+
+def test_kafka_storage_formats_nothing_and_drops_no_user_silently(capsys):
+    assert tools.run("kafka-storage", ["random-uuid"]) == 0
+    assert len(capsys.readouterr().out.strip()) == 22
+    assert tools.run("kafka-storage", ["format", "--ignore-formatted", "-t", "x", "-c", "f"]) == 0
+    assert tools.run("kafka-storage", ["format", "--add-scram", "SCRAM-SHA-256=[name=a]"]) == 1

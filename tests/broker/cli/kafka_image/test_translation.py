@@ -1,0 +1,196 @@
+"""Kafka's variables become settings, are reported, or stop the start."""
+
+import re
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.serialization import pkcs12
+
+from quorate_broker.cli.kafka_image.translation import plan, properties
+from quorate_broker.shared import config
+from quorate_testkit.broker.certificates import Authority
+
+PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+SASL = {"LISTENERS": "SASL_PLAINTEXT://:9092", "SASL_ENABLED_MECHANISMS": "PLAIN"}
+JAAS = "LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG"
+JAAS_FILE = {"OPTS": "-Xmx1g -Djava.security.auth.login.config=/jaas"}
+THREE = {"NODE_ID": "2", "CONTROLLER_QUORUM_VOTERS": "1@a:9093,2@b:9093,3@c:9093"}
+FILES = {
+    "/jaas": f"""// KafkaServer {{ user_old="x"; }};
+        KafkaServer {{ {PLAIN} username="own" password="hidden" /* user_no="x" */
+            user_ann="a;//}}\\"b" user_bo-b=hidden; }};
+        Client {{ org.example.Other required user_zk="hidden"; }};""".encode()
+}
+
+
+def make(variables, files=FILES):
+    """Stored PEM text serves as its own path."""
+
+    def read(path):
+        if path not in files:
+            raise OSError(f"{path}: No such file")
+        return files[path]
+
+    environ = {re.sub("^(?!QUORATE)", "KAFKA_", name): text for name, text in variables.items()}
+    container = properties.Container(environ, "box", "/data", read, lambda pem: pem)
+    return plan.make(properties.collect({}, environ), container)
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [
+        ({}, ["0.0.0.0:9092 localhost:9092"]),
+        ({"ADVERTISED_LISTENERS": "PLAINTEXT://kafka:29092"}, ["0.0.0.0:29092 kafka:29092"]),
+        ({"LISTENERS": "PLAINTEXT://[::]:9092"}, [":::9092 box:9092"]),
+        (
+            {
+                "LISTENERS": "in://kafka:1, TC-0://:2,\nCONTROLLER://:3",
+                "ADVERTISED_LISTENERS": "TC-0://localhost:7,CONTROLLER://kafka:3",
+                "LISTENER_SECURITY_PROTOCOL_MAP": "IN:PLAINTEXT, TC-0:PLAINTEXT,SSL:SSL",
+                "CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+            },
+            ["kafka:1 kafka:1", "0.0.0.0:2 localhost:7"],
+        ),
+    ],
+)
+def test_listeners_bind_and_advertise_as_in_kafka(variables, expected):
+    found = make(variables).settings.listeners
+    assert [f"{one.host}:{one.port} {one.advertised_address}" for one in found] == expected
+
+
+@pytest.mark.parametrize(
+    ("variables", "name", "value"),
+    [
+        ({"AUTO_CREATE_TOPICS_ENABLE": "False"}, "auto.create.topics.enable", False),
+        ({"NUM_PARTITIONS": "3", "QUORATE_NUM_PARTITIONS": "4"}, "num.partitions", 4),
+        ({"NUM_PARTITIONS": ""}, "num.partitions", 1),
+        ({"LOG_RETENTION_MINUTES": "2", "LOG_RETENTION_HOURS": "1"}, "log.retention.ms", 120_000),
+        ({"LOG_RETENTION_MINUTES": "2", "LOG_RETENTION_MS": "5"}, "log.retention.ms", 5),
+        ({"LOG_RETENTION_MINUTES": "-1"}, "log.retention.ms", -1),
+        (
+            {"LOG_RETENTION_MS": "604800000", "LOG_RETENTION_HOURS": "1"},
+            "log.retention.ms",
+            604800000,
+        ),
+        ({"BROKER_RACK": "7"}, "rack", "7"),
+        ({"CLUSTER_ID": "abc"}, "cluster.id", ""),
+        ({"LOG_DIRS": "/a,/b"}, "data.dir", "/a/quorate"),
+        ({"BROKER_ID": "0"}, "node.id", 1),
+        (THREE, "node.id", 2),
+        (THREE, "rpc.port", 9093),
+        (THREE | {"CONTROLLER_QUORUM_VOTERS": "0@a:1,2@c:1,1@b:1"}, "node.id", 3),
+        (THREE | SASL | {"QUORATE_RPC_SSL_MODE": "disabled"}, "rpc.host", "0.0.0.0"),
+        ({"CONTROLLER_QUORUM_VOTERS": "1@kafka:9093"}, "rpc.host", "127.0.0.1"),
+        ({}, "admin.host", "0.0.0.0"),
+        ({"LISTENERS": "PLAINTEXT://localhost:9092"}, "proxy.host", "127.0.0.1"),
+        (SASL, "proxy.host", "127.0.0.1"),
+        (SASL, "admin.authentication.required", True),
+        (
+            {"AUTHORIZER_CLASS_NAME": "kafka.security.authorizer.AclAuthorizer"},
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        ),
+    ],
+)
+def test_a_variable_becomes_a_setting(variables, name, value):
+    assert make(variables).settings[name] == value
+
+
+def test_each_variable_without_a_meaning_is_named_once_and_without_its_value():
+    names = ("HEAP_OPTS", "ZOOKEEPER_SSL_KEYSTORE_PASSWORD", "NUM_IO_THREADS", "CONFLUENT_X")
+    variables = dict.fromkeys(names, "hidden") | {"SSL_CLIENT_AUTH": "none"}
+    notes = " ".join(make(variables | THREE | {"NUM_PARTITIONS": "2"}).notes)
+    assert sorted(re.findall(r"KAFKA_(\w+)", notes)) == sorted(variables)
+    assert "hidden" not in notes
+
+
+@pytest.mark.parametrize(
+    ("variables", "message"),
+    [
+        ({"NUM_PARTITIONS": "x"}, "KAFKA_NUM_PARTITIONS: must be an integer"),
+        ({"DELETE_TOPIC_ENABLE": "false"}, "cannot be turned off"),
+        ({"LISTENERS": "kafka:9092"}, "must be NAME://HOST:PORT"),
+        ({"LISTENERS": "SECURE://:9092"}, "map the listener SECURE"),
+        ({"LISTENERS": "PLAINTEXT://:1", "ADVERTISED_LISTENERS": "SSL://a:1"}, "add SSL to"),
+        ({"PROCESS_ROLES": "controller"}, "no separate controllers"),
+        ({"BROKER_ID": "2", "ZOOKEEPER_CONNECT": "zk"}, "one of several"),
+        ({"OFFSETS_TOPIC_REPLICATION_FACTOR": "3"}, "one of several"),
+        (THREE | {"NODE_ID": "4"}, "add this broker"),
+        (THREE | SASL, "authenticate each other with SASL"),
+        ({"SECURITY_INTER_BROKER_PROTOCOL": "SSL"}, "BROKER_PROTOCOL: there is no listener SSL"),
+        ({"SECURITY_PROTOCOL": "SASL_PLAINTEXT"}, "asks for security"),
+        ({"SSL_CLIENT_AUTH": "required"}, "KAFKA_SSL_CLIENT_AUTH: asks for security"),
+        ({"SSL_CIPHER_SUITES": "hidden"}, "asks for security"),
+        ({"CFG_LISTENERS": "SASL_SSL://:9092"}, "asks for security"),
+        ({"CONFLUENT_AUTHORIZER_ACCESS_RULE_PROVIDERS": "hidden"}, "asks for security"),
+        ({"CREATE_TOPIC_POLICY_CLASS_NAME": "a.B"}, "cannot load Java classes"),
+        ({"AUTHORIZER_CLASS_NAME": "a.B"}, "KAFKA_AUTHORIZER_CLASS_NAME: must be one of"),
+        ({"SUPER_USERS": "User:a"}, "has no effect without authorizer"),
+        ({"LISTENERS": "SSL://:9092"}, "needs a keystore"),
+        ({"LISTENERS": "SSL://:9092", "SSL_KEYSTORE_FILENAME": "k"}, "secrets/k: No such file"),
+        ({"LISTENERS": "SASL_PLAINTEXT://:9092"}, "uses GSSAPI"),
+        (JAAS_FILE, "no listener uses SASL"),
+        (SASL | {JAAS: 'a.Ldap required key="hidden";'}, "only Kafka's login modules"),
+        (SASL | {JAAS: f'{PLAIN} user_a="hidden;'}, "must have the form"),
+        (SASL | {JAAS: PLAIN + ' user_a="${hidden}";'}, "placeholders"),
+        (SASL | {JAAS.replace("JAAS_CONFIG", "SERVER_CALLBACK_HANDLER_CLASS"): "a.B"}, "asks for"),
+        (
+            SASL
+            | JAAS_FILE
+            | {
+                "LISTENERS": "SASL_PLAINTEXT://:1,B://:2",
+                "LISTENER_SECURITY_PROTOCOL_MAP": "B:SASL_PLAINTEXT",
+                JAAS: f'{PLAIN} user_a="hidden";',
+            },
+            "have different PLAIN users",
+        ),
+    ],
+)
+def test_what_cannot_take_effect_stops_the_start(variables, message):
+    with pytest.raises(config.ConfigError, match=message) as raised:
+        make(variables)
+    assert "hidden" not in str(raised.value)
+
+
+def test_users_come_from_the_variable_or_else_from_the_jaas_file():
+    assert make(SASL | JAAS_FILE).users == {"ann": 'a;//}"b', "bo-b": "hidden"}
+    assert make(SASL | JAAS_FILE | {JAAS: f"{PLAIN} \\\n user_c='d';"}).users == {"c": "d"}
+    assert make(SASL | JAAS_FILE | {"SASL_ENABLED_MECHANISMS": "SCRAM-SHA-256"}).users == {}
+
+
+def test_key_stores_protect_the_listeners_and_the_traffic_between_brokers(tmp_path):
+    authority = Authority(tmp_path)
+    own = authority.issue("kafka")
+    store = pkcs12.serialize_key_and_certificates(
+        b"kafka",
+        serialization.load_pem_private_key(own.key.read_bytes(), None),
+        x509.load_pem_x509_certificate(own.certificate.read_bytes()),
+        None,
+        serialization.BestAvailableEncryption(b"hidden"),
+    )
+    files = {"/etc/kafka/secrets/store": store, "/etc/kafka/secrets/password": b"hidden\n"}
+    variables = THREE | {
+        "LISTENERS": "SSL://:1,SSL-IN://:2",
+        "LISTENER_SECURITY_PROTOCOL_MAP": "SSL-IN:SSL",
+        "INTER_BROKER_LISTENER_NAME": "SSL-IN",
+        "SSL_KEYSTORE_FILENAME": "store",
+        "SSL_KEYSTORE_CREDENTIALS": "password",
+        "SSL_TRUSTSTORE_CERTIFICATES": authority.certificate.read_text(),
+        "SSL_ENABLED_PROTOCOLS": "TLSv1.2,TLSv1.1",
+        "SSL_CLIENT_AUTH": "requested",
+        "LISTENER_NAME_SSL___IN_SSL_CLIENT_AUTH": "required",
+    }
+    settings = make(variables, files).settings
+    assert [one.ssl_client_auth for one in settings.listeners] == ["requested", "required"]
+    assert settings.listeners[0].ssl_enabled_protocols == "TLSv1.2"
+    assert "BEGIN PRIVATE KEY" in settings.listeners[0].ssl_keystore_location
+    assert (settings.rpc_ssl_mode, settings.rpc_ssl_broker_subjects) == ("require", "CN=kafka")
+    with pytest.raises(config.ConfigError, match="its password is wrong"):
+        make(variables | {"SSL_KEYSTORE_PASSWORD": "other"}, files)
+
+
+def test_a_variable_overrides_a_file_and_an_option_overrides_both():
+    file = dict.fromkeys(("a", "b", "c"), "file")
+    found = properties.collect({"f": file}, {"KAFKA_B": "variable", "KAFKA_C": "x"}, ["c=option"])
+    assert found.values == {"a": "file", "b": "variable", "c": "option"}
