@@ -914,6 +914,9 @@ spec:
                   bootstrap.users.location:
                     description: Reserved for the operator.
                     x-kubernetes-int-or-string: true
+                  rpc.ssl.broker.subjects:
+                    description: Reserved for the operator.
+                    x-kubernetes-int-or-string: true
                   storage.full.policy:
                     description: Reserved for the operator.
                     x-kubernetes-int-or-string: true
@@ -972,7 +975,8 @@ spec:
                     && !has(self.proxy__dot__authentication__dot__required) && !has(self.rpc__dot__ssl__dot__mode)
                     && !has(self.rpc__dot__ssl__dot__keystore__dot__location) && !has(self.rpc__dot__ssl__dot__keystore__dot__key__dot__location)
                     && !has(self.rpc__dot__ssl__dot__truststore__dot__location) && !has(self.authorizer__dot__class__dot__name)
-                    && !has(self.authorizer__dot__log__dot__only) && !has(self.super__dot__users) && !has(self.bootstrap__dot__users__dot__location)'
+                    && !has(self.authorizer__dot__log__dot__only) && !has(self.super__dot__users) && !has(self.bootstrap__dot__users__dot__location)
+                    && !has(self.rpc__dot__ssl__dot__broker__dot__subjects)'
                 - message: 'storage.full.policy is not allowed in config: use storage.fullPolicy instead'
                   rule: '!has(self.storage__dot__full__dot__policy)'
                 - message: 'settings for the schema registry''s port are not allowed in config: use spec.schemaRegistry

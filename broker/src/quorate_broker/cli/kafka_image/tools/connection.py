@@ -77,7 +77,9 @@ def connect(chosen: Namespace, wait_s: int = 0) -> Iterator[Connection]:
         )
     except (OSError, ValueError) as error:
         raise CommandError(f"{error}; check --bootstrap-server and --command-config") from None
-    gateway = Gateway(transport, SystemClock(), request_ms=REQUEST_MS, retry_ms=(wait_s or WAIT_S) * 1000)
+    gateway = Gateway(
+        transport, SystemClock(), request_ms=REQUEST_MS, retry_ms=(wait_s or WAIT_S) * 1000
+    )
     try:
         with asyncio.Runner() as runner, contextlib.closing(gateway):
             yield Connection(runner, gateway)
