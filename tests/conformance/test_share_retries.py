@@ -1,12 +1,14 @@
-"""Java's share consumer gets delayed retries and a redrive, with ACLs and through a kill."""
+"""Java's share consumer gets delayed retries and a redrive, with TLS, ACLs, quotas and kills."""
 
 import json
 import pathlib
+import random
 import subprocess
 import sys
 
 import pytest
 
+from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.kafka.kafka_tools import from_source
 from quorate_testkit.broker.processes import Cluster, eventually
 from quorate_testkit.broker.sample_shop import Shop
@@ -14,12 +16,13 @@ from quorate_testkit.broker.sample_shop import Shop
 pytestmark = [pytest.mark.process, pytest.mark.full]
 
 TIMEOUT_S = 120
+PROGRAM = pathlib.Path(sys.executable).with_name("quorate")
 BACKOFF = "share.retry.backoff.ms"
 
 
 @pytest.fixture
 def secured(tmp_path):
-    """Three brokers, and the addresses at which users sign in."""
+    """Three brokers, the addresses at which users sign in, and the CA's certificate."""
     (tmp_path / "users").write_text("worker:secret\nsupport:secret\n")
     settings = (
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -28,15 +31,17 @@ def secured(tmp_path):
         "offsets.topic.num.partitions=1",
     )
     made = Cluster(tmp_path, settings=settings)
-    address = made.add_listener(
+    authority = Authority(tmp_path / "ca")
+    address = made.add_tls_listener(
         "users",
-        protocol="SASL_PLAINTEXT",
+        "SASL_SSL",
+        authority.issue("server"),
         sasl_enabled_mechanisms="PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
     )
     try:
         made.start()
         made.wait_ready()
-        yield made, address
+        yield made, address, authority.certificate
     finally:
         made.stop()
 
@@ -50,12 +55,15 @@ def shop(secured):
     for user, topic in ("worker", "jobs"), ("support", "jobs"), ("support", "dlq.jobs"):
         made.allow(user, "READ", "TOPIC", topic)
     made.allow("support", "DESCRIBE_CONFIGS", "GROUP", "workers")
+    for user in "worker", "support":
+        quota = ["quotas", "set", "consumer_byte_rate=2000", "--principal", user]
+        subprocess.run([PROGRAM, *quota, "--brokers", secured[0].bootstrap], check=True)
     return made
 
 
 @pytest.fixture
 def deliveries(secured, shop, jars, tmp_path):
-    """Returns the delivery count, the number of headers and the time of a value's deliveries."""
+    """Returns the numbers that the member has printed for each delivery of a value."""
     program = from_source(jars, pathlib.Path(__file__).with_name("Retrying.java"))
     printed = tmp_path / "deliveries"
 
@@ -65,20 +73,21 @@ def deliveries(secured, shop, jars, tmp_path):
 
     with (
         printed.open("w") as file,
-        subprocess.Popen([*program, secured[1], "worker", "secret"], stdout=file) as member,
+        subprocess.Popen(
+            [*program, secured[1], "worker", "secret", secured[2]], stdout=file
+        ) as member,
     ):
         yield read
         member.kill()
 
 
 def test_a_record_waits_outlives_its_leader_and_is_redriven(secured, shop, deliveries, tmp_path):
-    cluster, address = secured
+    cluster, address, authority = secured
     (password := tmp_path / "password").write_text("secret")
 
     def redrive(*options):
-        program = pathlib.Path(sys.executable).with_name("quorate")
         login = ["--brokers", address, "--user", "support", "--password-file", password]
-        command = [program, "groups", "redrive", "workers", *login, *options]
+        command = [PROGRAM, "groups", "redrive", "workers", *login, "--cacert", authority, *options]
         return subprocess.run(command, capture_output=True, text=True, check=False)
 
     def preview():
@@ -86,11 +95,17 @@ def test_a_record_waits_outlives_its_leader_and_is_redriven(secured, shop, deliv
         assert not done.returncode, done.stderr
         return json.loads(done.stdout)["partitions"] or None
 
-    for value in "bad", "good":
-        shop.write("jobs", value.encode(), headers={"trace": "1"})
+    def kill_leader():
+        leader = shop.admin.list_topics("jobs", TIMEOUT_S).topics["jobs"].partitions[0].leader
+        cluster.kill(leader)
+        return leader
+
+    for value, size in ("bad", 1), ("good", 26_000):  # the second record exceeds the quota
+        shop.write("jobs", value.encode(), headers={"trace": random.Random(0).randbytes(size)})
         eventually(lambda value=value: bool(deliveries(value)), value, TIMEOUT_S)
     assert len(deliveries("bad")) == 1
-    cluster.kill(shop.admin.list_topics("jobs", TIMEOUT_S).topics["jobs"].partitions[0].leader)
+    assert deliveries("good")[0][2] > 0, "the member is throttled"
+    killed = kill_leader()
     eventually(lambda: len(deliveries("bad")) > 1, "the new leader's delivery", TIMEOUT_S)
     shop.configure_group("workers", {BACKOFF: "500"})
     (row,) = eventually(preview, "the dead letter", TIMEOUT_S, every_s=2)
@@ -101,6 +116,16 @@ def test_a_record_waits_outlives_its_leader_and_is_redriven(secured, shop, deliv
     shop.allow("support", "READ", "GROUP", "workers")
     eventually(lambda: "Made 1 record available" in redrive("--yes").stdout, "a redrive", TIMEOUT_S)
     eventually(lambda: len(deliveries("bad")) == before + 4, "four more attempts", TIMEOUT_S)
-    counts, headers, times_ms = zip(*deliveries("bad")[before:], strict=True)
+    counts, headers, _, times_ms = zip(*deliveries("bad")[before:], strict=True)
     assert (counts, {*headers}, deliveries("good")) == ((1, 2, 3, 4), {1}, good)
     assert all(times_ms[at + 1] - times_ms[at] >= 499 << at for at in range(3))
+
+    cluster.start(killed)
+    cluster.wait_ready()
+    shop.configure_group("workers", {BACKOFF: "3600000"})
+    eventually(lambda: "1 record" in redrive("--from", "1", "--yes").stdout, "a redrive", TIMEOUT_S)
+    eventually(lambda: len(deliveries("bad")) > before + 4, "its first attempt", TIMEOUT_S)
+    before = len(deliveries("bad"))
+    kill_leader()
+    eventually(lambda: len(deliveries("bad")) > before, "the redrive on a new leader", TIMEOUT_S)
+    assert deliveries("good") == good

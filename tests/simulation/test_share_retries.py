@@ -6,6 +6,7 @@ import contextlib
 import pytest
 
 from quorate_broker.core.groups.share.deliveries import Type
+from quorate_broker.core.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from quorate_broker.interfaces.client import offsets, redrive
 from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.shared.errors import KafkaError
@@ -42,8 +43,8 @@ async def timed(work):
     return await work, round(now() - began_s, 1)
 
 
-async def plan(site, chosen=range(1_000)):
-    return await redrive.plan(site.gateway, "g", {LETTERS: chosen})
+async def plan(site, chosen=range(1_000), **options):
+    return await redrive.plan(site.gateway, "g", {LETTERS: chosen}, **options)
 
 
 async def has_finished(site, end, group="g"):
@@ -59,6 +60,73 @@ def test_a_dead_letter_is_written_while_the_only_member_hangs():
         assert [one.value for one in await site.read(LETTERS.topic)] == [b"a"]
 
     run(test, share_delivery_count_limit=2)
+
+
+@pytest.mark.parametrize("brokers", [1, 3])
+def test_a_new_leader_writes_dead_letters_although_no_member_fetches(brokers):
+    async def test(site, member):
+        await site.configure(LETTERS.topic, errors_deadletterqueue_group_enable="false")
+        await site.write("jobs", b"rejected", b"hangs")
+        await member.fetch()
+        await member.acknowledge({0: Type.REJECT, 1: Type.RELEASE})
+        await advance(4)
+        assert await member.fetch() == {1: 2}
+        await advance(0.2)
+        site.kill(site.leader("jobs"))
+        await site.start()
+        await site.configure(LETTERS.topic, errors_deadletterqueue_group_enable="true")
+        await until(lambda: has_finished(site, 2), within_s=40)
+        assert [one.value for one in await site.read(LETTERS.topic)] == [b"rejected", b"hangs"]
+
+    run(test, brokers, share_delivery_count_limit=2)
+
+
+def test_a_last_attempt_that_a_kill_interrupts_is_repeated_for_a_member_that_fetches():
+    async def test(site, member):
+        await site.write("jobs", b"a")
+        await member.acknowledge(dict.fromkeys(await member.fetch(), Type.RELEASE))
+        assert await member.fetch() == {0: 2}
+        await advance(0.2)
+        site.kill()
+        await site.start()
+        await advance(15)
+        assert await member.fetch() == {0: 3}
+        await member.acknowledge({0: Type.ACCEPT})
+        await advance(25)
+        assert await site.read(LETTERS.topic) == []
+
+    run(test, share_delivery_count_limit=2, share_record_lock_duration_ms=20_000)
+
+
+def test_a_group_that_rejects_its_own_dead_letters_gets_no_further_ones():
+    async def test(site, member):
+        await site.write("jobs", b"a")
+        reader = ShareMember(site.new_gateway(), "g", LETTERS, "b")
+        for one in member, reader:
+            assert await one.fetch() == {0: 1}
+            await one.acknowledge({0: Type.REJECT})
+        assert await reader.fetch() == {}
+        assert await offsets.share_starts(site.gateway, "g") == {JOBS: 1, LETTERS: 1}
+
+    run(test)
+
+
+def test_a_new_member_gets_its_partitions_after_the_assignment_interval():
+    async def test(site, member):
+        async def beat(epoch, topics=None):
+            request = ShareGroupHeartbeatRequest(
+                group_id="g", member_id="b", member_epoch=epoch, subscribed_topic_names=topics
+            )
+            return await site.gateway.ask(await site.gateway.coordinator("g"), request)
+
+        joined = await beat(0, ["jobs"])
+        assert not joined.assignment.topic_partitions
+        await advance(4)
+        assert (await beat(joined.member_epoch)).assignment is None
+        await advance(1)
+        assert len((await beat(joined.member_epoch)).assignment.topic_partitions) == 1
+
+    run(test, share_assignment_interval_ms=5_000)
 
 
 def test_the_delay_grows_to_its_maximum_however_a_delivery_fails():
@@ -135,6 +203,24 @@ def test_a_redrive_delivers_only_chosen_records_that_still_exist_and_only_to_its
         assert (await plan(site)).missing == 4
 
     run(test)
+
+
+@pytest.mark.parametrize("copies", [False, True])
+def test_a_redrive_does_not_take_the_records_of_a_recreated_topic_for_the_failed_ones(copies):
+    async def test(site, member):
+        await site.write("jobs", b"same", b"old")
+        await member.acknowledge(dict.fromkeys(await member.fetch(), Type.REJECT))
+        await until(lambda: has_finished(site, 2))
+        assert (await plan(site)).offsets == {JOBS: [0, 1]}
+        await site.delete("jobs")
+        await site.create("jobs")
+        await site.write("jobs", b"same", b"new")
+        found, trusting = await plan(site), await plan(site, trusts_offsets=True)
+        counts = found.count, found.missing, found.unverified, trusting.count
+        assert counts == ((1, 1, 0, 1) if copies else (0, 0, 2, 2))
+        assert ("--trust-offsets" in found.explain()[-1]) != copies
+
+    run(test, errors_deadletterqueue_copy_record_enable=copies)
 
 
 @pytest.mark.parametrize(

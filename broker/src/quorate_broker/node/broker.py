@@ -30,6 +30,7 @@ from quorate_broker.node.features import Features
 from quorate_broker.node.local_replicas import LocalReplicas
 from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.context import NodeContext
+from quorate_broker.runtime.coordinators import share_reminders
 from quorate_broker.runtime.data_path.data_path import DataPath, Storage
 from quorate_broker.runtime.data_path.group_commit import GroupCommit
 from quorate_broker.runtime.environment import NativeEnvironment
@@ -204,6 +205,7 @@ class Broker:
                 "settings": self.config_publisher.run(),
                 "transaction markers": self.context.transactions.run(),
                 "share states": self.context.share_sessions.run(),
+                "share reminders": share_reminders.run(parts, self.context),
                 "log maintenance": self._log_maintenance.run(),
             }
         )

@@ -20,6 +20,7 @@ from quorate_broker.runtime.components import BrokerComponents
 from quorate_broker.runtime.coordinators import (
     marker_requests,
     open_transactions,
+    share_reminders,
     share_states,
     transactions,
 )
@@ -92,6 +93,7 @@ HANDLERS: dict[str, Handler] = {
     on_behalf.METHOD: _with_context(on_behalf.serve),
     open_transactions.METHOD: _with_context(open_transactions.serve),
     read_offsets.METHOD: _with_context(read_offsets.serve),
+    share_reminders.METHOD: _with_context(share_reminders.serve),
     share_states.METHOD: _with_context(share_states.serve),
     transactions.METHOD: _with_context(transactions.serve),
     forwarded_appends.METHOD: lambda call: forwarded_appends.serve(

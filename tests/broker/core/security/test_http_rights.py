@@ -191,6 +191,7 @@ OWN_NAME = {
     "replica-sizes",
     "restore-status",
     "schema-log",
+    "share-reminder",
     "share-state",
     "tiered-usage",
     "transfer-leadership",

@@ -16,9 +16,9 @@ from quorate_broker.shared.text import counted
 def run(session: Session, chosen: Namespace) -> None:
     kafka, name = session.kafka, chosen.group
     letters, what = _choose_letters(kafka, chosen), f"redrive the dead letters of group {name!r}"
-    plan = kafka.run(what, lambda: redrive.plan(kafka.gateway, name, letters))
-    if plan.missing and not plan.count:
-        raise output.CommandError(f"no record can be delivered again. {plan.explain_missing()[0]}")
+    plan = kafka.run(what, lambda: redrive.plan(kafka.gateway, name, letters, chosen.trust_offsets))
+    if not plan.count and (skipped := plan.explain_skipped()):
+        raise output.CommandError(" ".join(["no record can be delivered again.", *skipped]))
     rows = plan.list_rows()
     lines, amount = [*output.table(rows), *plan.explain()], counted(plan.count, "record")
     if not rows:
@@ -30,6 +30,7 @@ def run(session: Session, chosen: Namespace) -> None:
         kafka.run(what, lambda: redrive.carry_out(kafka.gateway, plan))
         lines = [*(lines if chosen.yes else []), f"Made {amount} available to group {name}."]
     result = {"name": name, "applied": not chosen.dry_run, "missing": plan.missing}
+    result["unverified"] = plan.unverified
     ranges = [
         {"partition": one.number, "from": at.start, "to": at.stop} for one, at in letters.items()
     ]

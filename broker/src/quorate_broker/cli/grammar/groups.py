@@ -15,7 +15,9 @@ FAMILIES = {
     "groups": "Inspect consumer groups and share groups, and reset their offsets.",
 }
 COMMANDS = {
-    "groups list": Command("quorate_broker.cli.commands.groups:list_all", "List the groups.", ""),
+    "groups list": Command(
+        "quorate_broker.cli.commands.groups:list_all", "List the groups with their lag.", ""
+    ),
     "groups describe": Command(
         "quorate_broker.cli.commands.groups:describe",
         "Show the members, offsets and lag of a group.",
@@ -60,6 +62,11 @@ COMMANDS = {
             default=values.END,
         ),
         Option("--letters", "TOPIC", "Topic with the dead letters (default: that of the group)."),
+        Option(
+            "--trust-offsets",
+            "",
+            "Also accept letters that have neither a copy nor the current ID of their topic.",
+        ),
         PARTITIONS,
         Option("--dry-run", "", "Only print the preview."),
         YES,

@@ -14,7 +14,7 @@ import uuid
 import zlib
 from bisect import bisect_left
 from collections.abc import AsyncIterator, Mapping, Sequence
-from typing import cast
+from typing import NamedTuple, cast
 
 from quorate_broker.core.groups.share import dead_letters
 from quorate_broker.core.wire import batch, compression, records
@@ -35,8 +35,17 @@ MAX_BATCH_BYTES = 64 << 20
 FETCH_BYTES = 64 << 10
 FETCH_WAIT_MS = 2_000
 
-_Checksums = dict[int, set[int | None]]
-"""For each offset, the checksums of its copies. None stands for a letter without a copy."""
+
+class _Evidence(NamedTuple):
+    """What a letter knows of its record besides the offset, which a recreated topic uses again."""
+
+    topic_id: bytes | None
+    checksum: int | None
+    """The checksum of the copy, if the letter has one."""
+
+
+_Letters = dict[int, set[_Evidence]]
+"""The letters for each offset of a partition."""
 
 
 @dataclasses.dataclass(slots=True)
@@ -48,6 +57,8 @@ class Redrive:
     topic_ids: dict[str, uuid.UUID] = dataclasses.field(default_factory=dict)
     missing: int = 0
     """The number of records that have a letter, but are no longer in the log."""
+    unverified: int = 0
+    """The number of records that are skipped, because their letters may report other records."""
 
     @property
     def count(self) -> int:
@@ -73,15 +84,21 @@ class Redrive:
             "The dead letters stay in their topic, so another redrive of the same letters repeats "
             "the delivery.",
         ]
-        return sentences + self.explain_missing()
+        return sentences + self.explain_skipped()
 
-    def explain_missing(self) -> list[str]:
-        sentence = (
+    def explain_skipped(self) -> list[str]:
+        missing = (
             f"The redrive skips {counted(self.missing, 'record')} that the log no longer has. If "
             "you write the copy from a dead letter to the original topic, every group that reads "
             "that topic receives it."
         )
-        return [sentence] if self.missing else []
+        unverified = (
+            f"The redrive skips {counted(self.unverified, 'record')} whose letters have neither a "
+            "copy nor the topic's current ID, because the topic may have been deleted and created "
+            "again. If it still has the same records, as after an upgrade, a restore or a move by "
+            "a mirror, run `quorate groups redrive` with --trust-offsets."
+        )
+        return [missing] * bool(self.missing) + [unverified] * bool(self.unverified)
 
 
 async def find_letters_topic(gateway: Gateway, group: str) -> str:
@@ -93,32 +110,46 @@ async def find_letters_topic(gateway: Gateway, group: str) -> str:
     return configs.parse(result).values.get(DEAD_LETTER_TOPIC, "")
 
 
-async def plan(gateway: Gateway, group: str, letters: Mapping[Partition, range]) -> Redrive:
-    """Find the records of the group's letters at these offsets of a dead-letter topic."""
+async def plan(
+    gateway: Gateway, group: str, letters: Mapping[Partition, range], trusts_offsets: bool = False
+) -> Redrive:
+    """Find the records of the group's letters at these offsets of a dead-letter topic.
+
+    A letter identifies its record by the topic's id or by a copy. With `trusts_offsets`, a letter
+    without a copy selects whichever record is at its offset.
+    """
     found = Redrive(group)
     for partition, wanted in sorted((await _read_letters(gateway, group, letters)).items()):
+        chosen: list[int] = []
+        unverified = 0
         try:
             found.topic_ids |= await gateway.topic_ids([partition.topic], found.topic_ids)
-            # The copy differs if the topic was deleted and created again.
-            existing = [
-                offset
-                async for offset, record in _read(gateway, partition, sorted(wanted))
-                if wanted[offset] & {None, _checksum(record)}
-            ]
+            topic_id = dead_letters.encode_topic_id(found.topic_ids[partition.topic])
+            async for offset, record in _read(gateway, partition, sorted(wanted)):
+                possible = (None, _checksum(record))
+                fitting = [one for one in wanted[offset] if one.checksum in possible]
+                if any(
+                    trusts_offsets or one.topic_id == topic_id or one.checksum is not None
+                    for one in fitting
+                ):
+                    chosen.append(offset)
+                elif fitting:
+                    unverified += 1
         except NotFound:
-            existing = []
-        found.missing += len(wanted) - len(existing)
-        if existing:
-            found.offsets[partition] = existing
+            chosen, unverified = [], 0
+        found.unverified += unverified
+        found.missing += len(wanted) - len(chosen) - unverified
+        if chosen:
+            found.offsets[partition] = chosen
     return found
 
 
 async def _read_letters(
     gateway: Gateway, group: str, letters: Mapping[Partition, range]
-) -> dict[Partition, _Checksums]:
+) -> dict[Partition, _Letters]:
     if (size := sum(map(len, letters.values()))) > MAX_LETTERS:
         raise _too_many(f"{size} letters are chosen, and a redrive reads at most {MAX_LETTERS}")
-    found: dict[Partition, _Checksums] = {}
+    found: dict[Partition, _Letters] = {}
     count = 0
     for partition, chosen in letters.items():
         async for offset, letter in _read(gateway, partition, chosen):
@@ -127,7 +158,8 @@ async def _read_letters(
                 continue
             known = found.setdefault(Partition(origin.topic, origin.partition), {})
             count += origin.offset not in known
-            known.setdefault(origin.offset, set()).add(_checksum(letter))
+            evidence = _Evidence(origin.topic_id, _checksum(letter))
+            known.setdefault(origin.offset, set()).add(evidence)
             if count > MAX_RECORDS:
                 raise _too_many(
                     f"the letters exceed the limit of {MAX_RECORDS} records at offset {offset} "

@@ -62,6 +62,7 @@ HEARTBEAT_INTERVAL = "consumer.heartbeat.interval.ms"
 ASSIGNMENT_INTERVAL = "consumer.assignment.interval.ms"
 SHARE_SESSION_TIMEOUT = "share.session.timeout.ms"
 SHARE_HEARTBEAT_INTERVAL = "share.heartbeat.interval.ms"
+SHARE_ASSIGNMENT_INTERVAL = "share.assignment.interval.ms"
 SHARE_LOCK_DURATION = "share.record.lock.duration.ms"
 SHARE_DELIVERIES = "share.delivery.count.limit"
 SHARE_LOCKS = "share.partition.max.record.locks"
@@ -74,7 +75,10 @@ SHARE_BACKOFF = "share.retry.backoff.ms"
 SHARE_BACKOFF_MULTIPLIER = "share.retry.backoff.multiplier"
 SHARE_BACKOFF_MAX = "share.retry.backoff.max.ms"
 _DAY_MS = 86_400_000
-_NO_EFFECT = "Accepted for compatibility with Kafka. It has no effect"
+_NO_OFFLOAD = (
+    "Accepted for compatibility with Kafka. It has no effect, because it only chooses the thread"
+    " that computes an assignment, and Python's threads do not compute in parallel"
+)
 
 GROUP_SETTINGS: Mapping[str, GroupSetting] = {
     SESSION_TIMEOUT: _row("session.timeout.ms"),
@@ -102,9 +106,11 @@ NEWER_CHOICES: Mapping[str, GroupChoice] = {
         _DAY_MS, 0, _DAY_MS, "Maximum time that a record waits for its next delivery"
     ),
     SHARE_RENEWAL: _switch("true", "Whether members may renew the locks on their records"),
-    "share.assignment.interval.ms": _number(0, 0, 15_000, _NO_EFFECT),
-    "share.assignor.offload.enable": _switch("false", _NO_EFFECT),
-    "consumer.assignor.offload.enable": _switch("false", _NO_EFFECT),
+    SHARE_ASSIGNMENT_INTERVAL: _number(
+        0, 0, 15_000, "Minimum time between two computations of a share group's assignment"
+    ),
+    "share.assignor.offload.enable": _switch("false", _NO_OFFLOAD),
+    "consumer.assignor.offload.enable": _switch("false", _NO_OFFLOAD),
 }
 """The settings that need the feature level `SHARE_RETRIES`."""
 GROUP_CHOICES: Mapping[str, GroupChoice] = {

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from quorate_broker.core.groups.share.deliveries import Type
-from quorate_broker.core.wire.messages import incremental_alter_configs, share_fetch
+from quorate_broker.core.wire.messages import share_fetch
 from quorate_broker.core.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from quorate_broker.interfaces.client import configs
-from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, Partition, check
+from quorate_broker.interfaces.client.gateway import Gateway, Partition, check
+from quorate_testkit.broker.clients.topic_client import TopicClient
 
 
 class ShareMember:
@@ -22,21 +22,13 @@ class ShareMember:
 
     async def join(self, **settings: object) -> None:
         """Changes these settings of the group first. Underscores stand for dots."""
-        gateway, group, messages = self.gateway, self._ids["group_id"], incremental_alter_configs
-        changes = [
-            messages.IncrementalAlterableConfig(name=name.replace("_", "."), value=str(value))
-            for name, value in settings.items()
-        ]
-        resource = messages.IncrementalAlterConfigsResource(
-            resource_type=configs.GROUP, resource_name=group, configs=changes
-        )
-        change = messages.IncrementalAlterConfigsRequest(resources=[resource])
+        gateway, group = self.gateway, self._ids["group_id"]
+        await TopicClient(gateway).configure_group(group, **settings)
         join = ShareGroupHeartbeatRequest(
             subscribed_topic_names=[self._partition.topic], **self._ids
         )
 
         async def attempt() -> None:
-            check((await gateway.ask(ANY_BROKER, change)).responses[0].error_code, group)
             check((await gateway.ask(await gateway.coordinator(group), join)).error_code, group)
 
         await gateway.retry(attempt)

@@ -1,6 +1,6 @@
 """Short forms of what tests do with topics and groups, over Kafka's protocol.
 
-The methods retry after temporary errors, and raise KafkaError. The names of topic settings use `_`
+The methods retry after temporary errors, and raise KafkaError. The names of settings use `_`
 for `.`.
 """
 
@@ -63,12 +63,18 @@ class TopicClient:
         await self.wait_for(topic, total)
 
     async def configure(self, topic: str, **settings: object) -> None:
+        await self._configure(configs.TOPIC, topic, settings)
+
+    async def configure_group(self, group: str, **settings: object) -> None:
+        await self._configure(configs.GROUP, group, settings)
+
+    async def _configure(self, kind: int, subject: str, settings: dict[str, object]) -> None:
         changes = [
             alter_configs.IncrementalAlterableConfig(name=name.replace("_", "."), value=str(value))
             for name, value in settings.items()
         ]
         resource = alter_configs.IncrementalAlterConfigsResource(
-            resource_type=configs.TOPIC, resource_name=topic, configs=changes
+            resource_type=kind, resource_name=subject, configs=changes
         )
         request = alter_configs.IncrementalAlterConfigsRequest(resources=[resource])
         await self._change(request, 1, lambda response: response.responses[0])

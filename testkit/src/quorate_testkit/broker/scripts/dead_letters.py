@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from quorate_broker.core.groups.share.dead_letters import TOPIC_ID_HEADER
 from quorate_broker.core.groups.share.deliveries import Type
 from quorate_broker.core.wire import batch
 from quorate_broker.core.wire.messages import share_fetch
@@ -54,5 +55,11 @@ class DeadLetterScript(ShareScript):
         response = await self.insist(fetch_request(f"dlq.{self.name}"), 12)
         data = bytes(response.responses[0].partitions[0].records)
         letters = (one for at, _ in batch.headers(data) for one in batch.records(data, at))
-        for line in sorted(f"{one.headers} {one.key!r} {one.value!r}" for one in letters):
+        for line in sorted(map(_describe, letters)):
             self.note(line)
+
+
+def _describe(letter: batch.Record) -> str:
+    """Leaves out the header that Kafka does not write."""
+    headers = tuple(one for one in letter.headers if one[0] != TOPIC_ID_HEADER)
+    return f"{headers} {letter.key!r} {letter.value!r}"

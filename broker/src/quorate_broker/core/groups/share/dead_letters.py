@@ -1,11 +1,13 @@
 """Builds dead letters: the records that report what a share group could not process (KIP-1191).
 
-A dead letter has the same headers as in Kafka, and optionally the key and value of the original
-record. Next: `runtime.coordinators.dead_letters`, which appends them.
+A dead letter has Kafka's headers and the id of the topic, and optionally the key and value of the
+original record. Next: `runtime.coordinators.dead_letters`, which appends them.
 """
 
 from __future__ import annotations
 
+import base64
+import uuid
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -15,6 +17,7 @@ from quorate_broker.core.wire import batch, records
 MAX_LETTERS = 1_000
 """The maximum number of dead letters in one batch."""
 _PREFIX = "__dlq.errors."
+TOPIC_ID_HEADER = _PREFIX + "topic.id"
 _OFFSET_BYTES = 2
 """A record's offset delta and length can take this many bytes more in a batch than alone."""
 _CAUSES = {
@@ -29,6 +32,7 @@ class Failures(NamedTuple):
 
     group_id: str
     topic: str
+    topic_id: uuid.UUID
     partition: int
     ranges: Sequence[OffsetRange]
     originals: Sequence[bytes] | None = None
@@ -42,6 +46,13 @@ class Origin(NamedTuple):
     topic: str
     partition: int
     offset: int
+    topic_id: bytes | None
+    """See `encode_topic_id`. The letters of Kafka and of older brokers have no id."""
+
+
+def encode_topic_id(topic_id: uuid.UUID) -> bytes:
+    """Return the id as Kafka's tools print it."""
+    return base64.urlsafe_b64encode(topic_id.bytes).rstrip(b"=")
 
 
 def find_origin(headers: records.Headers) -> Origin | None:
@@ -49,8 +60,9 @@ def find_origin(headers: records.Headers) -> Origin | None:
     found = dict(headers)
     names = ("group", "topic", "partition", "offset")
     group, topic, partition, offset = (found.get(_PREFIX + name) or b"" for name in names)
+    topic_id = found.get(TOPIC_ID_HEADER)
     try:
-        origin = Origin(group.decode(), topic.decode(), int(partition), int(offset))
+        origin = Origin(group.decode(), topic.decode(), int(partition), int(offset), topic_id)
     except ValueError:
         return None
     return origin if 0 <= origin.partition < 1 << 31 and 0 <= origin.offset < 1 << 63 else None
@@ -75,6 +87,7 @@ def build(failures: Failures, max_bytes: int, now_ms: int) -> tuple[bytearray, i
 def _letters(failures: Failures, max_bytes: int) -> Iterator[tuple[int, records.Record]]:
     originals = _decode(failures.originals or ())
     found = next(originals, None)
+    topic_id = encode_topic_id(failures.topic_id)
     for one in failures.ranges:
         for offset in range(one.first, one.last + 1):
             while found is not None and found[0] < offset:
@@ -86,6 +99,7 @@ def _letters(failures: Failures, max_bytes: int) -> Iterator[tuple[int, records.
                 _header("group", failures.group_id),
                 _header("delivery.count", one.count),
                 _header("message", _CAUSES[one.state]),
+                (TOPIC_ID_HEADER, topic_id),
             )
             if failures.originals is None:
                 yield offset, records.Record(None, None, headers)

@@ -92,6 +92,7 @@ class OffsetRange(msgspec.Struct, frozen=True):
     """The delivery count."""
     member: str = ""
     deadline_ms: int = 0
+    """The end of a lock, of a delay, or of the time that `time_last_attempts` gives. Else 0."""
 
 
 class Acquired(NamedTuple):
@@ -125,6 +126,10 @@ class Rules(NamedTuple):
     dead_letter_topic: str = ""
     backoff: Backoff = Backoff()
     may_renew: bool = True
+
+    def ends_in_letter(self, count: int) -> bool:
+        """Whether a record gets a dead letter if its delivery with this count fails."""
+        return bool(self.dead_letter_topic) and count >= self.max_deliveries
 
 
 class Span(NamedTuple):
@@ -200,7 +205,7 @@ class Deliveries:
     @property
     def next_deadline_ms(self) -> int | None:
         """The time at which the next lock or delay ends."""
-        return min((one.deadline_ms for one in self._ranges if one.state in _TIMED), default=None)
+        return min((one.deadline_ms for one in self._ranges if one.deadline_ms), default=None)
 
     def _is_sparse(self, rules: Rules) -> bool:
         """Whether unfinished records may lie far apart: with a back-off, or around a `_gap`."""
@@ -341,13 +346,32 @@ class Deliveries:
     def expire(self, rules: Rules, now_ms: int) -> bool:
         """Release the records whose lock has expired. Returns whether there were any."""
         late = [
-            one for one in self._ranges if one.state is State.ACQUIRED and one.deadline_ms <= now_ms
+            one
+            for one in self._ranges
+            if one.deadline_ms and one.deadline_ms <= now_ms and one.state is not State.WAITING
         ]
         for one in late:
             self._put(_released(one, rules, one.deadline_ms))
         if late:
             self._merge_and_advance()
         return bool(late)
+
+    def awaits_letters(self, rules: Rules) -> bool:
+        """Whether a stored state leads to dead letters even if no member fetches again."""
+        return bool(self.failed() or self._find_last_attempts(rules))
+
+    def time_last_attempts(self, rules: Rules, now_ms: int) -> None:
+        """Start a timer for the records whose last attempt was interrupted by a change of leader.
+
+        They stay available for the duration of a lock, because their member may have succeeded.
+        """
+        for one in self._find_last_attempts(rules):
+            if not one.deadline_ms:
+                self._put(replace(one, deadline_ms=now_ms + rules.lock_ms))
+
+    def _find_last_attempts(self, rules: Rules) -> list[OffsetRange]:
+        available = (one for one in self._ranges if one.state is State.AVAILABLE)
+        return [one for one in available if rules.ends_in_letter(one.count)]
 
     def end_delays(self, rules: Rules, now_ms: int) -> bool:
         """Make the records available that have waited long enough. Returns whether there were any.

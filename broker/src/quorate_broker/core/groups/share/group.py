@@ -30,6 +30,7 @@ class ShareGroup:
     """The state of one group; implements `groups.protocol.Group`."""
 
     __slots__ = (
+        "assigned_ms",
         "assigned_version",
         "epoch",
         "epochs",
@@ -52,6 +53,8 @@ class ShareGroup:
         self.targets: dict[str, frozenset[Partition]] = {}
         self.assigned_version = -1
         """The version of the cluster's topics for which `targets` was computed."""
+        self.assigned_ms: int | None = None
+        """The monotonic time at which `targets` was computed."""
         self.sent: dict[str, frozenset[Partition]] = {}
         """The assignment that was last sent to each member."""
         self.epochs: dict[str, int] = {}

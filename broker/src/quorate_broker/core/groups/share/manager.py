@@ -45,8 +45,10 @@ from quorate_broker.core.groups.share.group import (
 from quorate_broker.core.groups.timers import Key, Kind, Timers
 from quorate_broker.core.groups.topics import ClusterTopics
 from quorate_broker.shared.config.group_configs import (
+    SHARE_ASSIGNMENT_INTERVAL,
     SHARE_HEARTBEAT_INTERVAL,
     SHARE_SESSION_TIMEOUT,
+    choice_of,
 )
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -99,7 +101,7 @@ class ShareGroups:
             case ShareHeartbeat():
                 self._heartbeat(result, ticket, command)
             case DescribeShareGroup():
-                result.answer(ticket, self._describe(self._get(command.group_id)))
+                result.answer(ticket, self._describe(self._get(command.group_id), result.now_ms))
             case OpenShareState() | SaveShareState() | SaveShareStates() | FetchShareOffsets():
                 counts = self._get(command.group_id).first_counts
                 result.answer(ticket, states.handle(result, self._offsets, counts, command))
@@ -160,7 +162,7 @@ class ShareGroups:
         member = _update(before or ShareMember(), command)
         self.groups.setdefault(group.group_id, group)
         members = {**group.members, command.member_id: member}
-        targets = self._targets(group, members)
+        targets = self._targets(group, members, result.now_ms)
         epoch = max(group.epoch, EMPTY_GROUP_EPOCH)
         if member != before or targets != group.targets:
             epoch += 1
@@ -170,7 +172,11 @@ class ShareGroups:
             names = member.topics | group.subscribed_topics()
             counts = added_partitions.update(group.first_counts, stored, names, self._cluster)
             result.records.append(group_record(group.group_id, epoch, counts))
-        group.targets, group.assigned_version = targets, self._cluster.topics_version
+        if targets is not group.targets:
+            group.targets, group.assigned_version = targets, -1
+            if not self._is_early(group, result.now_ms):
+                group.assigned_version = self._cluster.topics_version
+                group.assigned_ms = result.now_ms
         self._restart_session(result, group, command.member_id)
         own = targets[command.member_id]
         is_new = command.epoch == JOIN_EPOCH or group.sent.get(command.member_id) != own
@@ -183,12 +189,20 @@ class ShareGroups:
         result.answer(ticket, reply)
 
     def _targets(
-        self, group: ShareGroup, members: dict[str, ShareMember]
+        self, group: ShareGroup, members: dict[str, ShareMember], now_ms: int
     ) -> dict[str, frozenset[Partition]]:
         """The target assignment of each member. It changes only when members or topics change."""
         if members == group.members and self._cluster.topics_version == group.assigned_version:
             return group.targets
+        if self._is_early(group, now_ms):
+            return {name: group.targets.get(name, frozenset()) for name in members}
         return assign({name: one.topics for name, one in members.items()}, self._cluster)
+
+    def _is_early(self, group: ShareGroup, now_ms: int) -> bool:
+        """Whether the previous assignment stays in effect, so that the next covers more changes."""
+        own = self._cluster.group_configs.get(group.group_id, {})
+        interval_ms = int(choice_of(own, SHARE_ASSIGNMENT_INTERVAL))
+        return group.assigned_ms is not None and now_ms < group.assigned_ms + interval_ms
 
     def _remove(self, result: OutcomeBuilder, group: ShareGroup, member_id: str) -> None:
         self._timers.cancel(Key(Kind.SHARE_SESSION, group.group_id, member_id))
@@ -224,8 +238,8 @@ class ShareGroups:
             raise _not_found(group_id)
         return group
 
-    def _describe(self, group: ShareGroup) -> ShareGroupDescription:
-        targets = self._targets(group, group.members)
+    def _describe(self, group: ShareGroup, now_ms: int) -> ShareGroupDescription:
+        targets = self._targets(group, group.members, now_ms)
         members = (
             DescribedMember(
                 member_id=name,

@@ -37,7 +37,7 @@ async def deliver_again(user: User, asked: Choice) -> Plan:
     plan = await redrive.plan(user.gateway, asked.name, letters)
     if not plan.count:
         problem = f"This range has no record that group {asked.name} can receive again."
-        raise HTTPException(409, " ".join([problem, *plan.explain_missing()]).rstrip("."))
+        raise HTTPException(409, " ".join([problem, *plan.explain_skipped()]).rstrip("."))
 
     async def carry_out() -> str:
         await redrive.carry_out(user.gateway, plan)

@@ -318,6 +318,8 @@ class SharedPartition:
         if gone:
             self._deliveries.acknowledge(demand.member, gone, rules, now_ms)
             self._mark_changed()
+        if any(rules.ends_in_letter(one.times) for one in kept):
+            self._scheduler.save_soon(self.place)  # for `resume` on the next leader
         self._set_timer()
         following = self._deliveries.next_offset(rules)
         return Delivery(list(sent.values()), kept, following is not None and following >= end)
@@ -340,10 +342,7 @@ class SharedPartition:
 
     async def redrive(self, view: PartitionView, offsets: Sequence[int]) -> None:
         """Deliver finished records again, and wait until that is stored. Raises KafkaError."""
-        if (await self._load(view.state.term, UNKNOWN_START)).start == UNKNOWN_START:
-            raise KafkaError(ErrorCode.INVALID_RECORD_STATE, f"{self} has no start offset")
-        self.needs_check = True
-        await self._open(view, needs_check=True)
+        await self._open_existing(view)
         start, end = view.state.start_offset, view.state.high_watermark
         if missing := [one for one in offsets if not start <= one < end]:
             raise KafkaError(
@@ -379,6 +378,12 @@ class SharedPartition:
         these records in the stored state."""
         return bool(self._deliveries.failed()) and self._is_current
 
+    async def resume(self, view: PartitionView) -> None:
+        """Continue with the dead letters of the stored state. Raises KafkaError."""
+        await self._open_existing(view)
+        self._deliveries.time_last_attempts(self._rules(), self._context.clock.monotonic_ms())
+        self._set_timer()
+
     async def archive_next(self) -> None:
         """Write one batch of dead letters, and archive their records. Raises KafkaError.
 
@@ -390,7 +395,8 @@ class SharedPartition:
         if not failures.ranges or deliveries is not self._deliveries:
             return
         last = failures.ranges[-1].last
-        if topic := self._rules().dead_letter_topic:
+        # A group that reads its own dead letters would otherwise multiply them without end.
+        if (topic := self._rules().dead_letter_topic) not in ("", self._topic.name):
             await self.save()
             last = await self._context.dead_letters.write(topic, failures)
         deliveries.archive(failures.ranges, last)
@@ -400,7 +406,8 @@ class SharedPartition:
     async def _read_failures(self, deliveries: Deliveries) -> Failures:
         """Return the first failed records, with their batches if the group copies records."""
         failed = deliveries.failed()
-        failures = Failures(self.place.group_id, self._topic.name, self.place.partition, failed)
+        group_id, topic_id, partition = self.place
+        failures = Failures(group_id, self._topic.name, topic_id, partition, failed)
         copies = self._group_config().get(group_configs.DEAD_LETTER_COPY, "").lower() == "true"
         if not (failed and copies and self._rules().dead_letter_topic):
             return failures
@@ -430,6 +437,13 @@ class SharedPartition:
             self.needs_check = False
             if (epoch, state.version) != (self._epoch, self._version):
                 self._take(state, epoch)
+
+    async def _open_existing(self, view: PartitionView) -> None:
+        """Load the current state, but create none. Raises KafkaError."""
+        if (await self._load(view.state.term, UNKNOWN_START)).start == UNKNOWN_START:
+            raise KafkaError(ErrorCode.INVALID_RECORD_STATE, f"{self} has no start offset")
+        self.needs_check = True
+        await self._open(view, needs_check=True)
 
     async def _load(self, epoch: int, first_offset: int) -> ShareState:
         return await self._context.share_states.send(

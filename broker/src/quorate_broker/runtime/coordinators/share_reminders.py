@@ -1,0 +1,90 @@
+"""Reminds partition leaders of the dead letters that their share groups still need.
+
+A leader loads a group's state when a member fetches, and forgets it after an election or a failed
+save. If all members hang or have left by then, only the coordinator knows of the unfinished work.
+It repeats its reminder until the stored state is clean, so a lost reminder needs no handling.
+Next: `kafka.share.shared_partition`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+from collections.abc import AsyncIterator
+from typing import Annotated
+
+import msgspec
+
+from quorate_broker.core.groups.share.commands import FetchShareOffsets
+from quorate_broker.core.groups.share.deliveries import Deliveries
+from quorate_broker.interfaces.kafka.share.context import ShareContext
+from quorate_broker.interfaces.kafka.share.shared_partition import SharePartitionKey, rules_of
+from quorate_broker.interfaces.kafka.topics import lookup
+from quorate_broker.interfaces.net.peers.peers import PeerLost
+from quorate_broker.runtime.components import BrokerComponents
+from quorate_broker.shared import pacing
+from quorate_broker.shared.errors import KafkaError
+
+METHOD = "share-reminder"
+INTERVAL_S = 10
+TIMEOUT_MS = 5_000
+MAX_PARTITIONS = 100
+"""The most share-partitions in one request."""
+
+_PLACES = msgspec.msgpack.Decoder(
+    Annotated[list[SharePartitionKey], msgspec.Meta(max_length=MAX_PARTITIONS)]
+)
+
+
+async def run(parts: BrokerComponents, context: ShareContext) -> None:
+    """Send the reminders of the groups that this broker coordinates."""
+    while True:
+        await asyncio.sleep(INTERVAL_S)
+        by_leader: dict[int, list[SharePartitionKey]] = collections.defaultdict(list)
+        async for group_id in pacing.paced(tuple(context.image.group_configs)):
+            # The group may have another coordinator, or a state in a newer format.
+            with contextlib.suppress(KafkaError, ValueError):
+                async for one in _find_unfinished(context, group_id):
+                    by_leader[context.leader(one.topic_id, one.partition).leader_id].append(one)
+        for node_id, places in by_leader.items():
+            if parts.peers.alive(node_id):
+                with contextlib.suppress(KafkaError, PeerLost, TimeoutError):
+                    await _remind(parts, context, node_id, places)
+
+
+async def _find_unfinished(
+    context: ShareContext, group_id: str
+) -> AsyncIterator[SharePartitionKey]:
+    rules = rules_of(context, group_id)
+    if not rules.dead_letter_topic:
+        return
+    stored = await context.coordinate(group_id, FetchShareOffsets(group_id, None))
+    async for one in pacing.paced(stored):
+        if one.metadata and Deliveries(one.offset, one.metadata).awaits_letters(rules):
+            yield SharePartitionKey(group_id, one.topic_id, one.partition)
+
+
+async def _remind(
+    parts: BrokerComponents, context: ShareContext, node_id: int, places: list[SharePartitionKey]
+) -> None:
+    for at in range(0, len(places), MAX_PARTITIONS):
+        body = msgspec.msgpack.encode(places[at : at + MAX_PARTITIONS])
+        if node_id == context.me:
+            await serve(context, body)
+        else:
+            await parts.peers.request(node_id, METHOD, body, timeout_ms=TIMEOUT_MS)
+
+
+async def serve(context: ShareContext, body: bytes) -> bytes:
+    """Resume those of the named share-partitions that this broker leads."""
+    sessions = context.share_sessions
+
+    async def resume(place: SharePartitionKey) -> None:
+        if topic := context.image.topics_by_id.get(place.topic_id):
+            with contextlib.suppress(KafkaError), sessions.holding(place.group_id):
+                view = lookup.find_leader(context, topic, place.partition)
+                await sessions.shared(context, place.group_id, place[1:]).resume(view)
+
+    await pacing.gather(resume, _PLACES.decode(body))
+    return b""
