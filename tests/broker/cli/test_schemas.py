@@ -135,3 +135,4 @@ def test_a_record_is_decoded_in_the_context_of_its_topic(run: Run, tmp_path: pat
     run("topics create sales -p 1")
     run("produce sales sale --schema :.shop:sales-value")
     assert json.loads(run("consume sales -e --decode")) == {"price": 7}
+    assert run("consume sales -e --value price --template {offset}") == "0\n"

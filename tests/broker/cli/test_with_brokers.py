@@ -97,6 +97,11 @@ def fill(quorate, topic: str, count: int, options: str = "") -> None:
     assert quorate.json(f"produce {topic} numbers")["records"] == count
 
 
+def expect_lag(quorate, group: str, lag: int) -> None:
+    line = "groups --template {name}={lag}"
+    eventually(lambda: f"{group}={lag}" in quorate(line).split(), f"the lag of {group}")
+
+
 def test_a_topic_is_changed_deleted_and_restored(quorate) -> None:
     fill(quorate, "kept", 3, "--set retention.ms=3600000")
     assert "--if-not-exists" in quorate("topics create kept", 1)
@@ -114,6 +119,31 @@ def test_a_topic_is_changed_deleted_and_restored(quorate) -> None:
     assert "kept" in quorate("topics deleted")
     assert "restored as back" in quorate("topics undelete kept --as back")
     assert quorate("consume back -e") == numbers(0, 3)
+
+
+def test_topics_take_kafkas_options_and_durations_and_are_listed_with_sizes(quorate) -> None:
+    quorate("topics create sized.a -p 2 --replication-factor 3 --config retention.ms=7d")
+    assert quorate.json("topics describe sized.a")["settings"][0]["value"] == "604800000"
+    changed = quorate.json("settings set log.retention.hours=2w --dry-run --timeout 2m")
+    assert changed["set"] == {"log.retention.hours": "336"}
+    assert "whole number of hours" in quorate("settings set log.retention.hours=90m", 2)
+    Path("long").write_text("x" * 10_000)
+    quorate("produce sized.a long -z none")
+    line = "topics list 'sized.*'"
+    eventually(lambda: 10_000 < (quorate.json(line)[0]["size_bytes"] or 0) < 11_000, "one copy")
+    heading, _ = quorate(line).splitlines()
+    assert " ".join(heading.split()) == "NAME PARTITIONS REPLICAS LEADERLESS UNDER-REPLICATED SIZE"
+    assert "No topic matches" in quorate("topics list sized")
+
+
+def test_records_are_filtered_by_key_and_value(quorate) -> None:
+    Path("drinks").write_text("ann:tea\nbob:tea\nann:milk\nbob:milk\nbob:green tea\n")
+    quorate("topics create drinks -p 1")
+    quorate("produce drinks drinks --key-separator :")
+    assert quorate("consume drinks -e --key ann") == "tea\nmilk\n"
+    assert quorate("consume drinks -e --key bob --value tea") == "tea\ngreen tea\n"
+    assert quorate("consume drinks --key bob --count 2") == "tea\nmilk\n"
+    assert "omit --group" in quorate("consume drinks --key bob -g g", 1)
 
 
 def test_batches_shrink_to_the_limit_and_an_invalid_file_writes_nothing(quorate) -> None:
@@ -148,7 +178,9 @@ def test_a_lost_acknowledgement_does_not_repeat_records(quorate, monkeypatch) ->
     assert quorate("consume once -e") == numbers(0, 5)
 
 
-def test_aborted_records_are_printed_only_on_request(quorate, secured) -> None:
+def test_a_transaction_is_aborted_and_its_records_are_printed_only_on_request(
+    quorate, secured
+) -> None:
     fill(quorate, "aborted", 1)
     producer = confluent_kafka.Producer(
         {"bootstrap.servers": secured.cluster.bootstrap, "transactional.id": "a"}
@@ -158,7 +190,17 @@ def test_aborted_records_are_printed_only_on_request(quorate, secured) -> None:
     producer.produce("aborted", b"1")
     producer.flush(60)
     assert quorate("consume aborted -e") == "0\n"
-    producer.abort_transaction(60)
+    (row,) = eventually(lambda: quorate.json("transactions --topic aborted") or None, "the list")
+    assert (row["name"], row["state"]) == ("a", "Ongoing")
+    places = quorate.json("transactions describe a")["partitions"]
+    assert places == [{"topic": "aborted", "partition": 0}]
+    assert "lists the IDs" in quorate("transactions abort b --yes", 1)
+    assert "Add --yes" in quorate("transactions abort a", 1)
+    quorate("transactions abort a --yes")
+    with pytest.raises(confluent_kafka.KafkaException, match="FENCED"):
+        producer.commit_transaction(60)
+    assert "nothing to abort" in quorate("transactions abort a --yes", 1)
+    assert quorate.json("transactions") == []
     assert quorate("consume aborted -e --read-uncommitted") == "0\n1\n"
     assert quorate("consume aborted -e") == "0\n"
 
@@ -189,6 +231,7 @@ def test_a_group_continues_where_it_stopped_and_can_be_reset(quorate) -> None:
     assert preview == [{"topic": "jobs", "partition": 0, "old_offset": 4, "new_offset": 10}]
     assert "NEW-OFFSET" in quorate("groups reset workers --to start", 1)
     assert quorate.json("groups describe workers")["lag"] == 6
+    expect_lag(quorate, "workers", 6)
     quorate("groups reset workers --shift -1 --yes")
     with running("consume jobs -g workers") as consumer:
         assert consumer.stdout.readline() == "3\n"
@@ -202,6 +245,10 @@ def test_a_group_continues_where_it_stopped_and_can_be_reset(quorate) -> None:
 
 
 def test_share_groups_and_groups_of_the_new_protocol_are_supported(quorate, secured) -> None:
+    def read_page(view: str) -> list[int]:
+        found = httpx.get(f"{secured.cluster.url(1)}/ui/api/views/{view}", timeout=60).json()
+        return [one["lag"] for one in found.get("rows", ())]
+
     fill(quorate, "kinds", 5)
     bootstrap = secured.cluster.bootstrap
     settings = {"bootstrap.servers": bootstrap, "group.id": "new", "group.protocol": "consumer"}
@@ -209,6 +256,11 @@ def test_share_groups_and_groups_of_the_new_protocol_are_supported(quorate, secu
         consumer.subscribe(["kinds"])
         eventually(lambda: consumer.poll(0.1) or consumer.assignment() or None, "an assignment")
         assert quorate.json("groups describe new")["members"][0]["partitions"] == 1
+        assert quorate.json("groups describe new")["lag"] == 5, "it has committed nothing"
+        expect_lag(quorate, "new", 5)
+        eventually(lambda: quorate.json("explain group new")["lag"] == 5, "the explained lag")
+        for view in "group?name=new", "readers?name=kinds":
+            eventually(lambda view=view: read_page(view) == [5], view)
     plain = target.Target(target.parse_addresses(bootstrap, 0), None, target.Login())
     with contextlib.closing(Kafka(plain, 60)) as kafka:
         for epoch in (0, -1):  # join, then leave
@@ -223,6 +275,7 @@ def test_share_groups_and_groups_of_the_new_protocol_are_supported(quorate, secu
         quorate(f"groups reset {name} --topic kinds --to 2 --yes")
         found = quorate.json(f"groups describe {name}")
         assert (found["type"], found["partitions"][0]["offset"], found["lag"]) == (kind, 2, 3)
+        expect_lag(quorate, name, 3)
     quorate("topics trim kinds --to 4 --yes")
     asked = share_group_offsets.DescribeShareGroupOffsetsRequest(
         groups=[share_group_offsets.DescribedGroup(group_id="queue", topics=None)]
@@ -395,7 +448,7 @@ def test_a_user_can_do_exactly_what_the_acls_allow(quorate) -> None:
     quorate("acls create --principal ann --operation read --topic ann. --prefix")
     quorate("acls create --principal ann --operation describe --topic ann.in")
     fill(quorate, "ann.in", 2)  # its leader has applied the earlier changes too
-    assert [one["name"] for one in quorate.json(f"topics {ann}")] == ["ann.in"]
+    assert quorate(f"topics {ann} --template {{name}}={{size_bytes}}") == "ann.in=\n"
     assert quorate.json(f"topics describe ann.in {ann}")["settings"] is None
     for mechanism in ("scram-sha-256", "plain"):
         assert quorate(f"consume ann.in -e {ann} --mechanism {mechanism}") == "0\n1\n"

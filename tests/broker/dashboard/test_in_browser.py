@@ -278,21 +278,28 @@ def test_backups_are_listed_for_users_who_may_describe_the_cluster(
 def test_the_busiest_topics_and_the_single_points_of_failure_are_shown(
     page: Page, cluster: Cluster, shop: Shop
 ) -> None:
-    sample_shop.wait(shop.admin.create_topics([NewTopic("fragile", 1, 1)]))
+    sample_shop.wait(shop.admin.create_topics([NewTopic("fragile", 3, 1)]))
     visit(page, "traffic", search="fragile")
     busiest = page.get_by_role("region", name="Busiest partitions")
 
     def is_listed() -> bool:
-        shop.write("fragile", random.Random(1).randbytes(20_000))
+        shop.write("fragile", random.Random(1).randbytes(20_000), partition=0)
         return busiest.get_by_role("link", name="fragile").count() > 0
 
     eventually(is_listed, "the measured traffic")
     expect(page.get_by_role("region", name="Topics")).to_contain_text("B/s")
     check_accessibility(page)
     page.get_by_role("link", name="Balance").click()
-    expect(page.get_by_text(re.compile("Losing broker . would stop .*fragile"))).to_be_visible()
+    risks = page.get_by_role("region", name="Topics at risk")
+    expect(risks).to_contain_text("Run quorate topics alter fragile --replicas 3.")
+    expect(risks.get_by_role("link", name="fragile")).to_have_count(1)
     expect(page.get_by_role("region", name="Brokers").get_by_role("row")).to_have_count(4)
     check_accessibility(page)
+    visit(page, "topic", name="fragile")
+    size, rate = re.compile(r"^[1-9][.\d]+ [KM]iB$"), re.compile("iB/s")
+    expect(page.locator(".figures dd")).to_have_text([size, rate, rate, "7 days"])
+    hidden = api(cluster, "views/topic?name=orders", auth=READER).json()
+    assert (hidden["size"], hidden["rates"], hidden["retention"]) == (None, None, None)
     sample_shop.wait(shop.admin.delete_topics(["fragile"]))
     for view in ("balance", "traffic"):
         assert api(cluster, f"views/{view}", auth=READER).status_code == 403
@@ -623,11 +630,12 @@ def test_https_with_required_sign_in_and_the_default_settings(
 
 def test_leadership_maintenance_and_rebalancing(page: Page, cluster: Cluster) -> None:
     visit(page, "topic", name="orders")
-    click(page, "Transfer leadership of partition 0")
+    click(page, "Transfer leadership")
+    page.locator("dialog [name=partition]").select_option("1")
     target = page.get_by_label("New leader").input_value()
     review(page)
-    confirm(page, f"Broker {target} will become the leader of partition 0")
-    expect(cells(page, 2).first).to_have_text(f"Broker {target}")
+    confirm(page, f"Broker {target} will become the leader of partition 1")
+    expect(cells(page, 2).nth(1)).to_have_text(f"Broker {target}")
 
     visit(page, "cluster")
     third = page.get_by_role("article", name="Broker 3")

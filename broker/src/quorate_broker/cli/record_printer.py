@@ -1,6 +1,7 @@
 """Prints the records of `quorate consume` as values, as a table, as JSON or by a template.
 
 Without --decode, a pipe always receives the stored bytes, because scripts rely on them.
+--key and --value search as the dashboard does, and so also within decoded records.
 Read next: `schema_decoding`.
 """
 
@@ -13,7 +14,7 @@ import json
 import re
 import sys
 from argparse import Namespace
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -51,6 +52,12 @@ class RecordPrinter:
         is_asked = chosen.decode or chosen.registry or reads_json
         self._decodes = not chosen.raw and bool(is_asked or self._is_terminal or self._is_json)
         self._schemas: SchemaDecoding | None = None
+        self._filter = _make_filter(chosen) if chosen.key or chosen.value else None
+        self._left: int = chosen.count or sys.maxsize
+
+    @property
+    def is_done(self) -> bool:
+        return not self._left
 
     def close(self) -> None:
         if self._schemas is not None:
@@ -62,14 +69,23 @@ class RecordPrinter:
             sys.stdout.buffer.write(f"{heading}\n".encode())
 
     def write(self, records: Sequence[Any]) -> None:
-        lines = map(_as_json if self._is_json else self._as_text, records, self._decode(records))
         try:
-            sys.stdout.buffer.writelines(line + b"\n" for line in lines)
+            sys.stdout.buffer.writelines(self._format(records))
         finally:
             sys.stdout.buffer.flush()
 
+    def _format(self, records: Sequence[Any]) -> Iterator[bytes]:
+        as_line = _as_json if self._is_json else self._as_text
+        for one, decoded in zip(records, self._decode(records), strict=False):
+            if self._filter is None or self._filter(one, decoded):
+                yield as_line(one, decoded if self._decodes else {}) + b"\n"
+                self._left -= 1
+                if not self._left:
+                    return
+
     def _decode(self, records: Sequence[Any]) -> Iterator[Documents]:
-        if not (self._decodes and any(map(_names_a_schema, records))):
+        is_needed = self._decodes or (self._filter is not None and not self._chosen.raw)
+        if not (is_needed and any(map(_names_a_schema, records))):
             return itertools.repeat({})
         if self._schemas is None:
             from quorate_broker.cli.schema_decoding import SchemaDecoding
@@ -88,6 +104,15 @@ class RecordPrinter:
         headers = ",".join(f"{escape(name)}={_text(data)}" for name, data in one.headers)
         cells = (_time(one.timestamp), _text(key), headers or "-", _text(value))
         return _COLUMNS.format(one.partition, one.offset, *cells).encode()
+
+
+def _make_filter(chosen: Namespace) -> Callable[[Any, Documents], bool]:
+    from quorate_broker.features.dashboard.record_filter import Term
+
+    terms = {name: Term(text) for name in ("key", "value") if (text := getattr(chosen, name))}
+    return lambda one, decoded: all(
+        term.is_in(getattr(one, name), decoded.get(name)) for name, term in terms.items()
+    )
 
 
 def _find_field(one: Any, decoded: Documents, name: str) -> object:

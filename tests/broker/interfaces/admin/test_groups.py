@@ -152,6 +152,16 @@ def test_a_record_that_ends_its_readers_is_found_before_anything_was_committed()
     assert "record at offset 5" in findings(found)["record-ends-its-reader"]
 
 
+def test_an_assigned_partition_without_a_commit_counts_and_is_named() -> None:
+    untouched = PartitionLag("orders", 3, -1, -1, True, 5, 5_005, is_assigned=True)
+    assert findings(explanation(untouched, msgspec.structs.replace(READ, offset=49))) == {
+        "behind": "Group billing is Stable, with 1 member. 5,001 records are unread.",
+        "partitions-without-commit": "The group has never committed an offset in orders-3 (read by "
+        "billing-7 on 10.0.3.17), so the lag includes all records there: 5,000.",
+    }
+    assert "5,000 records are unread" in findings(explanation(untouched, READ))["committed-nothing"]
+
+
 def test_a_consumer_that_assigns_its_own_partitions_is_no_missing_member() -> None:
     found = explanation(READ, members=[], state="Empty", history=GroupHistory())
     assert "consumer that assigns its own partitions" in findings(found)["no-members"]

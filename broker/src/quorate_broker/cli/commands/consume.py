@@ -38,6 +38,10 @@ def consume(session: Session, chosen: Namespace) -> None:
             "with --group, the group determines the partitions and offsets: omit --partition and "
             "--from, and change the offsets with `quorate groups reset`"
         )
+    if chosen.group and (chosen.key or chosen.value):
+        raise CommandError(
+            "with --key or --value, the group would skip the other records for good: omit --group"
+        )
     if chosen.decode and chosen.raw:
         raise CommandError("use either --decode or --raw, not both")
     kafka, topic = session.kafka, chosen.topic
@@ -45,20 +49,20 @@ def consume(session: Session, chosen: Namespace) -> None:
     ends = offsets.look_up(kafka, topic, partitions, offsets.LATEST, not chosen.read_uncommitted)
     starts = offsets.resolve(kafka, topic, chosen.start, ends)
     printer, consumer = RecordPrinter(session, chosen), _Consumer(kafka, chosen, ends)
-    what, printed = f"read topic {topic!r}", 0
+    what, read = f"read topic {topic!r}", 0
     try:
         kafka.run(what, lambda: consumer.start(starts))
         if sys.stdout.isatty() and not chosen.until_end and not chosen.count:
             output.note(f"Reading topic {topic}. Press Ctrl-C to stop.")
         printer.write_heading()
         with output.progress() as report:
-            while not consumer.is_done:
+            while not (consumer.is_done or printer.is_done):
                 records = kafka.run(what, consumer.poll)
                 printer.write(records)
                 kafka.run(what, consumer.commit)
-                printed += len(records)
+                read += len(records)
                 if sys.stdout.seekable() and not sys.stdout.isatty():  # redirected to a file
-                    report(f"Read {counted(printed, 'record')}")
+                    report(f"Read {counted(read, 'record')}")
     finally:
         kafka.runner.run(consumer.stop())
         printer.close()
@@ -70,7 +74,9 @@ class _Consumer:
     def __init__(self, kafka: Kafka, chosen: Namespace, ends: dict[int, int]) -> None:
         self.gateway = kafka.gateway
         self._chosen, self._ends = chosen, ends
-        self._left: int = chosen.count or sys.maxsize
+        is_counted = chosen.count and not (chosen.key or chosen.value)
+        self._left: int = chosen.count if is_counted else sys.maxsize
+        """The records that may still be read. With a filter, only the printer can count them."""
         self._spawn = kafka.runner.get_loop().create_task
         reset = "latest" if chosen.group and chosen.start == values.END else "earliest"
         start = Start(chosen.group or "", reset, not chosen.read_uncommitted)

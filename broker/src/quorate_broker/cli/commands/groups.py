@@ -9,28 +9,17 @@ from argparse import Namespace
 from typing import Any
 
 from quorate_broker.cli import output
-from quorate_broker.cli.connection import offsets
+from quorate_broker.cli.connection import group_lag, offsets
+from quorate_broker.cli.connection.group_lag import Offsets
 from quorate_broker.cli.connection.kafka import Kafka, check
 from quorate_broker.cli.connection.session import Session
 from quorate_broker.cli.output import CommandError, Json
-from quorate_broker.core.wire import codec, frames
-from quorate_broker.core.wire.messages import (
-    consumer_group_describe,
-    consumer_protocol,
-    delete_groups,
-    describe_groups,
-    list_groups,
-    offset_fetch,
-    share_group_describe,
-    share_group_offsets,
-)
+from quorate_broker.core.wire.messages import delete_groups, list_groups
 from quorate_broker.interfaces.client.gateway import Partition
 from quorate_broker.interfaces.client.offsets import Committer, commit, set_share_starts
 from quorate_broker.shared.errors import ErrorCode
 from quorate_broker.shared.text import counted
 
-Offsets = dict[str, dict[int, int]]
-"""A number for each topic and partition."""
 _ABSENT = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -56,17 +45,16 @@ def fetch_all(kafka: Kafka) -> list[Json]:
 
 
 def list_all(session: Session, chosen: Namespace) -> None:
-    rows = fetch_all(session.kafka)
+    listed = fetch_all(session.kafka)
+    lags = group_lag.measure(session.kafka, listed)
+    rows = [one | {"lag": lags.get(one["name"])} for one in listed]
     output.show(chosen, rows, output.table(rows, "No groups found."))
 
 
 def _find(kafka: Kafka, name: str) -> tuple[str, Any]:
     """Return the type and the description of a group, or ("", None) if it does not exist."""
-    for kind, request, version in (
-        ("consumer", consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[name]), 0),
-        ("classic", describe_groups.DescribeGroupsRequest(groups=[name]), 5),
-        ("share", share_group_describe.ShareGroupDescribeRequest(group_ids=[name]), 1),
-    ):
+    for kind in group_lag.KINDS:
+        request, version = group_lag.ask_for_members(kind, [name])
         (found,) = kafka.call(
             f"describe group {name!r}",
             request,
@@ -79,57 +67,14 @@ def _find(kafka: Kafka, name: str) -> tuple[str, Any]:
     return "", None
 
 
-def _assigned(kind: str, group: Any, member: Any) -> list[tuple[str, int]]:
-    if kind != "classic":
-        topics = member.assignment.topic_partitions
-        return [(one.topic_name, index) for one in topics for index in one.partitions]
-    if group.protocol_type != "consumer":
-        return []
-    try:  # all versions have the same fields after the two bytes of the version
-        found, _ = codec.decode(
-            consumer_protocol.ConsumerProtocolAssignment,
-            0,
-            memoryview(member.member_assignment)[2:],
-        )
-    except frames.WireError:  # the assignment is empty during a rebalance
-        return []
-    return [(one.topic, index) for one in found.assigned_partitions for index in one.partitions]
-
-
-def _partitions(topics: Any) -> list[Any]:
-    return [one for topic in topics for one in topic.partitions]
-
-
-def _committed(kafka: Kafka, name: str, kind: str) -> tuple[Offsets, Offsets]:
-    """Return a group's offsets, and the lag that the coordinator of a share group reports."""
-    request: object = offset_fetch.OffsetFetchRequest(
-        groups=[offset_fetch.OffsetFetchRequestGroup(group_id=name, topics=None)]
-    )
-    if kind == "share":
-        request = share_group_offsets.DescribeShareGroupOffsetsRequest(
-            groups=[share_group_offsets.DescribedGroup(group_id=name, topics=None)]
-        )
+def _read_progress(kafka: Kafka, name: str, kind: str) -> group_lag.Progress:
     (found,) = kafka.call(
         f"read the offsets of group {name!r}",
-        request,
-        1 if kind == "share" else 8,
-        lambda response: [*response.groups, *_partitions(response.groups[0].topics)],
+        *group_lag.ask_for_offsets(kind, [name]),
+        lambda response: group_lag.list_results(response.groups[0]),
         name,
     ).groups
-
-    def collect(topic_field: str, field: str) -> Offsets:
-        return {
-            getattr(topic, topic_field): {
-                one.partition_index: number
-                for one in topic.partitions
-                if (number := getattr(one, field)) >= 0
-            }
-            for topic in found.topics
-        }
-
-    if kind == "share":
-        return collect("topic_name", "start_offset"), collect("topic_name", "lag")
-    return collect("name", "committed_offset"), {}
+    return group_lag.parse_offsets(kind, found)
 
 
 def _bounds(kafka: Kafka, topics: set[str], which: int) -> Offsets:
@@ -147,13 +92,11 @@ def describe(session: Session, chosen: Namespace) -> None:
     kind, group = _find(kafka, name)
     if group is None:
         raise CommandError(f"there is no group {name!r}; `quorate groups` lists the groups")
-    committed, lags = _committed(kafka, name, kind)
-    owners: dict[tuple[str, int], list[str]] = {
-        (topic, index): [] for topic, indexes in committed.items() for index in indexes
-    }
+    progress = _read_progress(kafka, name, kind)
+    owners: dict[tuple[str, int], list[str]] = {place: [] for place in progress.list_places()}
     members, rows = [], []
     for one in group.members:
-        assigned = _assigned(kind, group, one)
+        assigned = group_lag.list_assigned(kind, group, one)
         for place in assigned:
             owners.setdefault(place, []).append(one.member_id)
         members.append(
@@ -167,10 +110,8 @@ def describe(session: Session, chosen: Namespace) -> None:
     topics, total = {topic for topic, _ in owners}, 0
     starts, ends = (_bounds(kafka, topics, which) for which in (offsets.EARLIEST, offsets.LATEST))
     for (topic, index), owned_by in sorted(owners.items()):
-        offset, end, lag = (each.get(topic, {}).get(index) for each in (committed, ends, lags))
-        if offset is not None and end is not None:
-            existing = max(0, end - max(offset, starts.get(topic, {}).get(index, 0)))
-            lag = existing if lag is None else min(lag, existing)
+        offset, end = (each.get(topic, {}).get(index) for each in (progress.committed, ends))
+        lag = progress.lag(topic, index, starts, ends)
         total += lag or 0
         rows.append(
             {
@@ -197,7 +138,7 @@ def reset(session: Session, chosen: Namespace) -> None:
         raise CommandError(
             f"group {name!r} has {counted(len(group.members), 'member')}: stop its consumers first"
         )
-    old, _ = _committed(kafka, name, kind)
+    old = _read_progress(kafka, name, kind).committed
     new = {topic: _plan(kafka, chosen, topic, old.get(topic, {})) for topic in chosen.topic or old}
     rows = [
         {

@@ -1,13 +1,15 @@
 """`quorate topics`. These commands use the Kafka API, so ACLs on single topics suffice.
 
-Only a change of the replication factor uses the Admin API, and needs permissions on the cluster.
+Only the sizes in the list and a change of the replication factor need permissions on the cluster.
 """
 
 from __future__ import annotations
 
+import fnmatch
 import json
 import time
 from argparse import Namespace
+from collections.abc import Sequence
 
 from quorate_broker.cli import output, shared
 from quorate_broker.cli.connection import offsets
@@ -20,8 +22,10 @@ from quorate_broker.core.wire.messages import (
     create_topics,
     delete_topics,
     describe_configs,
+    describe_log_dirs,
 )
 from quorate_broker.core.wire.messages import incremental_alter_configs as alter_configs
+from quorate_broker.core.wire.messages.metadata import MetadataResponseTopic
 from quorate_broker.shared.errors import ErrorCode
 from quorate_broker.shared.text import counted
 
@@ -35,6 +39,12 @@ _SOURCES = {1: "topic", 2: "broker", 3: "cluster", 4: "broker"}
 
 
 def list_all(session: Session, chosen: Namespace) -> None:
+    topics = [
+        topic
+        for topic in sorted(session.kafka.metadata().topics, key=lambda one: one.name or "")
+        if chosen.internal or not topic.is_internal
+        if fnmatch.fnmatchcase(topic.name or "", chosen.pattern or "*")
+    ]
     rows = [
         {
             "name": topic.name,
@@ -45,11 +55,33 @@ def list_all(session: Session, chosen: Namespace) -> None:
                 ]
             ),
         }
-        for topic in sorted(session.kafka.metadata().topics, key=lambda one: one.name or "")
-        if chosen.internal or not topic.is_internal
+        for topic in topics
     ]
+    sized = list(zip(rows, _read_sizes(session.kafka, topics), strict=True))
+    shown = [row | {"size": None if size is None else output.size(size)} for row, size in sized]
     empty = "No topics found. Create one with `quorate topics create NAME`."
-    output.show(chosen, rows, output.table(rows, empty))
+    if chosen.pattern:
+        empty = f"No topic matches {chosen.pattern!r}. In a pattern, * stands for any text."
+    result = [row | {"size_bytes": size} for row, size in sized]
+    output.show(chosen, result, output.table(shown, empty))
+
+
+def _read_sizes(kafka: Kafka, topics: Sequence[MetadataResponseTopic]) -> list[int | None]:
+    """Return each topic's bytes on its leaders, or None if a leader does not report them."""
+    leaders = {one.leader_id for topic in topics for one in topic.partitions}
+    request = describe_log_dirs.DescribeLogDirsRequest()
+    replicas = {
+        (node_id, topic.name, one.partition_index): one.partition_size
+        for node_id, response in kafka.ask_each([(one, request) for one in leaders])
+        for directory in response.results
+        for topic in directory.topics
+        for one in topic.partitions
+    }
+    sizes = (
+        [replicas.get((one.leader_id, topic.name, one.partition_index)) for one in topic.partitions]
+        for topic in topics
+    )
+    return [None if None in some else sum(filter(None, some)) for some in sizes]
 
 
 def describe(session: Session, chosen: Namespace) -> None:

@@ -27,6 +27,7 @@ from quorate_broker.interfaces.client import connection, sign_in
 from quorate_broker.interfaces.client.connection import KafkaConnection
 from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, is_temporary, to_code
 from quorate_broker.interfaces.client.network import Dialer, NetworkTransport
+from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import SystemClock
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -45,6 +46,8 @@ _ADVICE = {
     ErrorCode.TOPIC_AUTHORIZATION_FAILED: NOT_ALLOWED,
     ErrorCode.GROUP_AUTHORIZATION_FAILED: NOT_ALLOWED,
     ErrorCode.CLUSTER_AUTHORIZATION_FAILED: NOT_ALLOWED,
+    ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: NOT_ALLOWED,
+    ErrorCode.TRANSACTIONAL_ID_NOT_FOUND: "`quorate transactions --all` lists the IDs",
     ErrorCode.TOPIC_ALREADY_EXISTS: "choose another name, or add --if-not-exists",
     ErrorCode.GROUP_ID_NOT_FOUND: "`quorate groups` lists the groups",
     ErrorCode.NON_EMPTY_GROUP: _STOP_MEMBERS,
@@ -212,6 +215,26 @@ class Kafka:
         return self._run(
             f"ask broker {node_id}", lambda: self.gateway.ask(node_id, request, version)
         )
+
+    def ask_each(
+        self, requests: Sequence[tuple[int, object]], version: int | None = None
+    ) -> list[tuple[int, Any]]:
+        """Send each request once to its broker, for figures that a command can do without.
+
+        Returns the responses that arrive, each with the id of its broker.
+        """
+        responses = []
+
+        async def ask(node_id: int) -> None:
+            try:
+                for request in (one for to, one in requests if to == node_id):
+                    responses.append((node_id, await self.gateway.ask(node_id, request, version)))
+            except KafkaError as error:
+                output.note(f"Some figures are missing: {_explain(f'ask broker {node_id}', error)}")
+
+        brokers = sorted({node_id for node_id, _ in requests} - {-1})
+        self._run("ask the brokers", lambda: pacing.gather(ask, brokers))
+        return responses
 
     def _run(self, what: str, operation: Callable[[], Awaitable[T]]) -> T:
         # The task returns nothing, because asyncio.Runner would call repr() on a large result.

@@ -80,7 +80,7 @@ COMMANDS = {
             "--wait",
             "SECONDS",
             "How long to wait for brokers that do not respond (default: 60).",
-            type=values.number(0, 3600),
+            type=values.seconds(0, 3600),
             default=60,
         ),
         Option("--json", "", "Print every partition as JSON, and change nothing."),

@@ -37,7 +37,13 @@ COMMANDS = {
         "quorate_broker.cli.commands.settings:change",
         "Change settings. If one is invalid, none is changed.",
         "auto.create.topics.enable=false",
-        Option("pairs", "KEY=VALUE", "Setting and its new value.", nargs="+", type=values.pair),
+        Option(
+            "pairs",
+            "KEY=VALUE",
+            "Setting and its new value. A duration may have a unit, such as 7d.",
+            nargs="+",
+            type=values.setting,
+        ),
         _DRY_RUN,
     ),
     "settings unset": Command(

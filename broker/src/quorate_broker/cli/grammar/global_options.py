@@ -57,7 +57,7 @@ GLOBAL = (
         "--timeout",
         "SECONDS",
         "How long to retry a request (default: 30).",
-        type=values.number(1, 86_400),
+        type=values.seconds(1, 86_400),
     ),
     Option("-o --output", "FORMAT", "Output format (default: table).", choices=("table", "json")),
     Option(

@@ -13,6 +13,7 @@ from quorate_broker.cli.grammar import (
     security,
     store,
     topics,
+    transactions,
 )
 
 COMMANDS = {
@@ -22,6 +23,7 @@ COMMANDS = {
     **produce.COMMANDS,
     **consume.COMMANDS,
     **groups.COMMANDS,
+    **transactions.COMMANDS,
     **schemas.COMMANDS,
     **security.COMMANDS,
     **backups.COMMANDS,
@@ -34,6 +36,7 @@ FAMILIES = {
     **configuration.FAMILIES,
     **topics.FAMILIES,
     **groups.FAMILIES,
+    **transactions.FAMILIES,
     **schemas.FAMILIES,
     **security.FAMILIES,
     **backups.FAMILIES,
@@ -45,6 +48,7 @@ FAMILIES = {
 ALIASES = {
     "topic": "topics",
     "group": "groups",
+    "transaction": "transactions",
     "schema": "schemas",
     "user": "users",
     "acl": "acls",

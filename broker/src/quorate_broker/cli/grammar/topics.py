@@ -12,7 +12,13 @@ from quorate_broker.cli.grammar.table import (
     repeated,
 )
 
-_SET = repeated("-c --set", "KEY=VALUE", "Topic setting.", type=values.pair)
+_SET = repeated(
+    "-c --config --set",
+    "KEY=VALUE",
+    "Topic setting. A duration may have a unit, such as 7d.",
+    dest="set",
+    type=values.setting,
+)
 
 FAMILIES = {
     "topics": "List, create, change, trim, delete and restore topics.",
@@ -20,8 +26,14 @@ FAMILIES = {
 COMMANDS = {
     "topics list": Command(
         "quorate_broker.cli.commands.topics:list_all",
-        "List the topics.",
-        "-o json",
+        "List the topics with their sizes.",
+        "'orders*'",
+        Option(
+            "pattern",
+            "PATTERN",
+            "Only the names that match, with * and ? as in a shell.",
+            nargs="?",
+        ),
         Option("--internal", "", "Include internal topics."),
     ),
     "topics describe": Command(
@@ -34,7 +46,7 @@ COMMANDS = {
     "topics create": Command(
         "quorate_broker.cli.commands.topics:create",
         "Create a topic.",
-        "orders --partitions 6 --set retention.ms=86400000",
+        "orders --partitions 6 --set retention.ms=7d",
         TOPIC,
         Option(
             "-p --partitions",
@@ -43,9 +55,10 @@ COMMANDS = {
             type=values.number(1),
         ),
         Option(
-            "-r --replicas",
+            "-r --replication-factor --replicas",
             "N",
             "Replication factor (default: the cluster's).",
+            dest="replicas",
             type=values.number(1, 99),
         ),
         _SET,
@@ -60,9 +73,10 @@ COMMANDS = {
         repeated("--unset", "KEY", "Setting that returns to its default."),
         Option("-p --partitions", "N", "New total number of partitions.", type=values.number(1)),
         Option(
-            "-r --replicas",
+            "-r --replication-factor --replicas",
             "N",
             "New replication factor. Needs the Admin API.",
+            dest="replicas",
             type=values.number(1, 99),
         ),
         NO_WAIT,

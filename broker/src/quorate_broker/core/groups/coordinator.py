@@ -435,7 +435,8 @@ class Coordinator:
                     )
                 return self._reporter.report(group, self.histories, result.now_ms)
             case ListPositions():
-                return self._reporter.list_positions(command.limit)
+                groups = self.classic.groups | self.consumer.groups
+                return self._reporter.list_positions(command, groups)
             case commands.ListGroups():
                 return self._list_groups(result)
             case commands.FindReadOffsets():

@@ -6,7 +6,7 @@ are wall-clock milliseconds. Next: `departures`, for the history.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -48,6 +48,8 @@ class ListPositions(GroupCommand["Iterator[tuple[str, list[Position]]]"]):
     limit: int
     """The listing stops once it has this many offsets. The last group is always listed in full, so
     the reply can exceed the limit."""
+    with_assigned: bool = False
+    """Whether to list each assigned partition without a commit too, at offset 0."""
 
 
 class Position(NamedTuple):
@@ -112,12 +114,18 @@ class Reporter:
         self._timers = timers
         self._session_timeout_ms = session_timeout_ms
 
-    def list_positions(self, limit: int) -> Iterator[tuple[str, list[Position]]]:
-        """List each group's committed offsets, and stop once `limit` positions are listed."""
-        for group_id in tuple(self._offsets):
+    def list_positions(
+        self, command: ListPositions, groups: Mapping[str, ClassicGroup | ConsumerGroup]
+    ) -> Iterator[tuple[str, list[Position]]]:
+        """List each group's positions, and stop at the command's limit."""
+        limit, readers = command.limit, groups if command.with_assigned else {}
+        for group_id in dict.fromkeys((*self._offsets, *readers)):
             if limit <= 0:
                 break
             positions = list(self._committed(group_id))
+            if (group := readers.get(group_id)) is not None:
+                known = {one[:2] for one in positions if one.offset >= 0}
+                positions += [Position(*one, 0) for one in self._owned(group) if one not in known]
             limit -= len(positions)
             yield group_id, positions
 
@@ -159,9 +167,19 @@ class Reporter:
                 continue
             yield Position(name, index, value.offset, value.reached_wall_ms)
 
+    def _owned(self, group: ClassicGroup | ConsumerGroup) -> list[tuple[str, int]]:
+        owned: set[Partition] = set()
+        for member in group.members.values():
+            owned.update(self._partitions_of(member))
+        return self._names(owned)
+
+    def _partitions_of(self, member: ClassicMember | Member) -> Iterable[Partition]:
+        if isinstance(member, ClassicMember):
+            return embedded_protocol.list_partitions(member.assignment, self._cluster)
+        return (*member.assigned, *member.revoking)
+
     def _classic_members(self, group: ClassicGroup, now_ms: int) -> Iterator[MemberReport]:
         for member in group.members.values():
-            owned = embedded_protocol.list_partitions(member.assignment, self._cluster)
             key = Key(Kind.SESSION, group.group_id, member.member_id)
             waits = member.join_ticket is not None or member.sync_ticket is not None
             yield MemberReport(
@@ -169,7 +187,7 @@ class Reporter:
                 client_id=member.client_id,
                 client_host=member.client_host,
                 instance_id=member.instance_id,
-                partitions=self._names(owned),
+                partitions=self._names(self._partitions_of(member)),
                 session_timeout_ms=member.session_timeout_ms,
                 rebalance_timeout_ms=member.rebalance_timeout_ms,
                 heartbeat_ms=-1
@@ -187,7 +205,7 @@ class Reporter:
                 client_id=member.client_id,
                 client_host=member.client_host,
                 instance_id=member.instance_id,
-                partitions=self._names((*member.assigned, *member.revoking)),
+                partitions=self._names(self._partitions_of(member)),
                 session_timeout_ms=timeout_ms,
                 rebalance_timeout_ms=member.rebalance_timeout_ms,
                 heartbeat_ms=self._time_since_request(key, timeout_ms, now_ms),

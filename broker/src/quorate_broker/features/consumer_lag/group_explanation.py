@@ -88,10 +88,11 @@ async def _explain_here(
     oldest = [query for _, query in sorted(waiting)[: unread_records.MAX_TIMES]]
     timed = await unread_records.ask(parts, [one._replace(with_time=True) for one in oldest])
     unread.update((query._replace(with_time=False), one) for query, one in timed.items())
+    assigned = {where for member in report.members for where in member.partitions}
     return GroupExplanation(
         report=report,
         partitions=[
-            _describe(one, unread.get(query), _retention_bytes(parts, topics[one.topic]))
+            _describe(one, unread.get(query), _retention_bytes(parts, topics[one.topic]), assigned)
             async for one, query in paced(queries.items())
         ],
         coordinator_id=context.me,
@@ -104,7 +105,10 @@ def _retention_bytes(parts: BrokerComponents, topic: Topic) -> int:
 
 
 def _describe(
-    position: Position, unread: UnreadRecords | None, retention_bytes: int
+    position: Position,
+    unread: UnreadRecords | None,
+    retention_bytes: int,
+    assigned: set[tuple[str, int]],
 ) -> PartitionLag:
     return PartitionLag(
         topic=position.topic,
@@ -117,4 +121,5 @@ def _describe(
         first_unread_ms=-1 if unread is None else unread.first_ms,
         kept_until_ms=-1 if unread is None else unread.kept_until_ms,
         retention_bytes=retention_bytes,
+        is_assigned=(position.topic, position.partition) in assigned,
     )

@@ -44,15 +44,21 @@ def explain(found: GroupExplanation) -> list[Finding]:
         _summarize(found),
         *_members(found),
         *_explain_stuck(found),
+        *_explain_uncommitted(found),
         *_losses(found),
         *_departures(found),
         *_explain_missing_information(found),
     ]
 
 
+def has_lag(one: PartitionLag) -> bool:
+    """Whether the lag is known. An assigned partition without a commit counts from its start."""
+    return one.is_known and (one.offset >= 0 or one.is_assigned)
+
+
 def lag(one: PartitionLag) -> int:
-    """Return the number of unread records that still exist, or 0 without a committed offset."""
-    if not one.is_known or one.offset < 0:
+    """Return the number of unread records that still exist, or 0 if that is not known."""
+    if not has_lag(one):
         return 0
     return max(0, one.high_watermark - max(one.offset, one.start_offset))
 
@@ -99,14 +105,17 @@ def _summarize(found: GroupExplanation) -> Finding:
     name = plain(report.group_id)
     total = sum(map(lag, found.partitions))
     head = f"Group {name} is {report.state}, with {_count(len(report.members), 'member')}"
-    if not total and (untouched := _find_uncommitted(found)):
-        where = _count(len(untouched), "partition")
-        return Finding("committed-nothing", f"{head}. It has committed nothing in {where}.")
+    kind = "stands-still" if _find_stuck(found) else "behind"
+    untouched = _find_uncommitted(found)
+    if untouched and total == sum(map(lag, untouched)):
+        kind = "committed-nothing"
+        head += f". It has committed nothing in {_count(len(untouched), 'partition')}"
+        if not total:
+            return Finding(kind, f"{head}.")
     if not total:
         return Finding("up-to-date", f"{head}, and has read every record.")
     times = [one.first_unread_ms for one in found.partitions if one.first_unread_ms >= 0]
     age = f"; the oldest is {span(found.now_ms - min(times))} old" if times else ""
-    kind = "stands-still" if _find_stuck(found) else "behind"
     verb = "is" if total == 1 else "are"
     return Finding(kind, f"{head}. {_count(total, 'record')} {verb} unread{age}.")
 
@@ -160,7 +169,7 @@ def _explain_emptiness(found: GroupExplanation) -> Finding:
 
 
 def _find_uncommitted(found: GroupExplanation) -> list[PartitionLag]:
-    """Return the assigned partitions that have records but no committed offset."""
+    """Return the partitions of current and former members that have records but no commit."""
     return [
         one
         for one in found.partitions
@@ -173,7 +182,7 @@ def _find_stuck(found: GroupExplanation) -> list[PartitionLag]:
     stuck = [
         one
         for one in found.partitions
-        if lag(one) and found.now_ms - stuck_since_ms(one) >= STUCK_AFTER_MS
+        if one.offset >= 0 and lag(one) and found.now_ms - stuck_since_ms(one) >= STUCK_AFTER_MS
     ]
     return sorted(stuck, key=stuck_since_ms)
 
@@ -198,6 +207,31 @@ def _explain_stuck(found: GroupExplanation) -> Iterator[Finding]:
     if len(stuck) > MAX_LISTED_PARTITIONS:
         more = _count(len(stuck) - MAX_LISTED_PARTITIONS, "more partition")
         yield Finding("more-partitions", f"{more} got stuck more recently.")
+
+
+def _explain_uncommitted(found: GroupExplanation) -> Iterator[Finding]:
+    """The broker does not know a client's `auto.offset.reset`, so the advice names both causes."""
+    untouched = {(one.topic, one.partition): lag(one) for one in _find_uncommitted(found)}
+    owned = [
+        (untouched[where], f"{plain(where[0])}-{where[1]} (read by {_member(member)})")
+        for member in found.report.members
+        for where in member.partitions
+        if untouched.get(where)
+    ]
+    if not owned:
+        return
+    owned.sort(key=lambda one: -one[0])
+    names = ", ".join(name for _, name in owned[:MAX_LISTED_PARTITIONS])
+    if (more := len(owned) - MAX_LISTED_PARTITIONS) > 0:
+        names += f" and {_count(more, 'more partition')}"
+    yield Finding(
+        "partitions-without-commit",
+        f"The group has never committed an offset in {names}, so the lag includes all records "
+        f"there: {sum(count for count, _ in owned):,}.",
+        "This is normal if the consumer has just started, or if it skips old records "
+        "(auto.offset.reset=latest) and no new one has arrived. Otherwise, it hangs on its first "
+        "records or never commits: check its log.",
+    )
 
 
 def _explain_by_history(found: GroupExplanation, one: PartitionLag, head: str) -> Finding | None:

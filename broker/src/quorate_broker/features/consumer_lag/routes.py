@@ -150,7 +150,8 @@ def _member(one: MemberReport) -> GroupMember:
 
 
 def _partition(found: GroupExplanation, one: PartitionLag, member_id: str | None) -> GroupPartition:
-    has_committed = one.offset >= 0
+    """A lag of 0 always means that the group has committed the partition's end."""
+    has_committed, lag = one.offset >= 0, group_findings.lag(one)
     return {
         "topic": one.topic,
         "partition": one.partition,
@@ -159,7 +160,7 @@ def _partition(found: GroupExplanation, one: PartitionLag, member_id: str | None
         "committed_offset_since": _time(one.reached_ms),
         "log_start_offset": one.start_offset if one.is_known else None,
         "log_end_offset": one.high_watermark if one.is_known else None,
-        "lag": group_findings.lag(one) if has_committed and one.is_known else None,
+        "lag": lag if lag or (has_committed and one.is_known) else None,
         "lag_seconds": _age(found, one.first_unread_ms),
         "unread_kept_until": _time(one.kept_until_ms),
     }

@@ -88,7 +88,8 @@ async def _list_logs(backend: Backend, names: list[str] | None) -> Logs:
 async def _list_groups(context: BrokerContext) -> list[msgspec.Raw]:
     """Return each `Group` in encoded form, because encoding all of them at once takes too long."""
     pacer = Pacer()  # rests would not let a broker with many groups answer in time
-    found = chain.from_iterable(await context.coordinate_all(ListPositions(MAX_POSITIONS)))
+    asked = ListPositions(MAX_POSITIONS, with_assigned=True)
+    found = chain.from_iterable(await context.coordinate_all(asked))
     committed = {
         name: [Position(*each) for each in positions] async for name, positions in pacer.each(found)
     }

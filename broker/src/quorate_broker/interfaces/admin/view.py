@@ -297,6 +297,7 @@ class PartitionLag(msgspec.Struct, frozen=True):
     retention_bytes: int = -1
     """The topic's `retention.bytes`, or -1 if there is no limit. Size-based retention may delete
     the record earlier."""
+    is_assigned: bool = False
 
 
 class GroupExplanation(msgspec.Struct, frozen=True):

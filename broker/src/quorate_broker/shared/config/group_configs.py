@@ -184,7 +184,8 @@ def find_problem(own: Mapping[str, str], cluster: Mapping[str, str]) -> str:
 def _find_invalid_choice(name: str, text: str) -> str:
     choice = GROUP_CHOICES[name]
     if choice.pattern.fullmatch(text.strip().lower()) is None:
-        return f"Invalid value {text[:100]} for configuration {name}"
+        reason = ": Not a whole number" if choice.numbers else ""
+        return f"Invalid value {text[:100]} for configuration {name}{reason}"
     if (numbers := choice.numbers) and (value := int(text.strip())) not in numbers:
         return f"{name} must be from {numbers[0]} to {numbers[-1]}, not {value}"
     return ""

@@ -40,14 +40,17 @@ class FailurePoint:
     """Whether the remaining brokers could not elect a cluster leader."""
 
     @property
+    def subject(self) -> str:
+        return f"rack {self.rack}" if self.rack else f"broker {self.brokers[0]}"
+
+    @property
     def message(self) -> str:
         effects = ["leave the cluster without a leader"] if self.stops_metadata else []
         if self.topics:
             more = len(self.topics) - NAMED_TOPICS
             names = ", ".join(self.topics[:NAMED_TOPICS]) + (f" and {more:,} more" * (more > 0))
             effects.append(f"stop {counted(len(self.topics), 'topic')}: {names}")
-        subject = f"rack {self.rack}" if self.rack else f"broker {self.brokers[0]}"
-        return f"Losing {subject} would {' and '.join(effects)}."
+        return f"Losing {self.subject} would {' and '.join(effects)}."
 
 
 def find(

@@ -180,17 +180,32 @@ export const setMaintenance = (broker, enable) =>
   });
 
 /** Transfers the leadership of { name, partition }, or of the metadata if `partition` is omitted. */
-export const transferLeadership = (candidates, partition) =>
+const leaderChoice = (ids) =>
+  choice(
+    "New leader",
+    "broker",
+    ids.map((id) => [id, `Broker ${id}`]),
+  );
+
+export const transferLeadership = (candidates) =>
   act("transfer-leadership", {
     title: "Transfer leadership",
-    fields: [
-      choice(
-        "New leader",
-        "broker",
-        candidates.map((id) => [id, `Broker ${id}`]),
-      ),
-    ],
-    toBody: ({ broker }) => ({ ...partition, broker: Number(broker) }),
+    fields: [leaderChoice(candidates)],
+    toBody: ({ broker }) => ({ broker: Number(broker) }),
   });
+
+/** `candidates` maps each partition to the brokers that can lead it instead. */
+export function transferPartition(name, candidates) {
+  const partitions = [...candidates.keys()];
+  const leaders = h("div", leaderChoice(candidates.get(partitions[0])));
+  const onchange = ({ target }) =>
+    leaders.replaceChildren(leaderChoice(candidates.get(Number(target.value))));
+  const options = partitions.map((index) => [index, index]);
+  act("transfer-leadership", {
+    title: "Transfer leadership",
+    fields: [choice("Partition", "partition", options, partitions[0], onchange), leaders],
+    toBody: (form) => ({ name, partition: Number(form.partition), broker: Number(form.broker) }),
+  });
+}
 
 export const rebalance = () => act("rebalance", { title: "Rebalance", toBody: () => ({}) });

@@ -14,21 +14,30 @@ export const sentence = (words) => capital(words).replace(/\.?$/, ".");
 const SCHEMA_TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
 export const schemaType = orDash((type) => SCHEMA_TYPES[type] ?? type);
 
+/** Formats a size as the `quorate` command does (`cli/output.py`). */
 export const bytes = orDash((value) => {
-  const units = ["B", "kB", "MB", "GB", "TB", "PB"];
-  const power = Math.min(Math.floor(Math.log10(Math.max(value, 1)) / 3), units.length - 1);
-  return `${rounded(value / 1000 ** power)} ${units[power]}`;
+  const units = ["KiB", "MiB", "GiB", "TiB"];
+  const power = Math.min(Math.floor(Math.log2(Math.max(value, 1024)) / 10), units.length);
+  return `${(value / 1024 ** power).toFixed(1)} ${units[power - 1]}`;
 });
 
 export const rate = orDash((value) => `${bytes(value)}/s`);
 
+const TIME_UNITS = [
+  [86_400, "days"],
+  [3600, "h"],
+  [60, "min"],
+];
+
+/** Formats the milliseconds of a setting without rounding them. */
+export function exactDuration(ms) {
+  const fits = ([size]) => ms >= 2000 * size && ms % (1000 * size) === 0;
+  const [size, unit] = TIME_UNITS.find(fits) ?? [1, "s"];
+  return `${number(ms / 1000 / size)} ${unit}`;
+}
+
 export const duration = orDash((seconds) => {
-  const units = [
-    [86_400, "days"],
-    [3600, "h"],
-    [60, "min"],
-  ];
-  const [size, unit] = units.find(([size]) => seconds >= 2 * size) ?? [1, "s"];
+  const [size, unit] = TIME_UNITS.find(([size]) => seconds >= 2 * size) ?? [1, "s"];
   return `${number(Math.floor(seconds / size))} ${unit}`;
 });
 

@@ -39,7 +39,7 @@ async def list_groups(user: User, query: Listing) -> Json:
 
 
 async def list_readers(user: User, query: Listing) -> Json:
-    """List the groups that have offsets in a topic, with their lag in that topic."""
+    """List the groups that read a topic, with their lag in that topic."""
     topic = user.topic(query.name, Operation.DESCRIBE).name
     page = await _list(user, query, lambda name: name == topic, only_readers=True)
     return page | describe_head(user, topic)
@@ -88,11 +88,16 @@ async def describe(user: User, query: Listing) -> Json:
         "members": group["members"][:MAX_MEMBERS],
         "member_count": len(group["members"]),
         "topics": sorted({row["topic"] for row in rows}),
-        "lag": total(row["lag"] for row in rows if row["offset"] is not None),
+        "lag": total(row["lag"] for row in rows if _is_read(row)),
         "lag_seconds": max((row["lag_seconds"] or 0 for row in rows), default=0),
         "may_reset": user.may_change and user.may(Operation.READ, ResourceType.GROUP, query.name),
         "has_dead_letters": group["kind"] == "share" and bool(dead_letter_topic(user, query.name)),
     }
+
+
+def _is_read(row: Json) -> bool:
+    """Whether the group has an offset in this partition, or a member for it."""
+    return row["offset"] is not None or row.get("client_id") is not None
 
 
 def dead_letter_topic(user: User, name: str) -> str:
@@ -153,7 +158,7 @@ def _shape(found: GroupExplanation) -> Json:
                 "client_id": owners.get((one.topic, one.partition)),
                 "offset": one.offset if one.offset >= 0 else None,
                 "end": one.high_watermark if one.is_known else None,
-                "lag": group_findings.lag(one) if one.is_known and one.offset >= 0 else None,
+                "lag": group_findings.lag(one) if group_findings.has_lag(one) else None,
                 "lag_seconds": max(0, found.now_ms - one.first_unread_ms) // 1000
                 if one.first_unread_ms >= 0
                 else None,

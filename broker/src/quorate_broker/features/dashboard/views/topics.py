@@ -1,7 +1,7 @@
 """Topics, their partitions and settings, and deleted topics.
 
-Sizes require Describe on the cluster, as in DescribeLogDirs. Lag counts only the groups that the
-user may describe.
+Sizes and rates require Describe on the cluster, as in DescribeLogDirs. Lag counts only the groups
+that the user may describe.
 """
 
 from __future__ import annotations
@@ -13,8 +13,10 @@ from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.topics.tiered_topics import is_tiered
 from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.messages import describe_configs
+from quorate_broker.features.dashboard.survey import MAX_BUSY_TOPICS, total
 from quorate_broker.features.dashboard.user import User, check
 from quorate_broker.features.dashboard.views.listing import Json, Listing
+from quorate_broker.runtime.settings.component_settings import topic_retention
 from quorate_broker.shared.pacing import paced
 
 SET_ON_TOPIC, DEFAULT = 1, 5
@@ -78,7 +80,7 @@ async def list_partitions(user: User, query: Listing) -> Json:
     logs = await user.survey.logs([topic.name])
     slowest = await _find_slowest_groups(user, topic.name)
     sees_sizes = user.may(Operation.DESCRIBE)
-    rows = []
+    rows: list[Json] = []
     async for info in paced(topic.partitions):
         lead = user.context.leader(topic.id, info.index)
         log = logs.get(topic.name, {}).get(info.index)
@@ -101,7 +103,31 @@ async def list_partitions(user: User, query: Listing) -> Json:
             }
         )
     about = describe_head(user, topic.name) | {"is_tiered": is_tiered(topic)}
+    about |= {name: total(row[name] for row in rows) for name in ("size", "remote_size")}
+    about["rates"] = await _find_rates(user, topic.name, {row["leader"] for row in rows})
+    about["retention"] = _describe_retention(user, topic)
     return query.select(rows, "partition") | about
+
+
+async def _find_rates(user: User, name: str, leaders: set[int]) -> Json | None:
+    """Return the topic's bytes per second, or None if they are not known."""
+    if not user.may(Operation.DESCRIBE):
+        return None
+    traffic = await user.survey.traffic.get()
+    if not leaders.isdisjoint(traffic.missing_brokers):
+        return None
+    for one in traffic.topics:
+        if one.topic == name:
+            return {"produced": one.bytes_in_per_second, "consumed": one.bytes_out_per_second}
+    return {"produced": 0, "consumed": 0} if len(traffic.topics) < MAX_BUSY_TOPICS else None
+
+
+def _describe_retention(user: User, topic: Topic) -> Json | None:
+    if not user.may(Operation.DESCRIBE_CONFIGS, ResourceType.TOPIC, topic.name):
+        return None
+    config = topic.effective_config(user.context.settings)
+    limits = topic_retention(config)
+    return {"ms": limits.ms, "bytes": limits.bytes, "is_compacted": config.compacts}
 
 
 async def _find_slowest_groups(user: User, topic: str) -> dict[int, tuple[int, str]]:

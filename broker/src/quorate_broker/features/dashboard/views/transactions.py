@@ -2,19 +2,11 @@
 
 from __future__ import annotations
 
-from quorate_broker.core.wire.messages.describe_transactions import (
-    DescribeTransactionsRequest,
-    DescribeTransactionsResponse,
-)
-from quorate_broker.core.wire.messages.list_transactions import (
-    ListTransactionsRequest,
-    ListTransactionsResponse,
-)
-from quorate_broker.features.dashboard.user import User, check
+from quorate_broker.features.dashboard.user import User
 from quorate_broker.features.dashboard.views.listing import Json, Listing
+from quorate_broker.interfaces.client.transaction_states import OPEN_STATES, list_on
 from quorate_broker.shared.errors import KafkaError
 
-OPEN_STATES = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
 MAX_PER_BROKER = 1_000
 
 
@@ -31,15 +23,7 @@ async def list_open(user: User, query: Listing) -> Json:
 
 
 async def _list_on(user: User, node_id: int) -> list[Json]:
-    listed = await user.send(
-        ListTransactionsRequest(state_filters=OPEN_STATES), ListTransactionsResponse, node_id
-    )
-    check(listed.error_code)
-    names = [one.transactional_id for one in listed.transaction_states[:MAX_PER_BROKER]]
-    if not names:
-        return []
-    request = DescribeTransactionsRequest(transactional_ids=names)
-    described = await user.send(request, DescribeTransactionsResponse, node_id)
+    described = await list_on(user.gateway, node_id, OPEN_STATES, MAX_PER_BROKER)
     now_ms = user.context.clock.wall_ms()
     return [
         {
@@ -50,6 +34,5 @@ async def _list_on(user: User, node_id: int) -> list[Json]:
             "timeout_seconds": one.transaction_timeout_ms // 1000,
             "topics": [topic.topic for topic in one.topics],
         }
-        for one in described.transaction_states
-        if one.transaction_state in OPEN_STATES
+        for one in described
     ]

@@ -28,6 +28,7 @@ QUESTIONS = (
     *("topics list", f"topics describe {PLAIN}", "topics traffic", "topics storage"),
     *("topics deleted", "groups list", f"groups describe {GROUP}", "users list", "quotas list"),
     *("acls list", "schemas list", "backup list", "store status", "recover --json"),
+    "transactions list",
 )
 SETTINGS = (
     *(f"set balancer.mode={mode}" for mode in ("on", "advise", "off")),

@@ -1,9 +1,9 @@
 // The single points of failure, the balancer's work, and the busiest topics and partitions.
 
 import { h } from "../dom.js";
-import { bytes, capital, rate, time } from "../format.js";
+import { bytes, capital, count, rate, time } from "../format.js";
 import { column, numeric, pagedTable, searchBox, table, unsorted } from "../table.js";
-import { badge, facts, finding, link, silentBrokers } from "../widgets.js";
+import { badge, facts, finding, link, silentBrokers, withCode } from "../widgets.js";
 import { clusterHead } from "./cluster.js";
 
 const MOVE_LEVELS = { running: "note", done: "good", cancelled: "warning" };
@@ -25,14 +25,39 @@ const warning = ({ message, topics, waiting, steps = [] }) =>
     topicLinks(topics),
   );
 
-function failurePoints({ failure_points: points, is_healthy: isHealthy }) {
-  if (points.length) return points.map(warning);
-  return isHealthy
-    ? finding({ level: "good", message: "The cluster has no single point of failure." })
-    : finding({ level: "warning", message: "The cluster has a problem. See the overview." });
+const anyOf = (names) => new Intl.ListFormat("en", { type: "disjunction" }).format(names);
+const TOPIC = column("Topic", "name", (row) => link("topic", row.topic));
+const RISKS = [
+  TOPIC,
+  column("Stops without", null, (row) => capital(anyOf(row.needs))),
+  column("What to do", null, (row) => withCode(row.cure)),
+].map(unsorted);
+
+function failurePoints(data) {
+  const { metadata_risk: metadata, topic_risks: risks, topics_at_risk: total } = data;
+  if (!metadata && !total) {
+    return data.is_healthy
+      ? finding({ level: "good", message: "The cluster has no single point of failure." })
+      : finding({ level: "warning", message: "The cluster has a problem. See the overview." });
+  }
+  return [
+    metadata &&
+      finding({
+        level: "warning",
+        message: `Losing ${anyOf(metadata.needs)} would leave the cluster without a leader.`,
+        advice: metadata.cure,
+      }),
+    total > 0 && [
+      finding({
+        level: "warning",
+        message: `${count(total, "topic")} can be stopped by a single failure.`,
+        advice: total > risks.length && `The table shows the first ${risks.length}.`,
+      }),
+      table("Topics at risk", RISKS, risks),
+    ],
+  ];
 }
 
-const TOPIC = column("Topic", "name", (row) => link("topic", row.topic));
 const BROKERS = [
   column("Broker", "node_id"),
   numeric("Load", "load", rate),

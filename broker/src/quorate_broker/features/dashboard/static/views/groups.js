@@ -36,7 +36,7 @@ export const groups = {
 export const readers = {
   section: "Topics",
   head: (input) => [topicHead(input), searchBox("Search groups")],
-  body: ({ data }) => list(data, "No group that you may see has committed offsets in this topic."),
+  body: ({ data }) => list(data, "No group that you may see reads this topic."),
 };
 
 function explanation([summary, ...details]) {

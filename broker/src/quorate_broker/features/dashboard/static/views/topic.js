@@ -1,10 +1,10 @@
-// One topic: its partitions and its settings.
+// One topic: its figures, its partitions and its settings.
 
 import * as forms from "../actions.js";
 import { h } from "../dom.js";
-import { bytes, capital, text } from "../format.js";
+import { bytes, capital, exactDuration, rate, text } from "../format.js";
 import { actions, column, numeric, pagedTable, searchBox } from "../table.js";
-import { badge, button, description, heading, link, tabs } from "../widgets.js";
+import { badge, button, description, facts, heading, link, tabs } from "../widgets.js";
 
 const TABS = { topic: "Partitions", records: "Records", readers: "Groups", settings: "Settings" };
 
@@ -43,17 +43,37 @@ function replicas(row) {
   return h("span.badges", row.replicas.map(replica), row.is_moving && badge("Moving", "note"));
 }
 
-function transferButton(name, { partition, in_sync: inSync, leader }) {
-  const others = inSync.filter((id) => id !== leader);
-  const open = () => forms.transferLeadership(others, { name, partition });
-  const label = `Transfer leadership of partition ${partition}`;
-  return others.length > 0 && button("Transfer leadership", open, "small", label);
+function transferButton(name, rows) {
+  const followers = (row) => row.in_sync.filter((id) => id !== row.leader);
+  const movable = rows.filter((row) => followers(row).length > 0);
+  const candidates = new Map(movable.map((row) => [row.partition, followers(row)]));
+  const open = () => forms.transferPartition(name, candidates);
+  return candidates.size > 0 && h("div.row", button("Transfer leadership", open));
 }
+
+function retention({ ms, bytes: size, is_compacted: isCompacted }) {
+  const limits = [ms >= 0 && exactDuration(ms), size >= 0 && `${bytes(size)} per partition`];
+  const parts = [limits.filter(Boolean).join(" or "), isCompacted && "compacted"];
+  return capital(parts.filter(Boolean).join(", ") || "unlimited");
+}
+
+const figures = (data) =>
+  facts(
+    {
+      [data.is_tiered ? "Local size" : "Size"]: bytes(data.size),
+      ...(data.is_tiered && { "Remote size": bytes(data.remote_size) }),
+      Produced: rate(data.rates?.produced),
+      Consumed: rate(data.rates?.consumed),
+      Retention: text(data.retention && retention(data.retention)),
+    },
+    "card.figures",
+  );
 
 export const topic = {
   section: "Topics",
   head: topicHead,
-  body: ({ data, params, session }) =>
+  body: ({ data, params, session }) => [
+    (session.may_describe || data.retention) && figures(data),
     pagedTable(
       "partition",
       [
@@ -68,10 +88,11 @@ export const topic = {
         session.may_describe && data.is_tiered && numeric("Remote size", "remote_size", bytes),
         numeric("Lag", "lag"),
         column("Slowest group", "group", (row) => (row.lag ? link("group", row.group) : "–")),
-        session.may_alter && actions((row) => transferButton(params.name, row)),
       ],
       data,
     ),
+    session.may_alter && transferButton(params.name, data.rows),
+  ],
 };
 
 const settingButtons = (name, row) =>

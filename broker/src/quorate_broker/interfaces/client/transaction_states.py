@@ -1,0 +1,45 @@
+"""Reads the states of transactions from their coordinators. The functions raise KafkaError."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate_broker.core.wire.messages.describe_transactions import (
+    DescribeTransactionsRequest,
+    TransactionState,
+)
+from quorate_broker.core.wire.messages.list_transactions import ListTransactionsRequest
+from quorate_broker.interfaces.client.gateway import TRANSACTION, Gateway, check
+from quorate_broker.shared.errors import ErrorCode
+
+ONGOING = "Ongoing"
+OPEN_STATES = (ONGOING, "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
+NAMES_PER_REQUEST = 1_000
+
+
+async def list_on(
+    gateway: Gateway, node_id: int, states: Sequence[str], limit: int | None = None
+) -> list[TransactionState]:
+    """Try once to describe a broker's transactions in these states, or in any if none is given."""
+    listed = await gateway.ask(node_id, ListTransactionsRequest(state_filters=states))
+    check(listed.error_code, f"the transactions of broker {node_id}")
+    names = [one.transactional_id for one in listed.transaction_states[:limit]]
+    found = []
+    for at in range(0, len(names), NAMES_PER_REQUEST):
+        request = DescribeTransactionsRequest(transactional_ids=names[at : at + NAMES_PER_REQUEST])
+        for one in (await gateway.ask(node_id, request)).transaction_states:
+            if one.error_code != ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:  # it has just expired
+                check(one.error_code, f"transactional id {one.transactional_id}")
+                found.append(one)
+    return [one for one in found if not states or one.transaction_state in states]
+
+
+async def describe(gateway: Gateway, name: str) -> TransactionState:
+    async def attempt() -> TransactionState:
+        request = DescribeTransactionsRequest(transactional_ids=[name])
+        response = await gateway.ask(await gateway.coordinator(name, TRANSACTION), request)
+        found: TransactionState = response.transaction_states[0]
+        check(found.error_code, f"transactional id {name}")
+        return found
+
+    return await gateway.retry(attempt)
