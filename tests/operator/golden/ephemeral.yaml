@@ -373,9 +373,9 @@ metadata:
   annotations:
     quorate.dev/brokers: '1'
     quorate.dev/asked: 2679bdc3bac85663
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: 9174cea3a134f49b
+    quorate.dev/applied: bfc3b4b8cf6e348b
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -538,9 +538,9 @@ metadata:
   annotations:
     quorate.dev/scaled-by: operator
     quorate.dev/asked: bf10f6a7ee90d029
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: f6cdc42b59f5f8bf
+    quorate.dev/applied: d785a5014fe8a324
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator

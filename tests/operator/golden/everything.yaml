@@ -442,9 +442,9 @@ metadata:
   annotations:
     quorate.dev/brokers: '5'
     quorate.dev/asked: 67847e02c711fef8
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: 6928b00c6d75aaaa
+    quorate.dev/applied: 56260e4d2c6df7ce
   labels:
     cost-centre: '7'
     app.kubernetes.io/instance: orders
@@ -679,9 +679,9 @@ metadata:
   annotations:
     quorate.dev/scaled-by: autoscaler
     quorate.dev/asked: b1c6e597221822a7
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: 645c45824ca9cf0a
+    quorate.dev/applied: b548b7259a87f97d
   labels:
     cost-centre: '7'
     app.kubernetes.io/instance: orders

@@ -615,9 +615,9 @@ metadata:
   annotations:
     quorate.dev/brokers: '2'
     quorate.dev/asked: 98f02e7c09bd2575
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: aee18f570686d793
+    quorate.dev/applied: 582b265a0d708f0d
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -797,9 +797,9 @@ metadata:
   annotations:
     quorate.dev/scaled-by: operator
     quorate.dev/asked: bf10f6a7ee90d029
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: f6cdc42b59f5f8bf
+    quorate.dev/applied: d785a5014fe8a324
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator

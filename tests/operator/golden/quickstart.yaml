@@ -401,9 +401,9 @@ metadata:
   annotations:
     quorate.dev/brokers: '3'
     quorate.dev/asked: f9102382ad1a2565
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: adfa4edfcfb9245f
+    quorate.dev/applied: cff0cf08948cb7af
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -575,9 +575,9 @@ metadata:
   annotations:
     quorate.dev/scaled-by: operator
     quorate.dev/asked: bf10f6a7ee90d029
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: 32c6b195e48e99bb
+    quorate.dev/applied: 882cc9e8caeaea6e
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator

@@ -482,9 +482,9 @@ metadata:
     quorate.dev/brokers: '3'
     quorate.dev/rpc-ssl-mode: require
     quorate.dev/asked: e68fb17df02f350a
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: 55ffe72443026fd8
+    quorate.dev/applied: e66c1f6074b56597
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -667,9 +667,9 @@ metadata:
   annotations:
     quorate.dev/scaled-by: operator
     quorate.dev/asked: 33d2de105300b179
-    quorate.dev/rendered-by: 0.1.0/2
+    quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: f44e99dd3a2ef3b6
+    quorate.dev/applied: b76b6721b4b3935a
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator

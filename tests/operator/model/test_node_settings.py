@@ -79,3 +79,22 @@ def test_flanking_nodes_check_the_host_name_like_brokers(scene):
     context = scene.context(spec={"config": {"http.host.check.always": True}})
     written = tomllib.loads(config_file.flanking(context.spec, context.names))
     assert written["http.host.check.always"] is True
+
+
+def test_the_operator_reads_each_value_as_a_broker_does():
+    texts = ("", "True", " FALSE ", "yes", " 12 ", "+12", "1_200", "1.0", "-7", "a, b,,")
+    for name in filter(node_settings.is_checked, node_settings.ROWS.keys() - RESERVED):
+        row = broker_config.SETTINGS[name]
+        spellings = [
+            text
+            for one in row.choices
+            for text in (f" {one} ", f"{one},{one}", one.replace(",", ", "), " ".join(one))
+        ]
+        for text in (*texts, *spellings):
+            try:
+                expected = row.parse(text)
+            except ValueError:
+                with pytest.raises(ValueError, match=name):
+                    node_settings.parse(name, text)
+            else:
+                assert row.check(node_settings.parse(name, text)) == expected, (name, text)

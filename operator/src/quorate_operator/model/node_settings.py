@@ -7,9 +7,9 @@ the broker's definitions.
 
 from __future__ import annotations
 
+import contextlib
 import importlib.resources
 import json
-import re
 from typing import Final, NamedTuple
 
 
@@ -18,6 +18,8 @@ class Row(NamedTuple):
     minimum: int | None
     maximum: int | None
     choices: list[str]
+    is_list: bool
+    """Whether spaces and duplicates in the comma-separated string are ignored."""
 
 
 _TABLE: Final = importlib.resources.files("quorate_operator.model") / "node_settings.json"
@@ -50,15 +52,21 @@ def parse(name: str, text: str) -> str | int | bool | list[str]:
     """Returns the value for the brokers' file. Raises ValueError if no broker starts with it."""
     row = ROWS[name]
     if row.kind == "boolean":
-        if text not in ("true", "false"):
+        if (word := text.strip().lower()) not in ("true", "false"):
             raise ValueError(f"{name} must be true or false, not {text!r}")
-        return text == "true"
+        return word == "true"
     if row.kind == "integer":
         low = -_MAX_INT64 if row.minimum is None else row.minimum
         high = _MAX_INT64 if row.maximum is None else row.maximum
-        if not re.fullmatch(r"[+-]?[0-9]+", text) or not low <= int(text) <= high:
-            raise ValueError(f"{name} must be an integer from {low} to {high}, not {text!r}")
-        return int(text)
-    if row.choices and text.replace(" ", "") not in row.choices:
+        with contextlib.suppress(ValueError):
+            if low <= int(text) <= high:
+                return int(text)
+        raise ValueError(f"{name} must be an integer from {low} to {high}, not {text!r}")
+    items = [one.strip() for one in text.split(",")]
+    if row.kind == "list of strings":
+        return [one for one in items if one]
+    if not row.choices:
+        return text
+    if (",".join(dict.fromkeys(items)) if row.is_list else text.strip()) not in row.choices:
         raise ValueError(f"{name} must be one of {row.choices}, not {text!r}")
-    return text.split(",") if row.kind == "list of strings" else text
+    return text.strip()

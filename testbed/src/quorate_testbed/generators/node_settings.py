@@ -10,7 +10,7 @@ FILE = paths.REPOSITORY / "operator/src/quorate_operator/model/node_settings.jso
 
 def text() -> str:
     rows = (
-        f' "{name}": {json.dumps([row.kind, row.minimum, row.maximum, row.choices])}'
+        f' "{name}": {json.dumps([row.kind, row.minimum, row.maximum, row.choices, row.is_list])}'
         for name, row in sorted(config.SETTINGS.items())
         if row.scope is config.Scope.NODE
     )
