@@ -691,4 +691,4 @@ class Subject:
     requested_hosts: tuple[tuple[str, tuple[str, ...]], ...] = ()
     """Host names and addresses by listener, for certificates that cert-manager issues."""
     default_requests: str = ""
-    refused_settings: tuple[str, ...] = ()
+    accepted_settings: str = ""

@@ -11,6 +11,7 @@ from quorate_operator.model import cluster, node_settings
 from quorate_operator.plan import cluster_state
 from quorate_operator.plan.rollout import config
 from quorate_testbed.generators import node_settings as generator
+from quorate_testkit.operator.objects import copied
 from quorate_testkit.operator.reconcile_harness import with_harness
 
 RESERVED = {name for names in cluster._NOT_IN_CONFIG.values() for name in names}
@@ -52,27 +53,44 @@ def test_a_value_with_which_no_broker_starts_makes_the_spec_invalid(scene, name,
         scene.context(spec={"config": {name: value}})
 
 
+def files(harness):
+    return harness.fake.objects["configmaps", "shop", "orders-config"]["data"]
+
+
+async def run_with(harness, accepted):
+    """Runs one pass while the brokers have these settings. With None, no broker responds."""
+    view = harness.scene.view(2, 5, config_version=1, config=accepted)
+    harness.says = [] if accepted is None else [view] * 3
+    await harness.run()
+    flanking = harness.fake.objects["statefulsets", "shop", "orders-flanking"]
+    return copied([files(harness), flanking["spec"]["template"]])
+
+
 @with_harness
-async def test_a_refused_setting_stays_out_of_the_file_with_which_brokers_start(harness):
-    wanted = {"native.enabled": "false", "num.partitions": "many", "log.retention.hours": "5"}
-
-    async def list_written(*views):
-        harness.says = [*views] * 3
-        for _ in range(3):
-            await harness.run()
-        files = harness.fake.objects["configmaps", "shop", "orders-config"]["data"]
-        return wanted.keys() & tomllib.loads(files["quorate.toml"]).keys()
-
+async def test_a_setting_reaches_the_files_only_after_the_brokers_have_accepted_it(harness):
+    name = "proxy.produce.timeout.ms"
+    harness.edit(config={name: "5000"})
     await harness.converge()
-    harness.admin.bad = {"native.enabled": "unknown setting", "num.partitions": "not an integer"}
-    harness.edit(config=wanted)
-    assert await list_written(harness.scene.view(2, 5, config_version=1)) == {"log.retention.hours"}
+    before = await run_with(harness, {name: "5000"})
+    wrong = {name: "many", "proxy.typo": "1", "native.enabled": "no", "object.store.url": "s3://a"}
+    harness.admin.bad = dict.fromkeys(wrong, "invalid")
+    harness.edit(config=wrong)
+    for accepted in (None, {name: "5000"}, None, {name: "5000"}):
+        assert await run_with(harness, accepted) == before
     assert harness.condition("ConfigInSync")["reason"] == "ConfigRefused"
-    assert await list_written() == {"log.retention.hours"}
-    corrected = {"num.partitions": "3"}
-    harness.edit(config=corrected)
-    accepted = harness.scene.view(2, 5, config_version=2, config=corrected)
-    assert await list_written(accepted) == {"num.partitions"}
+    harness.edit(config={name: "6000"})
+    await run_with(harness, {name: "6000"})
+    assert [tomllib.loads(text)[name] for text in files(harness).values()] == [6000, 6000]
+
+
+@with_harness
+async def test_a_store_that_an_earlier_operator_took_from_config_is_not_moved(harness):
+    await harness.converge()
+    files(harness)["quorate.toml"] = '"object.store.url" = "s3://old"'
+    harness.edit(config={"object.store.url": "s3://new"})
+    await run_with(harness, {})
+    written = tomllib.loads(files(harness)["quorate.toml"])
+    assert (written["object.store.url"], "seeds" in written) == ("s3://old", True)
 
 
 def test_flanking_nodes_check_the_host_name_like_brokers(scene):

@@ -42,6 +42,7 @@ from quorate_operator.model.base import Resources
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.listeners import Listener
 from quorate_operator.names import (
+    ACCEPTED_SETTINGS_ANNOTATION,
     ADMIN_PROTOCOL_ANNOTATION,
     ADVERTISED_ANNOTATION,
     APPLIED_ANNOTATION,
@@ -50,7 +51,6 @@ from quorate_operator.names import (
     CONFIG_HASH_ANNOTATION,
     DEFAULT_REQUESTS_ANNOTATION,
     RACK_ANNOTATION,
-    REFUSED_SETTINGS_ANNOTATION,
     RESTART_ANNOTATION,
     ROLE_LABEL,
     RPC_SSL_MODE_ANNOTATION,
@@ -400,7 +400,7 @@ def _context(subject: Subject) -> Json:
 def _config_annotations(subject: Subject) -> dict[str, str]:
     found = {
         CLUSTER_ID_ANNOTATION: subject.cluster_id,
-        REFUSED_SETTINGS_ANNOTATION: "\n".join(subject.refused_settings),
+        ACCEPTED_SETTINGS_ANNOTATION: subject.accepted_settings,
     }
     return {name: value for name, value in found.items() if value}
 
@@ -429,8 +429,6 @@ def _files(subject: Subject) -> dict[str, str]:
     """
     spec, names, mode = subject.spec, subject.names, subject.rpc_ssl_mode
     found = {"flanking.toml": config_file.flanking(spec, names, mode)}
-    kept = {key: text for key, text in spec.config.items() if key not in subject.refused_settings}
-    spec = spec.model_copy(update={"config": kept})
     if mode:
         text = config_file.brokers(spec, names, subject.cluster_id, subject.brokers, mode)
         found = {TLS_FILE: text, **found}

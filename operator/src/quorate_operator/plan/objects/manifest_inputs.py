@@ -11,9 +11,9 @@ from quorate_operator.names import RESTART_ANNOTATION
 from quorate_operator.plan import cluster_state, quantity
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.network import addresses, peer_tls
-from quorate_operator.plan.objects import default_requests, unix_ids
+from quorate_operator.plan.objects import default_requests, file_settings, unix_ids
 from quorate_operator.plan.processors import prerequisites
-from quorate_operator.plan.rollout import config, images, restart_safety
+from quorate_operator.plan.rollout import images, restart_safety
 
 
 def build_subject(context: ReconcileContext, default: DefaultImage) -> Subject:
@@ -23,7 +23,7 @@ def build_subject(context: ReconcileContext, default: DefaultImage) -> Subject:
     return Subject(
         spec=default_requests.add(_effective_spec(context), requests),
         default_requests=requests,
-        refused_settings=config.find_refused_names(context, cluster),
+        accepted_settings=file_settings.record_accepted(context),
         names=context.names,
         uid=context.observed.cluster["metadata"]["uid"],
         image=images.choose_image(context, default),
@@ -74,7 +74,8 @@ def _effective_spec(context: ReconcileContext) -> BrokerClusterSpec:
     if spec.flanking.processors and prerequisites.find_problem(context):
         flanking = spec.flanking.model_copy(update={"processors": []})
         spec = spec.model_copy(update={"flanking": flanking})
-    return spec.model_copy(update={"listeners": listeners, "storage": storage})
+    config = file_settings.choose(context)
+    return spec.model_copy(update={"listeners": listeners, "storage": storage, "config": config})
 
 
 def _claim_size(context: ReconcileContext) -> str:

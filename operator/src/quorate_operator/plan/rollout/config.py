@@ -19,7 +19,7 @@ from collections.abc import Iterator, Mapping
 
 from quorate_operator.facts import Member
 from quorate_operator.model.node_settings import find_field, is_node_setting
-from quorate_operator.names import REFUSED_SETTINGS_ANNOTATION, node_id
+from quorate_operator.names import node_id
 from quorate_operator.plan.actions import Configure
 from quorate_operator.plan.backups import review
 from quorate_operator.plan.blocked import Blocked, Reason
@@ -47,26 +47,6 @@ def find_rejections(problems: Mapping[str, str]) -> tuple[Blocked, ...]:
     return tuple(
         Blocked(Reason.CONFIG_REFUSED, name, f"use {field}" if (field := find_field(name)) else why)
         for name, why in sorted(problems.items())
-    )
-
-
-def find_refused_names(context: ReconcileContext, cluster: ClusterState) -> tuple[str, ...]:
-    """Returns the rejected settings to omit from the brokers' file, since no broker would start.
-
-    The ConfigMap records them, because the status lists them only while there is a leader.
-    """
-    live = context.observed.children.get(("ConfigMap", context.names.config), {})
-    annotations = live.get("metadata", {}).get("annotations") or {}
-    refused = {
-        *annotations.get(REFUSED_SETTINGS_ANNOTATION, "").splitlines(),
-        *(it.subject for it in context.previous.blocked_by if it.reason == Reason.CONFIG_REFUSED),
-    }
-    return tuple(
-        name
-        for name, text in sorted(context.spec.config.items())
-        if name in refused
-        and not (is_node_setting(name) or find_field(name))  # these are valid in the file
-        and not (cluster.view and cluster.view.config.get(name) == text)
     )
 
 
