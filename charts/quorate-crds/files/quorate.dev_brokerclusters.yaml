@@ -2681,7 +2681,7 @@ spec:
                 type: object
                 properties:
                   timeout:
-                    description: How long the removal of brokers can go without moving a replica before
+                    description: How long the removal of brokers can go without copying any data before
                       the cluster is reported as Stalled. The removal continues after the timeout. Defaults
                       to 1h.
                     type: string
@@ -3332,6 +3332,10 @@ spec:
                 properties:
                   replicasLeft:
                     description: Number of partition replicas that have yet to be moved.
+                    type: integer
+                    format: int64
+                  bytesCopied:
+                    description: Bytes that have been copied of the replicas that are moving now.
                     type: integer
                     format: int64
                   unchangedSince:

@@ -285,7 +285,8 @@ class Survey:
     awaiting_leadership: tuple[int, ...] = ()
     """The ids of restarted brokers to which many partition leaderships have yet to return."""
     replicas_left: int = 0
-    """The number of replicas on draining brokers."""
+    """The number of replicas on draining brokers. `bytes_copied` counts their partial copies."""
+    bytes_copied: int = 0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

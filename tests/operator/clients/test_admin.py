@@ -46,6 +46,7 @@ ANSWERS: dict[str, tuple[int, Any]] = {
         {
             "finished": False,
             "replicas_left": 2,
+            "partitions": [{"bytes_moved": 30}, {"bytes_moved": 12}],
             "allocation_failures": ["kafka/orders/0"],
             "lost_partitions": ["kafka/once/0"],
         },
@@ -86,6 +87,7 @@ def test_a_survey_combines_the_admin_api_answers_of_the_leader():
                 partitions=(Partition("kafka/orders/0", 2, (1, 3), (1,)),),
                 stuck={3: f"no other broker can take kafka/orders/0; {LOST}"},
                 replicas_left=2,
+                bytes_copied=42,
             )
 
     asyncio.run(story())

@@ -406,6 +406,9 @@ def survey(members: Any, health: Any, partitions: Any, drains: dict[int, Any]) -
         ),
         departed=_ids(health["departed"]) if "departed" in health else None,
         replicas_left=sum(int(one["replicas_left"]) for one in drains.values()),
+        bytes_copied=sum(
+            int(it["bytes_moved"]) for one in drains.values() for it in one.get("partitions", ())
+        ),
         stuck={
             node_id: why
             for node_id, drain in drains.items()

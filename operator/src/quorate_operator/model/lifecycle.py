@@ -217,7 +217,7 @@ class Scaling(Model):
     timeout: Duration | None = Field(
         default=None,
         description=(
-            "How long the removal of brokers can go without moving a replica before the cluster is"
+            "How long the removal of brokers can go without copying any data before the cluster is"
             " reported as Stalled. The removal continues after the timeout. Defaults to 1h."
         ),
     )

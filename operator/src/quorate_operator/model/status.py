@@ -182,6 +182,10 @@ class DrainStatus(Model):
     replicas_left: int | None = Field(
         default=None, description="Number of partition replicas that have yet to be moved."
     )
+    bytes_copied: int | None = Field(
+        default=None,
+        description="Bytes that have been copied of the replicas that are moving now.",
+    )
     unchanged_since: str = Field(
         description="Last time that the removal made progress. `scaling.timeout` starts then.",
         json_schema_extra={"format": "date-time"},

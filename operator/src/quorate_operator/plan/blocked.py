@@ -99,7 +99,7 @@ MESSAGES: Final = {
     Reason.DRAINING: "the replicas of {} are being moved to other brokers",
     Reason.DRAIN_STUCK: "the replicas of {} cannot be moved to other brokers. Raise replicas"
     " again, or lower the replication factor of these topics, or delete them",
-    Reason.DRAIN_TIMEOUT: "no replica has left {} within scaling.timeout. Its drain"
+    Reason.DRAIN_TIMEOUT: "no data has left {} within scaling.timeout. Its drain"
     " continues; to cancel it, raise replicas again",
     Reason.CONFIG_REFUSED: "the brokers rejected the setting {}",
     Reason.NOT_SHARED: "settings can only be changed once the cluster metadata has feature level"

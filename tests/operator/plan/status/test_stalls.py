@@ -22,7 +22,11 @@ async def stalled_after(harness, minutes):
     return harness.condition("Stalled")["reason"]
 
 
-def test_a_long_drain_is_stalled_only_while_no_replica_moves(scene):
+@pytest.mark.parametrize(
+    ("field", "values"),
+    [("replicas_left", (9, 6, 3, 3, 3, 1)), ("bytes_copied", (10, 20, 30, 30, 5, 6))],
+)
+def test_a_long_drain_is_stalled_only_while_no_data_moves(scene, field, values):
     async def story():
         async with running_reconciler(scene) as harness:
             await harness.converge()
@@ -32,8 +36,8 @@ def test_a_long_drain_is_stalled_only_while_no_replica_moves(scene):
             for _ in range(3):
                 await harness.run()
             found = []
-            for left in (9, 6, 3, 3, 3, 1):
-                harness.admin.says = dataclasses.replace(survey(), replicas_left=left)
+            for value in values:
+                harness.admin.says = dataclasses.replace(survey(), **{field: value})
                 found.append(await stalled_after(harness, 40))
             assert found == [*["Free"] * 4, "DrainTimedOut", "Free"]
 

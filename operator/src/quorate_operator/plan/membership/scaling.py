@@ -133,9 +133,12 @@ def track_drain(context: ReconcileContext) -> DrainStatus | None:
     left = survey.replicas_left if survey else before.replicas_left if before else None
     was_stuck = any(one.reason == Reason.DRAIN_STUCK for one in context.previous.blocked_by)
     is_freed = was_stuck and survey is not None and not survey.stuck
-    if before is None or left != before.replicas_left or is_freed or context.is_edited:
-        return DrainStatus(replicas_left=left, unchanged_since=stamp(context.observed.now))
-    return before
+    copied = survey.bytes_copied if survey else before.bytes_copied if before else None
+    since = stamp(context.observed.now)
+    if before and left == before.replicas_left and not (is_freed or context.is_edited):
+        # Fewer bytes are no progress: retention has deleted some, or a copy has started again.
+        since = since if (copied or 0) > (before.bytes_copied or 0) else before.unchanged_since
+    return DrainStatus(replicas_left=left, bytes_copied=copied, unchanged_since=since)
 
 
 def has_stood_still(context: ReconcileContext, for_s: float) -> bool:
