@@ -15,6 +15,7 @@ import asyncio
 import copy
 import dataclasses
 import json
+import logging
 import re
 import urllib.parse
 import urllib.request
@@ -26,12 +27,14 @@ from aiohttp.http_exceptions import HttpProcessingError
 from kubernetes.aio import client
 
 from quorate_operator import model
+from quorate_operator.clients import undeclared_fields
 from quorate_operator.manifests.yaml_flow import flow
 from quorate_operator.metrics import REQUESTS
 
 Json = dict[str, Any]
 T = TypeVar("T")
 
+LOGGER: Final = logging.getLogger(__name__)
 TIMEOUT_S: Final = 20.0
 APPLY: Final = "application/apply-patch+yaml"
 OUR_APPLY: Final = f"{APPLY}; charset=utf-8"
@@ -319,9 +322,16 @@ class Kube:
         metadata = manifest["metadata"]
         path = _path(manifest["kind"], metadata["namespace"], metadata["name"])
         query = [("fieldManager", manager), ("force", "true" if force else "false")]
-        return await self._request(
-            "PATCH", path + part, query=query, body=flow(manifest), form=OUR_APPLY
-        )
+        try:
+            return await self._request(
+                "PATCH", path + part, query=query, body=flow(manifest), form=OUR_APPLY
+            )
+        except KubeError as error:
+            declared = undeclared_fields.remove(manifest, error.message)
+            if declared == manifest:
+                raise
+            LOGGER.warning("upgrade the CRDs, which lack a field of the status: %s", error.message)
+        return await self.apply(declared, manager, force=force, part=part)
 
     async def merge(self, kind: str, namespace: str, name: str, body: Json) -> Json:
         """Applies a JSON merge patch. If the patch has a `uid`, the object must have that uid."""
