@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import logging
+from unittest import mock
 
 import aiohttp
+import kopf
 import pytest
-from kopf._cogs.clients import api, errors
 
 from quorate_operator.__main__ import assigns_users
 from quorate_operator.clients.kube import KubeError
@@ -19,44 +19,61 @@ from quorate_testkit.operator.simulation import loop
 HOUR_S = 3600
 
 
-class Server:
-    """The session of kopf's client, in virtual time; its requests succeed after an hour."""
+class FailingSession:
+    """An HTTP session for kopf, whose requests fail with an exception or a status."""
 
-    server = "http://nobody.invalid"
     closed = False
 
-    def __init__(self, error: Exception) -> None:
-        self.session = self
+    def __init__(self, error: Exception | int) -> None:
+        self.headers: dict[str, str] = {}
         self.error = error
         self.asked: list[float] = []
-        self.clock = loop.VirtualClock()
+        self.task = None
+        self.has_lasted = asyncio.Event()
 
     async def request(self, **_):
-        self.asked.append(self.clock.monotonic())
-        if self.asked[-1] - self.asked[0] < HOUR_S:
+        self.task = self.task or asyncio.current_task()
+        if asyncio.current_task() is self.task:  # kopf makes several requests side by side
+            self.asked.append(loop.VirtualClock().monotonic())
+            if self.asked[-1] > HOUR_S:
+                self.has_lasted.set()
+        if isinstance(self.error, Exception):
             raise self.error
-        return self
+        return Refusal(self.error)
 
-    status = 200
+    async def close(self):
+        self.closed = True
+
+
+class Refusal:
+    def __init__(self, status: int) -> None:
+        self.status, self.headers = status, {}
+
+    async def json(self):
+        return {"kind": "Status", "code": self.status}
+
+    def raise_for_status(self):
+        raise aiohttp.ClientResponseError(None, (), status=self.status)
 
 
 @pytest.mark.parametrize(
-    "error",
-    [
-        errors.APIServerError(None, status=503, headers={}),
-        errors.APIForbiddenError(None, status=403, headers={}),
-        errors.APITooManyRequestsError(None, status=429, headers={}),
-        aiohttp.ClientConnectionError("refused"),
-        TimeoutError(),
-    ],
-    ids=lambda error: type(error).__name__,
+    "error", [503, 403, 429, aiohttp.ClientConnectionError("refused"), TimeoutError()], ids=repr
 )
 def test_requests_are_retried_for_an_hour_with_increasing_delays(error):
     async def story():
-        server = Server(error)
-        settings, logger = handlers.settings(), logging.getLogger("kopf")
-        found = await api.request("get", "/x", settings=settings, logger=logger, context=server)
-        assert found is server
+        server = FailingSession(error)
+        login = kopf.AiohttpSession(server="http://nobody.invalid", aiohttp_session=server)
+        settings = handlers.settings()
+        settings.process.ultimate_exiting_timeout = None  # kopf would kill the tests' process
+        await kopf.operator(
+            registry=handlers.registry(mock.Mock(), lambda: login),
+            settings=settings,
+            standalone=True,
+            clusterwide=True,
+            identity="test",
+            stop_flag=server.has_lasted,
+        )
+        assert server.has_lasted.is_set()
         pauses = [late - early for early, late in itertools.pairwise(server.asked)]
         assert pauses == sorted(pauses)
         assert pauses[0] == pytest.approx(handlers.FIRST_PAUSE_S)

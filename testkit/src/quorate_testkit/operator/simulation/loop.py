@@ -67,6 +67,8 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._calls.append(call)
         return call
 
+    call_soon_threadsafe = call_soon  # asyncio closes abandoned generators with it
+
     def call_later(
         self, delay: float, callback: Callable[[*Ts], object], *args: *Ts, context: Any = None
     ) -> Any:
