@@ -108,6 +108,17 @@ class GrowVolume:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class MarkWithinSpec:
+    """Remove the annotation that says that a volume has grown beyond `storage.size`."""
+
+    name: str
+    uid: str
+
+    def __str__(self) -> str:
+        return f"record that volume {self.name} no longer exceeds storage.size"
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class ReduceVolumeRequest:
     """Reduce the request of a claim whose volume never reached the requested size."""
 
@@ -398,6 +409,7 @@ Action = (
     | MarkNodeMissing
     | OwnVolume
     | GrowVolume
+    | MarkWithinSpec
     | ReduceVolumeRequest
     | RemoveApprovals
     | Configure

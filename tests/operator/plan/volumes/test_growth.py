@@ -3,6 +3,7 @@
 import datetime
 
 from quorate_operator.facts import Member
+from quorate_operator.names import ABOVE_SPEC_ANNOTATION
 from quorate_testkit.operator.reconcile_harness import BC, claim, with_harness
 
 NAMES = [f"data-orders-broker-{n}" for n in range(3)]
@@ -164,3 +165,17 @@ async def test_only_a_lower_size_replaces_volumes_that_have_grown(harness):
     harness.edit(storage=guided)
     await harness.run()
     assert harness.status["storage"]["replacing"] == NAMES
+
+
+@with_harness
+async def test_a_size_that_catches_up_with_the_volumes_is_no_expansion(harness):
+    await begin(harness)
+    await ask(harness, 2.5)
+    deliver(harness)
+    expected = dict(claims(harness)[0]["metadata"]["annotations"])
+    del expected[ABOVE_SPEC_ANNOTATION]
+    harness.clock.moment += datetime.timedelta(hours=1)
+    harness.edit(storage=STORAGE | {"size": "3Gi"})
+    await harness.run()
+    assert claims(harness)[0]["metadata"]["annotations"] == expected
+    assert not harness.status["storage"]["resizing"]

@@ -39,7 +39,13 @@ from quorate_operator.facts import Holder, Json, Pod, VolumeClaim
 from quorate_operator.model.base import seconds
 from quorate_operator.names import UNBIND_ANNOTATION, node_id
 from quorate_operator.plan import cluster_state, identity, quantity
-from quorate_operator.plan.actions import GrowVolume, MarkNodeMissing, MarkVolume, Recreate
+from quorate_operator.plan.actions import (
+    GrowVolume,
+    MarkNodeMissing,
+    MarkVolume,
+    MarkWithinSpec,
+    Recreate,
+)
 from quorate_operator.plan.blocked import Blocked, Reason
 from quorate_operator.plan.cluster_state import ClusterState
 from quorate_operator.plan.context import ReconcileContext, memoize
@@ -51,7 +57,7 @@ REPORT_DELAY: Final = datetime.timedelta(minutes=1)
 """How long a pod must be unschedulable before it is reported."""
 
 
-def plan_updates(context: ReconcileContext) -> Iterator[GrowVolume | MarkVolume]:
+def plan_updates(context: ReconcileContext) -> Iterator[GrowVolume | MarkWithinSpec | MarkVolume]:
     """Plans the steps that disturb no client: expanding volumes and recording the cluster id."""
     if context.spec.storage.type == "ephemeral":
         return
@@ -65,7 +71,9 @@ def plan_updates(context: ReconcileContext) -> Iterator[GrowVolume | MarkVolume]
             yield MarkVolume(one.name, one.uid, view.cluster_id)
 
 
-def _plan_expansion(context: ReconcileContext, claim: VolumeClaim) -> Iterator[GrowVolume]:
+def _plan_expansion(
+    context: ReconcileContext, claim: VolumeClaim
+) -> Iterator[GrowVolume | MarkWithinSpec]:
     storage = context.spec.storage
     may_grow = storage.max_size is not None and claim in growth.list_claims(context)
     size = growth.choose_size(context) if may_grow else storage.size
@@ -78,7 +86,7 @@ def _plan_expansion(context: ReconcileContext, claim: VolumeClaim) -> Iterator[G
     ):
         yield GrowVolume(claim.name, claim.uid, size, is_automatic=True, is_above_spec=True)
     elif growth.has_outgrown_spec(context, claim) and not _exceeds(claim, storage.size):
-        yield GrowVolume(claim.name, claim.uid, claim.size)  # only removes the annotation
+        yield MarkWithinSpec(claim.name, claim.uid)
 
 
 def has_capacity(claim: VolumeClaim) -> bool:

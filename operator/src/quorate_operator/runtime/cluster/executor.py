@@ -47,6 +47,7 @@ from quorate_operator.plan.actions import (
     MarkLeader,
     MarkNodeMissing,
     MarkVolume,
+    MarkWithinSpec,
     OwnVolume,
     RaiseLevel,
     Readmit,
@@ -77,6 +78,7 @@ ClaimAction = (
     GrowVolume
     | ReduceVolumeRequest
     | MarkVolume
+    | MarkWithinSpec
     | MarkDrained
     | MarkNodeMissing
     | OwnVolume
@@ -160,6 +162,7 @@ class PlanExecutor:
                 GrowVolume()
                 | ReduceVolumeRequest()
                 | MarkVolume()
+                | MarkWithinSpec()
                 | MarkDrained()
                 | MarkNodeMissing()
                 | OwnVolume()
@@ -296,7 +299,7 @@ class PlanExecutor:
                 await self._merge(observed, CLAIM, name, metadata)
             case DropClaim(name, uid, version) | DeleteVolume(name, uid, version):
                 await self._delete(observed, CLAIM, name, Preconditions(uid, version))
-            case MarkNodeMissing() | OwnVolume():
+            case MarkNodeMissing() | MarkWithinSpec() | OwnVolume():
                 await self._update_claim_metadata(observed, action)
 
     async def _resize(
@@ -326,11 +329,13 @@ class PlanExecutor:
             await self._merge(observed, CLAIM, action.name, metadata)
 
     async def _update_claim_metadata(
-        self, observed: Observed, action: MarkNodeMissing | OwnVolume
+        self, observed: Observed, action: MarkNodeMissing | MarkWithinSpec | OwnVolume
     ) -> None:
         match action:
             case MarkNodeMissing(name, uid, since):
                 metadata: Json = {"uid": uid, "annotations": {NODE_GONE_ANNOTATION: since or None}}
+            case MarkWithinSpec(name, uid):
+                metadata = {"uid": uid, "annotations": {ABOVE_SPEC_ANNOTATION: None}}
             case OwnVolume(name, uid, version, owners):
                 metadata = {
                     "uid": uid,
