@@ -5,6 +5,7 @@ import pytest
 from quorate_operator.plan.rollout import restart_safety
 from quorate_operator.plan.status import progress
 from quorate_operator.plan.status import stalls as rules
+from quorate_operator.runtime.cluster import executor
 from quorate_testkit.operator.simulation import stalls
 from quorate_testkit.operator.simulation.user_actions import UserActions
 
@@ -22,6 +23,17 @@ STORIES = {
         (stalls.creates_an_unreplicated_topic, stalls.strands_a_broker, stalls.raises_the_factors),
         (restart_safety, "_without_waiting_moves", lambda survey, _: survey),
         "does not say what to do",
+    ),
+    "setting": ((stalls.misspells_a_setting,), (executor, "CONFIG_ADVICE", ""), "does not say"),
+    "expansion": (
+        (stalls.grows_fixed_volumes,),
+        (executor, "EXPANSION_ADVICE", ""),
+        "does not say",
+    ),
+    "growth": (
+        (stalls.fills_growing_disks,),
+        (rules, "_find_grown_pods", lambda *_: []),
+        "converged by itself",
     ),
     "racks": ((stalls.asks_for_unknown_racks,), (progress, "_UNMET", ()), "is not Stalled"),
 }

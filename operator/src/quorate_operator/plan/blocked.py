@@ -119,7 +119,8 @@ MESSAGES: Final = {
     Reason.HELD: "{} cannot be deleted, so its volume is kept. The deletion waits until its"
     " finalizers are removed",
     Reason.DISK_FULL: "the disk of {} is full, so produce requests are rejected until space is"
-    " freed. Increase storage.size, which takes seconds, or reduce the retention of topics",
+    " freed. Increase storage.size, or storage.maxSize if it is set, or reduce the retention of"
+    " topics",
     Reason.DISKS_LOST: "all disks of cluster {} are lost, and brokers with empty disks can"
     " only join a running cluster. Restore the old volumes, or delete the BrokerCluster and"
     " create it again to start without data",

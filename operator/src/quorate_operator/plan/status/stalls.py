@@ -13,14 +13,14 @@ from __future__ import annotations
 from typing import Final
 
 from quorate_operator.plan import quantity
-from quorate_operator.plan.actions import Apply, Recreate, Restart
+from quorate_operator.plan.actions import Apply, GrowVolume, Recreate, Restart
 from quorate_operator.plan.blocked import NEEDS_MANUAL_ACTION, Blocked, Reason
 from quorate_operator.plan.condition_inputs import ExecutionResult
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.membership import scaling
 from quorate_operator.plan.rollout import outdated
 from quorate_operator.plan.status import disks
-from quorate_operator.plan.volumes import volumes
+from quorate_operator.plan.volumes import growth, volumes
 
 FACTOR_CHANGE_S: Final = 60.0
 """The time for the operator or the balancer to lower the replication factors that a drain needs.
@@ -36,7 +36,7 @@ def needs_person(context: ReconcileContext, passed: ExecutionResult, one: Blocke
     if one.reason is Reason.DRAIN_STUCK:
         return scaling.has_stood_still(context, FACTOR_CHANGE_S)
     if one.reason is Reason.DISK_FULL:
-        return one.subject not in find_relieved_pods(context)
+        return one.subject not in (*find_relieved_pods(context), *_find_grown_pods(context, passed))
     return one.reason in NEEDS_MANUAL_ACTION
 
 
@@ -49,6 +49,13 @@ def _is_being_replaced(context: ReconcileContext, passed: ExecutionResult, pod: 
             case Restart() if action.pod == pod:
                 return True
     return outdated.is_awaiting_controller(context.workload("broker"))
+
+
+def _find_grown_pods(context: ReconcileContext, passed: ExecutionResult) -> list[str]:
+    """Returns the pods whose volume this pass has begun to expand."""
+    grown = {one.name for one in passed.actions if isinstance(one, GrowVolume)}
+    claims = (one for one in context.observed.volumes if one.name in grown)
+    return [context.names.broker_pod(one.ordinal + 1) for one in claims]
 
 
 def find_relieved_pods(context: ReconcileContext) -> list[str]:
@@ -64,5 +71,9 @@ def find_relieved_pods(context: ReconcileContext) -> list[str]:
     for claim in context.observed.volumes:
         size, capacity = quantity.parse(claim.size), quantity.parse(claim.capacity)
         if claim.name in resizing or (size and capacity and capacity < size):
+            found.add(context.names.broker_pod(claim.ordinal + 1))
+    for claim, wanted in growth.list_reports(context):
+        is_outdated = 0 < (wanted or 0) <= growth.count_bytes(claim.capacity)
+        if is_outdated and growth.has_outgrown_spec(context, claim):
             found.add(context.names.broker_pod(claim.ordinal + 1))
     return [pod for pod in full if pod in found]

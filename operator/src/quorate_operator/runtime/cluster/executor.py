@@ -85,6 +85,8 @@ ClaimAction = (
     | DropClaim
     | DeleteVolume
 )
+CONFIG_ADVICE = "Correct or remove that in spec.config"
+EXPANSION_ADVICE = "Allow the expansion in the StorageClass or the quota, or restore storage.size"
 TRIES = 5
 """The number of attempts for a write that is retried after a resource version conflict."""
 
@@ -116,7 +118,7 @@ class PlanExecutor:
             except ConfigRefused as error:
                 LOGGER.warning("%s: cannot %s: %s", observed.key, action, error)
                 config_refused |= error.problems
-                refused.append(f"cannot {action}: {error}")
+                refused.append(f"cannot {action}: {error}. {CONFIG_ADVICE}")
             except AdminError as error:
                 LOGGER.warning("%s: cannot %s: %s", observed.key, action, error)
                 failed.append(f"cannot {action}: {error}")
@@ -130,7 +132,7 @@ class PlanExecutor:
                 if error.final and isinstance(action, GrowVolume) and action.is_automatic:
                     growth_refused[action] = sentence
                 else:
-                    (refused if error.final else failed).append(sentence)
+                    (refused if error.final else failed).append(sentence + _advise(action, error))
             else:
                 LOGGER.info("%s: %s", observed.key, action)
         return ExecutionResult(
@@ -458,6 +460,10 @@ def _require_observed_object(observed: Observed, manifest: Json) -> Json:
         return _require_version(manifest, kube.CREATE_ONLY_VERSION)
     uid = metadata.get("uid") or (found or {})["metadata"]["uid"]
     return {**manifest, "metadata": {**metadata, "uid": uid}}
+
+
+def _advise(action: Action, error: KubeError) -> str:
+    return f". {EXPANSION_ADVICE}" if error.final and isinstance(action, GrowVolume) else ""
 
 
 def _require_version(manifest: Json, version: str) -> Json:

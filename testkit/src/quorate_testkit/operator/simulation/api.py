@@ -191,6 +191,8 @@ class Api:
         claim = self._cluster.find("persistentvolumeclaims", name)
         if claim is not None and claim["status"].get("phase") != "Bound":
             raise KubeError(422, f"claim {name} is not bound, and its size cannot be changed")
+        if not self._cluster.allows_expansion:
+            raise KubeError(403, "the storageclass that provisions the pvc must support resize")
 
     async def delete(self, kind: str, namespace: str, name: str, *, only: Preconditions) -> None:
         plural = KINDS[kind][1]

@@ -18,6 +18,7 @@ from typing import Final
 
 from quorate_operator.clients.admin import AdminError
 from quorate_operator.facts import LeaderTerm, Member, Partition, SecurityStatus, Survey, View
+from quorate_operator.plan.volumes.growth import count_bytes
 from quorate_testkit.operator.objects import Json
 from quorate_testkit.operator.simulation.cluster import Cluster, now_s
 from quorate_testkit.operator.simulation.loop import pass_time
@@ -84,6 +85,8 @@ class Brokers:
         self.leader = NOBODY
         self.term = 0
         self.groups: dict[str, Group] = {}
+        self.needed_bytes = 0
+        """The disk of a broker is full while its volume is smaller than this."""
         self.settings = Shared()
         self.topics = TopicStore()
         """Topics that clients see; `groups` has the partitions that restarts depend on."""
@@ -239,7 +242,7 @@ class Brokers:
         return (
             self._cluster.standing(),
             (self.formed, self.leader, self.term, self.settings.version, self._questions),
-            (self.topics.version, self.users.version),
+            (self.topics.version, self.users.version, self.needed_bytes),
             tuple(self.members.items()),
             (*self.draining, NOBODY, *self.departed),
             tuple((one.disk, one.up, one.cut, one.retired) for one in self.processes.values()),
@@ -447,6 +450,7 @@ class Brokers:
 
     def _known(self, up: Mapping[int, Process]) -> View:
         """The view of brokers that are members."""
+        full = {node_id for node_id, one in up.items() if self.needed_bytes and self._is_full(one)}
         standings = {node_id: self.settings.standing(one.began_with) for node_id, one in up.items()}
         return View(
             version=1,
@@ -454,7 +458,15 @@ class Brokers:
             leader=LeaderTerm(self.leader, self.term) if self.leader != NOBODY else None,
             transitions=self.term,
             members=tuple(
-                Member(node_id, disk, "1", node_id in self.draining, config=standings.get(node_id))
+                Member(
+                    node_id,
+                    disk,
+                    "1",
+                    node_id in self.draining,
+                    config=standings.get(node_id),
+                    disk_full=node_id in full,
+                    disk_wanted_bytes=self.needed_bytes if node_id in full else 0,
+                )
                 for node_id, disk in sorted(self.members.items())
             ),
             flanking=(),
@@ -469,6 +481,11 @@ class Brokers:
             topics_version=self.topics.version,
             users_version=self.users.version,
         )
+
+    def _is_full(self, one: Process) -> bool:
+        claim = self._cluster.claim_of(one.pod) or {}
+        capacity = claim.get("status", {}).get("capacity")
+        return bool(capacity) and count_bytes(capacity["storage"]) < self.needed_bytes
 
     def survey(self) -> Survey:
         """The survey that the leader returns."""

@@ -79,6 +79,9 @@ class Cluster:
         """Objects of other tools: the simulated controllers ignore them."""
         self.pod_events: dict[str, Json] = {}
         """The StatefulSet controller's last event for each pod that a quota has refused."""
+        self.allows_expansion = True
+        self.expects_refusals = False
+        """Whether the user has asked for something that Kubernetes or the brokers refuse."""
         self.work = 1
         """Load, as the number of flanking nodes that it needs."""
         self.leaving = False

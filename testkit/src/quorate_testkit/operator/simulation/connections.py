@@ -12,7 +12,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NoReturn
 
-from quorate_operator.clients.admin import AdminError
+from quorate_operator.clients.admin import AdminError, ConfigRefused
 from quorate_operator.facts import (
     ChangeError,
     Credentials,
@@ -29,6 +29,7 @@ from quorate_operator.processor_facts import ProcessorFacts
 from quorate_testkit.operator.simulation.api import Life
 from quorate_testkit.operator.simulation.brokers import NOBODY, Brokers
 from quorate_testkit.operator.simulation.loop import pass_time
+from quorate_testkit.operator.simulation.sharing import UNKNOWN_SETTING
 
 DETECTION_S: Final = 5.0
 """Longest time until a broker that hangs counts as failed; a stopped one fails immediately."""
@@ -109,8 +110,11 @@ class ModelAdmin:
 
     async def configure(self, host: str, put: Mapping[str, str], drop: tuple[str, ...]) -> None:
         await self._reach(host)
-        self._brokers.settings.change(put, drop)
-        await self._done(f"configure {dict(put)} without {list(drop)}")
+        known = {name: text for name, text in put.items() if name != UNKNOWN_SETTING}
+        self._brokers.settings.change(known, drop)
+        await self._done(f"configure {known} without {list(drop)}")
+        if UNKNOWN_SETTING in put:
+            raise ConfigRefused({UNKNOWN_SETTING: "unknown setting"})
 
     async def raise_level(self, host: str, level: int) -> None:
         raise AssertionError("the simulated brokers have no feature levels")

@@ -174,7 +174,7 @@ class Operator:
             self._watcher.broken(f"a pass failed: {bug}")
 
     def ended(self, result: Result) -> None:
-        if result.outcome == "refused":
+        if result.outcome == "refused" and not self._cluster.expects_refusals:
             self._watcher.broken("the API server's rules refuse what the operator asks for")
         for reason in sorted(result.blocked):
             self._watcher.saw(f"blocked: {reason}")

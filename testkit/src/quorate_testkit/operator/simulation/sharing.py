@@ -12,6 +12,7 @@ from typing import Final
 from quorate_operator.facts import AppliedSettings
 
 NEEDS_RESTART: Final = "raft.heartbeat.interval.ms"
+UNKNOWN_SETTING: Final = "proxy.misspelled"
 
 
 class Shared:

@@ -24,6 +24,7 @@ from quorate_testkit.operator.simulation.cluster import NAMESPACE, now_s
 from quorate_testkit.operator.simulation.controllers import OVER_QUOTA
 from quorate_testkit.operator.simulation.faults import KEY
 from quorate_testkit.operator.simulation.options import Options
+from quorate_testkit.operator.simulation.sharing import UNKNOWN_SETTING
 from quorate_testkit.operator.simulation.user_actions import Deed, UserActions
 from quorate_testkit.operator.simulation.world import CALM_S, Report, World, play
 
@@ -31,6 +32,8 @@ LOOK_S: Final = 10.0
 REACTION_S: Final = 90.0
 """The time for a repair outside the spec to show in the status. An edit of the spec gets none."""
 MAX_REMEDIES: Final = 8
+ENOUGH: Final = "30Gi"
+"""A size of the volumes that ends `fills_the_disks`."""
 TIMEOUTS: Final = {"updateStrategy": {"timeoutPerNode": "2m"}, "scaling": {"timeout": "3m"}}
 """Shorter than the defaults, because a blocked operation costs a pass every two seconds."""
 PATIENCE_S: Final = (60.0, 60.0, 200.0)
@@ -80,7 +83,40 @@ def asks_for_unknown_racks(user: UserActions) -> bool:
     return user.asks_for_racks_or_not()
 
 
+def misspells_a_setting(user: UserActions) -> bool:
+    user.cluster.expects_refusals = True
+    return user.edit(config={UNKNOWN_SETTING: "1", "num.partitions": "2"})
+
+
+def fills_the_disks(user: UserActions) -> bool:
+    user.brokers.needed_bytes = 20 << 30
+    return True
+
+
+def fills_growing_disks(user: UserActions) -> bool:
+    return _fill_up_to(user, ENOUGH)
+
+
+def outgrows_the_maximum(user: UserActions) -> bool:
+    return _fill_up_to(user, "15Gi")
+
+
+def _fill_up_to(user: UserActions, maximum: str) -> bool:
+    return user.edit(storage=user.spec["storage"] | {"maxSize": maximum}) and fills_the_disks(user)
+
+
+def grows_fixed_volumes(user: UserActions) -> bool:
+    user.cluster.allows_expansion = False
+    user.cluster.expects_refusals = True
+    return user.grows_the_volumes()
+
+
 DEEDS: Final[tuple[Deed, ...]] = (
+    misspells_a_setting,
+    fills_the_disks,
+    fills_growing_disks,
+    outgrows_the_maximum,
+    grows_fixed_volumes,
     exceeds_the_quota,
     strands_a_broker,
     creates_an_unreplicated_topic,
@@ -174,6 +210,9 @@ class Person:
             r"its finalizers are removed": lambda _: user.lets_pods_go(),
             r"delete the object": lambda _: user.strangers.leave(),
             r"(?<=node )\S+(?= has no label)": self._label,
+            r"\S+(?=: unknown setting. Correct or remove)": self._remove_setting,
+            r"Increase storage.size, or storage.maxSize if it is set": self._enlarge,
+            r"Allow the expansion": lambda _: setattr(user.cluster, "allows_expansion", True),
         }
         self._world.note(f"the person reads: {message}")
         steps = [(do, it) for words, do in remedies.items() for it in re.findall(words, message)]
@@ -186,6 +225,14 @@ class Person:
         if user.resource["metadata"]["generation"] == generation + len(steps):
             self._counts_from_s = 0.0
         self._claimed = ""
+
+    def _remove_setting(self, name: str) -> None:
+        config = self._user.spec["config"]
+        self._user.edit(config={key: text for key, text in config.items() if key != name})
+
+    def _enlarge(self, _: str) -> None:
+        storage = self._user.spec["storage"]
+        self._user.edit(storage=storage | {"maxSize" if "maxSize" in storage else "size": ENOUGH})
 
     def _unbind(self, pod: str) -> None:
         claim = self._world.cluster.find("persistentvolumeclaims", f"data-{pod}")
