@@ -79,6 +79,8 @@ SCALED_BY_ANNOTATION: Final = "quorate.dev/scaled-by"
 DEFAULT_REQUESTS_ANNOTATION: Final = "quorate.dev/default-requests"
 """Records the operator's default requests from when the cluster was created, on the ConfigMap and
 the brokers' StatefulSet."""
+PENDING_REVISION_ANNOTATION: Final = "quorate.dev/pending-revision"
+"""Names on the brokers' StatefulSet the revision that waits for an approval or a window."""
 ACCEPTED_SETTINGS_ANNOTATION: Final = "quorate.dev/accepted-settings"
 """Records on the ConfigMap the brokers' values of the settings in `spec.config`, as JSON."""
 GROWN_ANNOTATION: Final = "quorate.dev/grown-to"

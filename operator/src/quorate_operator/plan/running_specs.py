@@ -15,10 +15,12 @@ from typing import Final
 
 import pydantic
 
-from quorate_operator.facts import StoredSpec
+from quorate_operator.facts import Json, StoredSpec
 from quorate_operator.manifests import config_file, listeners, security
 from quorate_operator.model.cluster import BrokerClusterSpec
 from quorate_operator.model.listeners import Listener
+from quorate_operator.model.node_settings import is_node_setting
+from quorate_operator.names import CONFIG_HASH_ANNOTATION
 from quorate_operator.plan.context import ReconcileContext, memoize
 
 CLIENTS_ANNOTATION: Final = "quorate.dev/client-listeners"
@@ -26,9 +28,36 @@ CLIENTS_ANNOTATION: Final = "quorate.dev/client-listeners"
 
 
 def find_old_digests(context: ReconcileContext) -> set[str]:
-    """Returns the digests of the pods that started with another configuration than the spec's."""
+    """Returns the digests of the pods that started with another configuration than the spec's.
+    If restarts can wait, the pod template counts too, because an evicted pod returns with it."""
     running = {pod.config_hash for pod in context.observed.pods_of("broker")}
+    strategy = context.spec.update_strategy
+    if strategy.type == "Supervised" or strategy.windows:
+        running.add(read_template_digest(context.workload("broker")))
     return running - {"", _digest(context, context.spec)}
+
+
+def read_template_digest(workload: Json) -> str:
+    metadata = workload.get("spec", {}).get("template", {}).get("metadata", {})
+    return str((metadata.get("annotations") or {}).get(CONFIG_HASH_ANNOTATION, ""))
+
+
+def with_configuration(context: ReconcileContext, digest: str) -> ReconcileContext:
+    """Returns the context of an old digest, with every later change that leaves the digest as it
+    is, such as the image, the number of brokers or the super users."""
+    spec = BrokerClusterSpec.model_validate(find_stored(context)[digest].spec)
+    dynamic = {key: text for key, text in context.spec.config.items() if not is_node_setting(key)}
+    wanted = dict(context.spec) | {"config": dynamic | config_file.node_settings(spec)}
+    for name, value in wanted.items():
+        changed = spec.model_copy(update={name: value})
+        if value != getattr(spec, name) and _digest(context, changed) == digest:
+            spec = changed
+    return _with_spec(context, spec)
+
+
+def _with_spec(context: ReconcileContext, spec: BrokerClusterSpec) -> ReconcileContext:
+    observed = dataclasses.replace(context.observed, specs=())
+    return dataclasses.replace(context, spec=spec, observed=observed)
 
 
 @memoize
@@ -58,8 +87,7 @@ def find_earlier(context: ReconcileContext) -> dict[str, ReconcileContext]:
             "metrics": (spec if spec.metrics.enabled else old).metrics,
         }
         if (earlier := spec.model_copy(update=served)) != spec:
-            observed = dataclasses.replace(context.observed, specs=())
-            found[digest] = dataclasses.replace(context, spec=earlier, observed=observed)
+            found[digest] = _with_spec(context, earlier)
     return found
 
 
@@ -67,6 +95,13 @@ def find_unserved(context: ReconcileContext) -> list[Listener]:
     """Returns the spec's listeners that some broker does not serve yet."""
     served = [one.spec.listeners for one in find_earlier(context).values()]
     return [one for one in context.spec.listeners if any(one not in each for each in served)]
+
+
+def find_retiring_tls_listeners(context: ReconcileContext) -> list[Listener]:
+    """Returns the TLS listeners that only old pods have. They need their certificates to start."""
+    wanted = {one.name for one in context.spec.listeners if one.tls}
+    served = (one for each in find_earlier(context).values() for one in each.spec.listeners)
+    return [one for one in served if one.tls and one.name not in wanted]
 
 
 def for_clients(context: ReconcileContext) -> ReconcileContext:

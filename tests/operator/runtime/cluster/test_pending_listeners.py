@@ -1,9 +1,15 @@
 """Whatever belongs to a change of the listeners waits for the restart of the brokers."""
 
 import asyncio
+import datetime
+import json
 
+from quorate_operator.manifests import config_file
+from quorate_operator.names import APPROVED_ANNOTATION, Names
+from quorate_testkit.operator.fake_admin import survey
 from quorate_testkit.operator.objects import copied
-from quorate_testkit.operator.reconcile_harness import running_reconciler
+from quorate_testkit.operator.reconcile_harness import BC, running_reconciler
+from quorate_testkit.operator.scene import KEY
 
 INTERNAL = {"name": "internal", "port": 9092, "authentication": {"type": "none"}}
 OUTSIDE = INTERNAL | {"name": "out", "port": 9094, "type": "clusterIP"}
@@ -17,6 +23,8 @@ def supervised(story):
         async with running_reconciler(scene) as harness:
             harness.edit(listeners=[INTERNAL, OUTSIDE], updateStrategy={"type": "Supervised"})
             harness.edit(schemaRegistry={"enabled": True})
+            await harness.run()
+            run_controllers(harness)
             await harness.converge()
             await story(harness)
 
@@ -28,18 +36,34 @@ def supervised(story):
 
 async def change(harness, **fields):
     harness.edit(**fields)
-    harness.fake.revision += "x"
     await harness.run()
-    result = await restart(harness)
+    result = await evict(harness)
     assert harness.condition("UpToDate")["reason"] == "AwaitingApproval"
     return result
 
 
+def approve(harness):
+    revision = harness.status["rollout"]["revision"]
+    harness.fake.objects[BC]["metadata"]["annotations"] = {APPROVED_ANNOTATION: revision}
+
+
 async def restart(harness, *ordinals):
+    approve(harness)
+    await harness.run()
+    return await evict(harness, *ordinals)
+
+
+def run_controllers(harness):
+    template = find(harness, "statefulsets", "broker")["spec"]["template"]
+    harness.fake.revision = config_file.digest(json.dumps(template, sort_keys=True))
+    harness.fake.run_controllers()
+
+
+async def evict(harness, *ordinals):
     for ordinal in ordinals:
         del harness.fake.objects["pods", "shop", f"orders-broker-{ordinal}"]
     for _ in range(4):
-        harness.fake.run_controllers()
+        run_controllers(harness)
         harness.fake.writes.clear()
         result = await harness.run()
     assert not harness.fake.writes
@@ -172,3 +196,99 @@ async def test_a_port_is_no_longer_exposed_once_it_has_lost_its_authentication(h
         assert list_exposed(harness) == {"orders-out-1", "orders-out-2"}
         assert peers[0] in allowed(harness)[9094]
         await restart(harness, 1, 2)
+
+
+def for_brokers(harness):
+    """Returns what a broker would start with now."""
+    template = copied(find(harness, "statefulsets", "broker")["spec"]["template"])
+    (volume,) = (one for one in template["spec"]["volumes"] if one["name"] == "config")
+    key = volume["configMap"]["items"][0]["key"]
+    return template, find(harness, "configmaps", "config")["data"][key]
+
+
+@supervised
+async def test_evicted_brokers_return_with_the_running_configuration(harness):
+    before = for_brokers(harness)
+    secure = [INTERNAL | SCRAM, OUTSIDE | SCRAM | {"type": "loadbalancer", "tls": True}]
+    await change(harness, listeners=secure, tls={"enabled": True}, config={"native.enable": False})
+    for ordinal in range(3):
+        del harness.fake.objects["pods", "shop", f"orders-broker-{ordinal}"]
+        await harness.run()
+        assert (for_brokers(harness), list_exposed(harness)) == (before, set())
+    await evict(harness)
+    assert for_brokers(harness) == before
+    assert harness.condition("UpToDate")["reason"] == "AwaitingApproval"
+
+
+@supervised
+async def test_one_approval_applies_the_configuration_and_then_restarts(harness):
+    before, harness.admin.says = for_brokers(harness), survey()
+    await change(harness, config={"native.threads": 1})
+    approve(harness)
+    await change(harness, config={"native.threads": 2})
+    assert for_brokers(harness) == before
+    approve(harness)
+    await harness.run()
+    assert '"native.threads" = 2' in for_brokers(harness)[1]
+    assert "merge statefulsets/orders-broker" not in harness.fake.writes
+    for _ in range(2):
+        run_controllers(harness)
+        await harness.run()
+    assert "delete pods/orders-broker-0" in harness.fake.writes
+
+
+@supervised
+async def test_the_configuration_is_applied_when_the_window_opens_and_then_stays(harness):
+    harness.edit(updateStrategy={"windows": [{"start": "04:00", "minutes": 30}]})
+    harness.edit(config={"native.enable": False})
+    for is_applied in (False, True, True):
+        await evict(harness)
+        assert ("native.enable" in for_brokers(harness)[1]) == is_applied
+        harness.clock.moment += datetime.timedelta(hours=1)
+
+
+@supervised
+async def test_a_change_that_is_withdrawn_before_its_approval_restarts_nothing(harness):
+    await change(harness, listeners=[INTERNAL])
+    await evict(harness, 0)
+    harness.edit(listeners=[INTERNAL, OUTSIDE])
+    await evict(harness)
+    assert harness.condition("UpToDate")["status"] == "True"
+
+
+@supervised
+async def test_brokers_that_are_added_meanwhile_get_the_running_listeners(harness):
+    await change(harness, listeners=[INTERNAL, OUTSIDE | {"port": 9095}])
+    await change(harness, replicas=5, logging={"level": "debug"})
+    assert [*ports(harness, "out-4")] == [9094]
+    assert all(text in for_brokers(harness)[1] for text in ("9094", "orders-broker-4", "debug"))
+
+
+@supervised
+async def test_only_a_broker_that_cannot_start_gets_a_correction_without_approval(harness):
+    await change(harness, config={"native.enable": False})
+    for reason in ("ContainerCreating", "CrashLoopBackOff"):
+        state = {"name": "broker", "state": {"waiting": {"reason": reason}}}
+        find(harness, "pods", "broker-0")["status"] = {"containerStatuses": [state]}
+        harness.says = []
+        for _ in range(2):
+            run_controllers(harness)
+            await harness.run()
+        is_restarted = "delete pods/orders-broker-0" in harness.fake.writes
+        assert is_restarted == (reason == "CrashLoopBackOff")
+
+
+@supervised
+async def test_a_removed_listener_keeps_its_certificate_until_the_last_restart(harness):
+    def read_certificate():
+        secret = harness.fake.objects["secrets", "shop", Names(KEY).broker_certificates]
+        return secret["data"].get("listener-out.crt")
+
+    await change(harness, listeners=[INTERNAL, OUTSIDE | {"tls": True}], tls={"enabled": True})
+    await restart(harness, 0, 1, 2)
+    before = read_certificate()
+    await change(harness, listeners=[INTERNAL])
+    assert before
+    assert read_certificate() == before
+    await restart(harness, 0, 1, 2)
+    assert not read_certificate()

@@ -29,7 +29,7 @@ from quorate_operator.names import (
     RENEW_CA_ANNOTATION,
     Names,
 )
-from quorate_operator.plan import cluster_state
+from quorate_operator.plan import cluster_state, running_specs
 from quorate_operator.plan.certificates import authorities, contents, hosts, rotation
 from quorate_operator.plan.certificates.authorities import CaStates
 from quorate_operator.plan.certificates.contents import CertificateInputs
@@ -88,10 +88,13 @@ def collect_inputs(context: ReconcileContext, own: OwnCertificates) -> Certifica
             one.name: hosts.find_listener_hosts(
                 one, context.names, brokers, assigned[one.name], domain
             )
-            for one in context.spec.listeners
+            for one in (
+                *context.spec.listeners,
+                *running_specs.find_retiring_tls_listeners(context),
+            )
             if one.tls
         },
-        own.in_use,
+        {**own.retiring, **own.in_use},
         security.find_internal_listener(context.spec, security.REQUIRE).name,
         context.spec.schema_registry.enabled,
         domain,

@@ -19,6 +19,7 @@ from quorate_operator.certificates.authority import Authority
 from quorate_operator.certificates.issuing import KeyPair
 from quorate_operator.manifests.secrets import Secret
 from quorate_operator.model.listeners import Listener
+from quorate_operator.plan import running_specs
 from quorate_operator.plan.certificates import contents
 from quorate_operator.plan.certificates.contents import Files, OwnCertificate
 from quorate_operator.plan.condition_inputs import list_some
@@ -39,6 +40,8 @@ class OwnCertificates:
     """The messages for certificates that cert-manager has not issued yet."""
     incomplete: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The messages for certificates that lack host names but are used anyway."""
+    retiring: Mapping[str, OwnCertificate] = dataclasses.field(default_factory=dict)
+    """The last certificates of removed listeners, which brokers serve until they restart."""
 
     @property
     def unusable(self) -> Mapping[str, str]:
@@ -89,7 +92,12 @@ def check(
         in_use[name] = OwnCertificate(pair, files.get("ca.crt", ""))
         if lacking:
             incomplete[name] = sentence
-    return OwnCertificates(in_use, problems, pending, incomplete)
+    retiring = {
+        one.name: last
+        for one in running_specs.find_retiring_tls_listeners(context)
+        if one.certificate and (last := contents.read_own(mounted, one.name, cluster_ca))
+    }
+    return OwnCertificates(in_use, problems, pending, incomplete, retiring)
 
 
 def _loses_hosts(lacking: frozenset[str], before: OwnCertificate | None) -> bool:

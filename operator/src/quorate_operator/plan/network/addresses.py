@@ -53,7 +53,7 @@ def certificate_hosts(context: ReconcileContext) -> dict[str, tuple[str, ...]]:
     it also covers the hosts that they advertise until their restart."""
     found = _find_hosts(context)
     for earlier in map(_find_hosts, running_specs.find_earlier(context).values()):
-        found = {name: tuple(sorted({*found[name], *earlier.get(name, ())})) for name in found}
+        found |= {name: tuple(sorted({*found.get(name, ()), *earlier[name]})) for name in earlier}
     return found
 
 

@@ -3,7 +3,7 @@
 A restart can wait for days, for an approval or a maintenance window.
 
     object                                      changes
-    the brokers' pod template and file          at once, so that a restarted broker is up to date
+    the brokers' pod template and file          when the restart is allowed (`pending_config.py`)
     objects of an additional listener           at once, because addresses take time to assign
     a broker's own Service and route            when that broker restarts
     the bootstrap Service, NetworkPolicies      get new ports at once, and keep the old ones
@@ -24,9 +24,10 @@ from typing import Final
 from quorate_operator.facts import Json
 from quorate_operator.manifests import listeners, security
 from quorate_operator.model.listeners import Listener
-from quorate_operator.names import APPLIED_ANNOTATION
-from quorate_operator.plan import running_specs
+from quorate_operator.names import APPLIED_ANNOTATION, PENDING_REVISION_ANNOTATION
+from quorate_operator.plan import cluster_state, running_specs
 from quorate_operator.plan.context import ReconcileContext
+from quorate_operator.plan.rollout import pending_config, revisions
 
 Manifests = Mapping[tuple[str, str], Json]
 _EXPOSING: Final = ("Service", "EndpointSlice", "TLSRoute", "Route", "PodMonitor")
@@ -38,9 +39,14 @@ def render_desired(
 ) -> tuple[Json, ...]:
     """Returns the objects that should exist now. `render` returns the objects of one spec."""
     desired = _by_name(render(context))
+    workload = desired["StatefulSet", context.names.workload("broker")]
+    if kept := pending_config.find_kept_digest(context, workload):
+        running = _by_name(render(running_specs.with_configuration(context, kept)))
+        desired = _keep_brokers(context, running, desired)
     for digest, earlier in reversed(running_specs.find_earlier(context).items()):
         old = _by_name(render(earlier))
-        desired = _by_name(tuple(_keep_reachable(context, digest, old, desired)))
+        starting = _find_starting_ordinals(context, digest) if digest == kept else set()
+        desired = _by_name(tuple(_keep_reachable(context, digest, starting, old, desired)))
         if earlier is running_specs.for_clients(context):
             desired = _keep_flanking(context, old, desired)
     return tuple(_record_clients(context, desired).values())
@@ -50,16 +56,39 @@ def _record_clients(context: ReconcileContext, desired: Manifests) -> Manifests:
     if not (record := running_specs.record_clients(context)):
         return desired
     key = ("ConfigMap", context.names.config)
-    metadata = desired[key]["metadata"]
-    annotations = metadata["annotations"] | {running_specs.CLIENTS_ANNOTATION: record}
-    annotations[APPLIED_ANNOTATION] += f"-{record}"
-    return {**desired, key: desired[key] | {"metadata": metadata | {"annotations": annotations}}}
+    return {**desired, key: _annotate(desired[key], running_specs.CLIENTS_ANNOTATION, record)}
+
+
+def _annotate(manifest: Json, name: str, value: str) -> Json:
+    annotations = manifest["metadata"]["annotations"] | {name: value}
+    annotations[APPLIED_ANNOTATION] += f"-{value}"
+    return manifest | {"metadata": manifest["metadata"] | {"annotations": annotations}}
+
+
+def _keep_brokers(context: ReconcileContext, old: Manifests, new: Manifests) -> Manifests:
+    workload = ("StatefulSet", context.names.workload("broker"))
+    config = ("ConfigMap", context.names.config)
+    files = {name: text for name, text in old[config]["data"].items() if name != _FLANKING_FILE}
+    pending = revisions.name_in_advance(new[workload])
+    return {
+        **new,
+        config: _combine(old[config], new[config], "data", files),
+        workload: _annotate(old[workload], PENDING_REVISION_ANNOTATION, pending),
+    }
+
+
+def _find_starting_ordinals(context: ReconcileContext, digest: str) -> set[int]:
+    """Returns the evicted and the added brokers, which are about to run the template's digest."""
+    pods = context.observed.pods_of("broker")
+    others = {pod.ordinal for pod in pods if not pod.is_new or pod.config_hash != digest}
+    return set(range(cluster_state.derive(context).brokers)) - others
 
 
 def _keep_reachable(
-    context: ReconcileContext, digest: str, old: Manifests, new: Manifests
+    context: ReconcileContext, digest: str, starting: set[int], old: Manifests, new: Manifests
 ) -> Iterator[Json]:
-    """Yields the new objects, changed so that clients still reach the pods with this digest."""
+    """Yields the new objects, changed so that clients still reach the pods with this digest, and
+    the brokers that are `starting` with it."""
     opened = _find_opened_listeners(context, digest)
     unsafe = {listeners.bootstrap_service(one, context.names) for one in opened}
     unsafe |= {
@@ -68,9 +97,16 @@ def _keep_reachable(
         for pod in context.observed.pods_of("broker")
         if pod.config_hash not in running_specs.find_earlier(context)
     }
-    waiting = _find_waiting_names(context, digest) - unsafe
+    waiting = _find_waiting_names(context, digest, starting) - unsafe
+    needed = {
+        context.names.listener_service(one.name, ordinal)
+        for one in running_specs.find_earlier(context)[digest].spec.listeners
+        for ordinal in starting
+    }
     # An old object that could never be created must not stall the spec that corrects the mistake.
-    live = {key: one for key, one in old.items() if key in context.observed.children}
+    live = {
+        key: one for key, one in old.items() if key in context.observed.children or key[1] in needed
+    }
     for (kind, name), manifest in new.items():
         before = old.get((kind, name))
         labels = manifest["metadata"].get("labels", {})
@@ -111,11 +147,12 @@ def _find_opened_listeners(context: ReconcileContext, digest: str) -> list[Liste
     ]
 
 
-def _find_waiting_names(context: ReconcileContext, digest: str) -> set[str]:
+def _find_waiting_names(context: ReconcileContext, digest: str, starting: set[int]) -> set[str]:
     """Names the Services and routes that lead to a changed listener of these pods."""
     names, served = context.names, running_specs.find_earlier(context)[digest].spec.listeners
     taken = {it for one in served for it in (one.name, one.port)}
-    pods = [pod for pod in context.observed.pods_of("broker") if pod.config_hash == digest]
+    pods = context.observed.pods_of("broker")
+    ordinals = starting | {pod.ordinal for pod in pods if pod.config_hash == digest}
     unguarded = {one.name for one in served if not security.authenticates(one)}
     found = set()
     for one in context.spec.listeners:
@@ -124,7 +161,7 @@ def _find_waiting_names(context: ReconcileContext, digest: str) -> set[str]:
                 security.authenticates(one) and one.name in unguarded
             ):
                 found.add(listeners.bootstrap_service(one, names))
-            found.update(names.listener_service(one.name, pod.ordinal) for pod in pods)
+            found.update(names.listener_service(one.name, ordinal) for ordinal in ordinals)
     return found
 
 

@@ -37,6 +37,23 @@ def find_outdated(
     context: ReconcileContext, cluster: ClusterState
 ) -> list[tuple[Pod, RestartReason]]:
     """Returns the outdated brokers with the reasons, sorted by ordinal."""
+    found = find_restartable(context, cluster)
+    if not revisions.find_pending(context):
+        return found
+    reasons = {pod.name: why for pod, why in found}
+    pods = sorted(context.observed.pods_of("broker"), key=lambda one: one.ordinal)
+    return [
+        (pod, reasons.get(pod.name, RestartReason.CONFIG))
+        for pod in pods
+        if pod.ordinal < cluster.brokers
+    ]
+
+
+@memoize
+def find_restartable(
+    context: ReconcileContext, cluster: ClusterState
+) -> list[tuple[Pod, RestartReason]]:
+    """Returns the brokers that a restart would change now, so a pending revision does not count."""
     if not is_known(context):
         return []
     workload = context.workload("broker")

@@ -16,10 +16,31 @@ approval covers all equivalent revisions.
 from __future__ import annotations
 
 from quorate_operator.facts import Json, Template
-from quorate_operator.manifests import managed_fields
-from quorate_operator.names import CONFIG_HASH_ANNOTATION, MANAGER, TEMPLATE_INPUTS_ANNOTATION
+from quorate_operator.manifests import config_file, managed_fields
+from quorate_operator.names import (
+    CONFIG_HASH_ANNOTATION,
+    MANAGER,
+    PENDING_REVISION_ANNOTATION,
+    TEMPLATE_INPUTS_ANNOTATION,
+)
+from quorate_operator.plan import running_specs
 from quorate_operator.plan.context import ReconcileContext
 from quorate_operator.plan.objects.differences import find_differences
+
+
+def name_in_advance(workload: Json) -> str:
+    """Names the revision of a StatefulSet's template, which Kubernetes does only after an apply."""
+    inputs = _annotation(workload, TEMPLATE_INPUTS_ANNOTATION)
+    return config_file.digest(inputs + running_specs.read_template_digest(workload))
+
+
+def find_pending(context: ReconcileContext) -> str:
+    """Returns the revision that the StatefulSet does not have yet (`pending_config.py`), or ""."""
+    workload = context.workload("broker")
+    if not (pending := _annotation(workload, PENDING_REVISION_ANNOTATION)):
+        return ""
+    is_old = running_specs.read_template_digest(workload) in running_specs.find_stored(context)
+    return pending if is_old else ""
 
 
 def needs_older_templates(context: ReconcileContext) -> bool:

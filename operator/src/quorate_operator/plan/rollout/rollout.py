@@ -102,7 +102,11 @@ def _next_restart(
     if not restarts_automatically(context):
         return Rollout()
     granted = permit.find_granted(context)
-    down = [(pod, why) for pod, why in older if _is_down(context, pod, why) and not pod.terminating]
+    down = [
+        (pod, why)
+        for pod, why in outdated.find_restartable(context, cluster)
+        if _is_down(context, pod, why) and not pod.terminating
+    ]
     if down:
         return _restart_unavailable(context, cluster, down, granted)
     if granted is not None and granted[1].name not in {pod.name for pod, _ in older}:
@@ -172,7 +176,8 @@ def _is_settled(context: ReconcileContext, cluster: ClusterState, name: str) -> 
     pod = pods.get(name)
     if pod is None:
         return False
-    if pod.terminating or name in {one.name for one, _ in outdated.find_outdated(context, cluster)}:
+    restartable = outdated.find_restartable(context, cluster)
+    if pod.terminating or name in {one.name for one, _ in restartable}:
         return True  # this pod needs another restart anyway, so do not wait for it
     return bool(pod.idle and pod.trouble) or pod.ready or name in context.observed.views
 
@@ -215,7 +220,7 @@ def _restart_step(
     )
     if context.waits_for:
         blocked += (Blocked(Reason.BUDGET, context.waits_for),)
-    if blocked or (pod.terminating and not lost):
+    if blocked or revisions.find_pending(context) or (pod.terminating and not lost):
         blocked = restart_safety.omit_transfers(blocked, cluster, pod.terminating and not lost)
         return Rollout(blocked=tuple(dict.fromkeys(blocked)), risks=risks)
     leads = cluster.leader is not None and cluster.leader.node_id == number
@@ -270,36 +275,45 @@ def _has_ephemeral_data(context: ReconcileContext) -> bool:
     return context.spec.storage.type == "ephemeral" and identity.may_have_formed(context)
 
 
-def revision(context: ReconcileContext, cluster: ClusterState) -> str:
+def revision(context: ReconcileContext, cluster: ClusterState, pending: str = "") -> str:
     """Returns the revision to roll out, which is the revision of the pod template.
 
     If a changed setting needs a restart, the version of the cluster's settings is appended.
+    `pending` names a template that is not applied yet. Once approved, it keeps that name.
     """
-    template = (context.workload("broker").get("status") or {}).get("updateRevision") or ""
+    workload = context.workload("broker")
+    template = (workload.get("status") or {}).get("updateRevision") or ""
+    approved = context.annotation(APPROVED_ANNOTATION).partition(".")[0]
+    if approved == revisions.name_in_advance(workload):
+        template = approved
+    template = pending or revisions.find_pending(context) or template
     if cluster.view is None or not config.find_pending_restarts(context, cluster):
         return str(template)
     return f"{template}.{cluster.view.config_version}"
 
 
-def find_approval_blockers(context: ReconcileContext, cluster: ClusterState) -> tuple[Blocked, ...]:
+def find_approval_blockers(
+    context: ReconcileContext, cluster: ClusterState, pending: str = ""
+) -> tuple[Blocked, ...]:
     """Returns blockers if this revision is not approved or the maintenance window is closed."""
     strategy = context.spec.update_strategy
     found = []
     if strategy.type == "Supervised":
-        asked = revision(context, cluster)
-        if not _is_approved(context, asked):
+        asked = revision(context, cluster, pending)
+        is_applied = not (pending or revisions.find_pending(context))
+        if not _is_approved(context, asked, is_applied=is_applied):
             found.append(Blocked(Reason.APPROVAL, asked))
     if strategy.windows and not windows.is_open(strategy.windows, context.observed.now):
         found.append(Blocked(Reason.WINDOW, windows.describe(strategy.windows)))
     return tuple(found)
 
 
-def _is_approved(context: ReconcileContext, asked: str) -> bool:
+def _is_approved(context: ReconcileContext, asked: str, *, is_applied: bool) -> bool:
     """Whether the revision is approved. Later changes to the pod template by admission webhooks or
     policies do not invalidate an approval."""
     approved = context.annotation(APPROVED_ANNOTATION)
     (template, _, settings), (before, _, others) = asked.partition("."), approved.partition(".")
-    is_same = template == before or revisions.is_equivalent(context, before)
+    is_same = template == before or (is_applied and revisions.is_equivalent(context, before))
     return is_same and settings == others
 
 
