@@ -124,7 +124,7 @@ def refusal(bench: Bench, command: object) -> E:
     return error.value.code
 
 
-def test_the_policy_may_keep_a_group_as_it_is() -> None:
+def test_a_disabled_migration_keeps_the_protocols_apart() -> None:
     bench = new_bench(consumer=ConsumerSettings(upgrades=False, downgrades=False))
     old = ClassicClient(bench, "t")
     settle(bench, old)
@@ -132,11 +132,24 @@ def test_the_policy_may_keep_a_group_as_it_is() -> None:
     assert type_of(bench) == "classic"
     old.leave()
     new = Client(bench, "new", "t")
-    old = ClassicClient(bench, "t")
-    settle(bench, new, old)
-    new.leave()
-    assert settle(bench, old) == [6]
-    assert type_of(bench) == "consumer"
+    settle(bench, new)
+    assert refusal(bench, join()) is E.INCONSISTENT_GROUP_PROTOCOL
+
+
+@pytest.mark.parametrize("downgrades", [False, True])
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_downgrade_does_not_wait_for_a_request(downgrades: bool, is_replaced: bool) -> None:
+    bench = new_bench(consumer=ConsumerSettings(downgrades=downgrades))
+    old = [ClassicClient(bench, "t")]
+    settle(bench, Client(bench, "new", "t", instance_id="i"), *old)
+    if is_replaced:
+        old.append(ClassicClient(bench, "t", instance_id="i"))
+        old[1].step()
+    else:
+        bench.call(leave(("", "i")))
+    bench.pass_time(1)
+    assert type_of(bench) == ("classic" if downgrades else "consumer")
+    assert sum(settle(bench, *old)) == 6
 
 
 def test_a_group_that_is_no_group_of_consumers_stays_classic(bench: Bench) -> None:
@@ -150,10 +163,11 @@ def test_members_that_cannot_share_a_protocol_are_refused(bench: Bench) -> None:
     settle(bench, new, old)
     for other in (
         join(protocols=(commands.Protocol("cooperative-sticky", b""),)),
-        join(protocol_type="connect"),
-        join("x", protocols=(commands.Protocol("range", b"no subscription"),)),
+        join(old.member_id, protocol_type="connect"),
     ):
-        assert refusal(bench, other) is E.INCONSISTENT_GROUP_PROTOCOL
+        assert bench.call(other) == commands.JoinGroupReply("", E.INCONSISTENT_GROUP_PROTOCOL)
+    malformed = join("x", protocols=(commands.Protocol("range", b"no subscription"),))
+    assert refusal(bench, malformed) is E.INCONSISTENT_GROUP_PROTOCOL
 
 
 def test_an_invalid_first_heartbeat_leaves_the_group_classic(bench: Bench) -> None:

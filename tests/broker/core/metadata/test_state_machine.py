@@ -147,6 +147,27 @@ def test_an_invalid_command_gets_kafkas_error_code_and_writes_nothing(
     assert len(leader.log) == before
 
 
+@pytest.mark.parametrize(
+    ("count", "assigned", "words"),
+    [
+        (2, None, "Topic already has 2 partition(s)."),
+        (1, None, "currently has 2 partition(s); 1 would not be an increase."),
+        (4, ((1,),), "add 2 additional partition(s), but only 1 assignment(s)"),
+        (4, ((1,), (1, 2)), "2 replica(s), but this is not consistent with previous partitions"),
+        (3, ((1, 1),), "includes the broker 1 more than once."),
+        (3, ((9,),), "includes broker 9, but no such broker is registered."),
+        (3, ((),), "includes an empty replica list."),
+    ],
+)
+def test_invalid_new_partitions_are_refused_in_kafkas_words(
+    leader: Leader, count: int, assigned: tuple[tuple[int, ...], ...] | None, words: str
+) -> None:
+    leader.do(create("t", partitions=2, replicas=1))
+    command = commands.CreatePartitions((commands.MorePartitions("t", count, assigned),))
+    assert words in str(leader.topic(leader.do(command)).message)
+    assert len(leader.machine.image.topics["t"].partitions) == 2
+
+
 def test_one_bad_topic_of_a_request_fails_no_other(leader: Leader) -> None:
     new = commands.NewTopic
     reply = leader.do(commands.CreateTopics((new("a"), new("a"), new("b", 0), new("c"))))

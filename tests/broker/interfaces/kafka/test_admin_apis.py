@@ -61,6 +61,7 @@ class TestCreateTopics:
         [
             (new("bad name"), ErrorCode.INVALID_TOPIC_EXCEPTION),
             (new(""), ErrorCode.INVALID_TOPIC_EXCEPTION),
+            (new("__cluster_metadata"), ErrorCode.INVALID_REQUEST),
             (new("ta.b"), ErrorCode.INVALID_TOPIC_EXCEPTION),
             (new("exists"), ErrorCode.TOPIC_ALREADY_EXISTS),
             (new("exists", 0), ErrorCode.TOPIC_ALREADY_EXISTS),

@@ -513,7 +513,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "leader.replication.throttled.rate": throttled_rate,
     "offsets.topic.num.partitions": offsets_topic,
     "offsets.topic.replication.factor": offsets_topic,
-    "group.min.session.timeout.ms": of_groups("min_session_timeout_ms", "5", 5),
+    "group.min.session.timeout.ms": of_groups("min_session_timeout_ms", "0", 0),
     "group.max.session.timeout.ms": of_groups("max_session_timeout_ms", "7000", 7000),
     "group.initial.rebalance.delay.ms": of_groups("initial_rebalance_delay_ms", "5", 5),
     "group.max.size": of_groups("max_size", "5", 5),
@@ -541,6 +541,9 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
         "max_assignment_interval_ms", "5000", 5000
     ),
     "group.consumer.max.size": of_consumer_groups("max_size", "5", 5),
+    "group.consumer.rebalance.heartbeat.interval.ms": of_consumer_groups(
+        "rebalance_heartbeat_interval_ms", "0", 0
+    ),
     "group.consumer.migration.policy": of_consumer_groups("upgrades", "DOWNGRADE", False),
     "group.consumer.assignors": of_consumer_groups("assignors", "range", ("range",)),
     "group.share.session.timeout.ms": of_share_groups("session_timeout_ms", "50000", 50000),

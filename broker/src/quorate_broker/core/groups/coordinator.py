@@ -191,6 +191,12 @@ class Coordinator:
                 self._delete_expired(result)
             elif key.kind in (Kind.MEMBER_SESSION, Kind.REVOCATION):
                 self.consumer.expire(result, key)
+            elif key.kind is Kind.DOWNGRADE:
+                if result.records:  # they have to be replayed first
+                    self.timers.set(key, now_ms)
+                else:
+                    self._try_downgrade(result, key.group_id)
+                break
             elif key.kind is Kind.SHARE_SESSION:
                 self.share.expire(result, key)
             else:
@@ -273,18 +279,23 @@ class Coordinator:
 
     def _handle_classic(self, result: OutcomeBuilder, ticket: int, command: ClassicCommand) -> None:
         """Handle a classic-protocol request, whichever protocol the group uses."""
-        group = self.consumer.groups.get(command.group_id)
-        if group is None or not migration.can_downgrade(group, self.settings):
+        if not self._try_downgrade(result, command.group_id):
             self._protocol_of(command.group_id).handle(result, ticket, command)
             return
-        log.info("group %s is downgraded to the classic protocol", group.group_id)
-        former = migration.downgrade(group, self._cluster, result.wall_ms)
-        self.consumer.hand_over(result, group.group_id)
-        self.classic.take_over(result, former)
         try:
             self.classic.handle(result, ticket, command)
         except KafkaError as error:  # the downgrade stays in effect even if the request fails
             result.answer(ticket, error)
+
+    def _try_downgrade(self, result: OutcomeBuilder, group_id: str) -> bool:
+        group = self.consumer.groups.get(group_id)
+        if group is None or not migration.can_downgrade(group, self.settings):
+            return False
+        log.info("group %s is downgraded to the classic protocol", group_id)
+        former = migration.downgrade(group, self._cluster, result.wall_ms)
+        self.consumer.hand_over(result, group_id)
+        self.classic.take_over(result, former)
+        return True
 
     def _heartbeat_consumer(
         self, result: OutcomeBuilder, ticket: int, command: ConsumerHeartbeat
@@ -549,4 +560,4 @@ def _check_group_id(group_id: str) -> None:
 
 
 def _not_found(group_id: str) -> KafkaError:
-    return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id!r}")
+    return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} not found.")

@@ -16,6 +16,8 @@ class ConsumerSettings:
     max_session_timeout_ms: int = 60_000
     heartbeat_interval_ms: int = 5_000
     """The heartbeat interval that the coordinator sends to members."""
+    rebalance_heartbeat_interval_ms: int = 1_000
+    """The longest heartbeat interval while partitions move, or 0 for no such limit."""
     min_heartbeat_interval_ms: int = 5_000
     max_heartbeat_interval_ms: int = 15_000
     assignment_interval_ms: int = 1_000
@@ -79,7 +81,7 @@ class GroupSettings:
     """The maximum size of a group's subscriptions and assignments, which form one record."""
 
     def __post_init__(self) -> None:
-        assert 0 < self.min_session_timeout_ms <= self.max_session_timeout_ms
+        assert 0 <= self.min_session_timeout_ms <= self.max_session_timeout_ms
         assert self.initial_rebalance_delay_ms >= 0
         assert self.max_size > 0
         assert self.offsets_retention_ms > 0

@@ -5,8 +5,8 @@
 
 Members keep their partitions: classic members are made to join again and report the partitions that
 they own. A conversion requires that all earlier records of the group have been replayed. A
-downgrade therefore waits for the next request from a member. Next: `consumer.classic_members`, for
-groups with both kinds of members.
+downgrade is therefore a separate step after a member has left. Next: `consumer.classic_members`,
+for groups with both kinds of members.
 """
 
 from __future__ import annotations
@@ -101,8 +101,7 @@ def _to_member(
 def _cannot_upgrade(group: ClassicGroup, reason: str) -> KafkaError:
     return KafkaError(
         ErrorCode.GROUP_ID_NOT_FOUND,
-        f"group {group.group_id!r} has members with group.protocol=classic, and cannot be "
-        f"upgraded to the consumer protocol: {reason}",
+        f"Cannot upgrade classic group {group.group_id} to consumer group because {reason}.",
     )
 
 

@@ -31,6 +31,8 @@ class Kind(enum.IntEnum):
     """The timeout for a member of a consumer-protocol group to revoke partitions."""
     SHARE_SESSION = 6
     """The session timeout of a member of a share group."""
+    DOWNGRADE = 7
+    """The check whether only classic members are left in a consumer-protocol group."""
 
 
 class Key(NamedTuple):

@@ -294,6 +294,7 @@ class Settings(
         "Minimum session timeout that a group member may request",
         alias="group_min_session_timeout_ms",
         unit="ms",
+        minimum=0,
     )
     group_max_session_timeout_ms: int = shared(
         "group.max.session.timeout.ms",

@@ -110,6 +110,12 @@ def test_silent_members_time_out_together(bench: Bench) -> None:
     assert bench.coordinator.consumer.groups["g"].members.keys() == {"a"}
 
 
+@pytest.mark.parametrize(("limit_ms", "sent_ms"), [(0, 5_000), (700, 700), (9_000, 5_000)])
+def test_the_heartbeat_interval_of_a_rebalance_is_a_setting(limit_ms: int, sent_ms: int) -> None:
+    bench = Bench(consumer=ConsumerSettings(rebalance_heartbeat_interval_ms=limit_ms))
+    assert bench.call(Client(bench, "a", "t").request()).heartbeat_interval_ms == sent_ms
+
+
 def test_a_group_has_timeouts_of_its_own(bench: Bench) -> None:
     bench.topics.group_configs["g"] = {
         "consumer.session.timeout.ms": "50000",

@@ -101,6 +101,7 @@ def test_a_member_joins_is_shown_and_leaves(node: Node, version: int) -> None:
         (topic,) = assignment.topic_partitions
         assert (topic.topic_name, list(topic.partitions)) == ("t", [0, 1, 2])
     assert missing.error_code == ErrorCode.GROUP_ID_NOT_FOUND
+    assert missing.error_message == "Group other not found."
 
     (listed,) = node.ask(ApiKey.LIST_GROUPS, list_groups.ListGroupsRequest(), 5).groups
     assert (listed.group_type, listed.group_state) == ("consumer", "Stable")
@@ -137,6 +138,24 @@ def test_an_invalid_heartbeat_is_refused(node: Node, message: str) -> None:
     assert response.error_code == ErrorCode.INVALID_REQUEST
     assert response.error_message.startswith(message)
     assert not node.bench.log
+
+
+def test_a_member_is_shown_with_the_partitions_that_it_has_not_revoked_yet(node: Node) -> None:
+    epoch = node.heartbeat().member_epoch
+    node.heartbeat(member_id="b")
+    (kept,) = node.heartbeat(member_epoch=epoch, topic_partitions=None).assignment.topic_partitions
+    assert len(kept.partitions) == 2
+    request = consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=["g"])
+    (shown,) = node.ask(DESCRIBE, request).groups[0].members[0].assignment.topic_partitions
+    assert list(shown.partitions) == [0, 1, 2]
+
+
+def test_a_regular_expression_raises_the_first_epoch_when_it_matches(node: Node) -> None:
+    by_regex = {"subscribed_topic_names": None, "subscribed_topic_regex": "new.*"}
+    assert node.heartbeat(**by_regex).member_epoch == 1
+    node.topic("news", partitions=1)
+    node.bench.pass_time(10_000)
+    assert node.heartbeat(member_epoch=1, **by_regex).member_epoch == 2
 
 
 def test_rights_on_topics_count() -> None:

@@ -356,6 +356,15 @@ class TestSessions:
 
         asyncio.run(run())
 
+    def test_api_versions_after_the_handshake_gets_an_error_before_the_close(self) -> None:
+        async def run() -> None:
+            async with connected(quick()) as (_, client):
+                await client.ask(sasl.SaslHandshakeRequest(mechanism="PLAIN"), 1)
+                assert (await client.ask(VERSIONS, 3)).error_code == ErrorCode.ILLEGAL_SASL_STATE
+                assert await client.closed()
+
+        asyncio.run(run())
+
     def test_without_sasl_there_is_nothing_to_authenticate(self) -> None:
         async def run() -> None:
             async with serving(quick()) as server:

@@ -69,7 +69,11 @@ class ClassicMembers:
         self, result: OutcomeBuilder, group: ConsumerGroup, ticket: int, command: JoinGroup
     ) -> None:
         settings = self._membership.settings
-        _check_protocols(group, command)
+        if not (settings.consumer.upgrades or settings.consumer.downgrades):
+            raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+        if not _has_common_protocol(group, command):  # Kafka's response has no member id
+            result.answer(ticket, JoinGroupReply("", ErrorCode.INCONSISTENT_GROUP_PROTOCOL))
+            return
         member_id = command.member_id
         if not member_id:
             name = command.client_id if command.instance_id is None else command.instance_id
@@ -165,8 +169,8 @@ class ClassicMembers:
         return ErrorCode.NONE
 
 
-def _check_protocols(group: ConsumerGroup, command: JoinGroup) -> None:
-    """Raises KafkaError unless all classic members have a protocol in common.
+def _has_common_protocol(group: ConsumerGroup, command: JoinGroup) -> bool:
+    """Whether all classic members have a protocol in common.
 
     The group needs a common protocol in case it is downgraded.
     """
@@ -174,8 +178,7 @@ def _check_protocols(group: ConsumerGroup, command: JoinGroup) -> None:
     for member in group.members.values():
         if member.classic is not None and member.member_id != command.member_id:
             names &= {protocol.name for protocol in member.classic.protocols}
-    if command.protocol_type != embedded_protocol.PROTOCOL_TYPE or not names:
-        raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+    return command.protocol_type == embedded_protocol.PROTOCOL_TYPE and bool(names)
 
 
 def _find_or_create(

@@ -53,7 +53,11 @@ def read_assignment(assignment: bytes, cluster: ClusterTopics) -> frozenset[Part
         return frozenset()
     found = _decode(ConsumerProtocolAssignment, assignment)
     if found.user_data:
-        raise _inconsistent("a custom assignor is in use")
+        raise KafkaError(
+            ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
+            "an unsupported custom assignor is in use. Please refer to the documentation or switch "
+            "to a default assignor before re-attempting the upgrade",
+        )
     return _partitions(found.assigned_partitions, cluster)
 
 

@@ -42,7 +42,6 @@ from quorate_broker.shared.errors import ErrorCode, KafkaError
 MOVING_MS = 10_000
 """After a group changes, its members use a shorter heartbeat interval for this long. The value is
 twice the default heartbeat interval, so every member learns of the change within this time."""
-MOVING_INTERVAL_MS = 1_000
 
 
 class Change(NamedTuple):
@@ -136,6 +135,7 @@ class Membership:
             if former.epoch != STATIC_LEAVE_EPOCH:
                 self.report_departure(result, group, former, Reason.FENCED)
             self.cancel_timers(group, replaced)
+            self._time_downgrade(result, group, member)
             result.records += record_values.member_tombstones(group_id, replaced)
         if member_id not in group.members or member.subscription() != before.subscription():
             result.records.append(record_values.subscription(group_id, member))
@@ -183,6 +183,8 @@ class Membership:
         self.report_departure(result, group, member, reason, client_reason)
         result.events.append(Rebalance(group.group_id, reason))
         self.cancel_timers(group, member.member_id)
+        others = (one for one in group.members.values() if one.member_id != member.member_id)
+        self._time_downgrade(result, group, next(others, None))
         # `group.members` still contains the members that left earlier in the same request, because
         # their tombstones are not replayed yet.
         left = (one for one in result.events if isinstance(one, MemberLeft))
@@ -243,8 +245,9 @@ class Membership:
         usual_ms = self._group_setting(
             group, HEARTBEAT_INTERVAL, defaults.heartbeat_interval_ms, limits
         )
+        moving_ms = defaults.rebalance_heartbeat_interval_ms
         is_moving = result.now_ms < group.changed_ms + MOVING_MS
-        return min(usual_ms, MOVING_INTERVAL_MS) if is_moving else usual_ms
+        return min(usual_ms, moving_ms) if is_moving and moving_ms else usual_ms
 
     def has_session(self, group: ConsumerGroup, member_id: str) -> bool:
         """Whether the member exists and is not being removed."""
@@ -277,6 +280,13 @@ class Membership:
         key = Key(Kind.REVOCATION, group.group_id, member.member_id)
         if key not in self._timers:
             self._timers.set(key, result.now_ms + member.rebalance_timeout_ms)
+
+    def _time_downgrade(
+        self, result: OutcomeBuilder, group: ConsumerGroup, staying: Member | None
+    ) -> None:
+        """Schedule the check for a downgrade, unless this one member already rules it out."""
+        if staying is not None and staying.classic is not None:
+            self._timers.set(Key(Kind.DOWNGRADE, group.group_id), result.now_ms)
 
     def cancel_timers(self, group: ConsumerGroup, member_id: str) -> None:
         for kind in (Kind.MEMBER_SESSION, Kind.REVOCATION):

@@ -108,10 +108,12 @@ class Planner:
         if not must_compare and regexes == group.regexes:
             return group.epoch
         group.checked_version = self.cluster.topics_version
-        metadata_hash = hash_topics(self.cluster, topics_of(self.interests, regexes))
+        topics = topics_of(self.interests, regexes)
+        metadata_hash = hash_topics(self.cluster, topics)
         if not changed and metadata_hash == group.metadata_hash and group.epoch:
             return group.epoch
-        epoch = max(group.epoch, EMPTY_GROUP_EPOCH) + 1
+        # As in Kafka, a new group keeps its first epoch until it subscribes to a topic.
+        epoch = max(group.epoch, EMPTY_GROUP_EPOCH if topics else 0) + 1
         record = record_values.group_epoch(group.group_id, epoch, metadata_hash)
         self.result.records.append(record)
         return epoch

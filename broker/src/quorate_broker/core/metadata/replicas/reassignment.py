@@ -88,7 +88,7 @@ def _resolve_target(image: Image, info: PartitionInfo, move: Reassignment) -> tu
     if move.keep_factor and len(move.replicas) != len(info.wanted):
         raise KafkaError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
-            f"The replication factor is changed from {len(info.wanted)} to {len(move.replicas)}.",
+            f"The replication factor is changed from {len(info.wanted)} to {len(move.replicas)}",
         )
     return resolve_brokers(image, move.replicas)
 

@@ -73,7 +73,8 @@ def _checked_entity(change: QuotaChange) -> Entity:
     if entity != Entity(ip=entity.ip):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
-            "A quota applies either to an IP address or to users and clients, not to both.",
+            "Invalid quota entity combination: a quota applies either to an IP address or to users "
+            "and clients, not to both.",
         )
     return entity if entity.ip == quotas.DEFAULT else Entity(ip=_checked_address(entity.ip))
 

@@ -64,13 +64,23 @@ def moving_partitions(image: Image) -> Iterator[tuple[Topic, PartitionInfo]]:
 def resolve_brokers(image: Image, node_ids: Iterable[int]) -> tuple[Member, ...]:
     """The members with these node ids; raises KafkaError."""
     by_id = {member.node_id: member for member in eligible_brokers(image)}
-    ids = tuple(node_ids)
-    if not ids or len(set(ids)) != len(ids) or not by_id.keys() >= set(ids):
-        raise KafkaError(
-            ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-            f"Replicas {list(ids)} must be distinct ids from the eligible brokers {sorted(by_id)}.",
-        )
-    return tuple(by_id[i] for i in ids)
+    found: dict[int, Member] = {}
+    for one in node_ids:
+        if one in found:
+            raise _bad_assignment(f"the broker {one} more than once")
+        if one not in by_id:
+            is_member = any(member.node_id == one for member in image.members)
+            why = "it is draining or lost" if is_member else "no such broker is registered"
+            raise _bad_assignment(f"broker {one}, but {why}")
+        found[one] = by_id[one]
+    if not found:
+        raise _bad_assignment("an empty replica list")
+    return tuple(found.values())
+
+
+def _bad_assignment(mistake: str) -> KafkaError:
+    message = f"The manual partition assignment includes {mistake}."
+    return KafkaError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, message)
 
 
 class Topics:
@@ -191,7 +201,7 @@ class Topics:
         if not indexes or indexes != list(range(len(indexes))):
             raise KafkaError(
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-                "Partitions of an assignment must be numbered 0, 1, 2 and so on.",
+                "The assigned partitions should be a consecutive 0-based integer sequence.",
             )
         return tuple(resolve_brokers(self._image, new.assignments[i]) for i in indexes)
 
@@ -256,26 +266,33 @@ class Topics:
     ) -> records.PartitionsAdded:
         topic = self._image.topics.get(more.name)
         if topic is None:
-            raise KafkaError(
-                ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Topic '{more.name}' does not exist."
-            )
-        current = len(topic.partitions)
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        current, factor = len(topic.partitions), len(topic.partitions[0].wanted)
         added = more.count - current
-        if added <= 0:
+        if added == 0:
+            message = f"Topic already has {current} partition(s)."
+            raise KafkaError(ErrorCode.INVALID_PARTITIONS, message)
+        if added < 0:
             raise KafkaError(
                 ErrorCode.INVALID_PARTITIONS,
-                f"The topic has {current} partitions already; the new count, {more.count}, must "
-                "be higher.",
+                f"The topic {topic.name} currently has {current} partition(s); {more.count} would "
+                "not be an increase.",
             )
         if more.assignments is None:
-            rows = self._place_replicas(added, len(topic.partitions[0].wanted), start)
+            rows = self._place_replicas(added, factor, start)
         elif len(more.assignments) != added:
             raise KafkaError(
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-                f"{added} partitions are to be added, but {len(more.assignments)} are assigned.",
+                f"Attempted to add {added} additional partition(s), but only "
+                f"{len(more.assignments)} assignment(s) were specified.",
             )
         else:
             rows = tuple(resolve_brokers(self._image, ids) for ids in more.assignments)
+        if other := next((row for row in rows if len(row) != factor), None):
+            raise _bad_assignment(
+                f"a partition with {len(other)} replica(s), but this is not consistent with "
+                f"previous partitions, which have {factor} replica(s)"
+            )
         return records.PartitionsAdded(str(topic.id), rows, request)
 
     def _partition_count(self) -> int:

@@ -328,7 +328,7 @@ def _values(pairs: Iterable[Any]) -> dict[str, str]:
 
 def _incremental_edit(ops: Sequence[Any], is_list: IsList) -> Edit:
     if len({one.name for one in ops}) < len(ops):
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "A key is named twice.")
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "Error due to duplicate config keys")
     by_kind: dict[_Operation, list[Any]] = {kind: [] for kind in _Operation}
     for one in ops:
         if one.config_operation not in by_kind:

@@ -206,7 +206,8 @@ def _compile_filter(
         wanted[field] = _wanted_name(one)
     if "ip" in wanted and len(wanted) > 1:
         raise KafkaError(
-            ErrorCode.INVALID_REQUEST, "A filter cannot combine ip with user or client-id."
+            ErrorCode.INVALID_REQUEST,
+            "Invalid entity filter component combination: ip cannot be used with user or client-id",
         )
 
     def matches(entity: Entity) -> bool:

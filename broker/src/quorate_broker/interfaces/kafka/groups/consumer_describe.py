@@ -36,7 +36,9 @@ async def _describe(context: GroupContext, call: Call, group_id: str) -> message
     found = await coordination.coordinate_allowed(
         context, call, Operation.DESCRIBE, group_id, DescribeConsumerGroup(group_id)
     )
-    partitions = (one for member, target in found.members for one in (*member.assigned, *target))
+    partitions = (
+        one for it, target in found.members for one in (*it.assigned, *it.revoking, *target)
+    )
     descriptions.check_topics(context, call, partitions)
     return messages.DescribedGroup(
         error_code=0,
@@ -61,7 +63,7 @@ def _member(context: GroupContext, member: Member, target: frozenset[Partition])
         client_host=member.client_host,
         subscribed_topic_names=sorted(member.topics),
         subscribed_topic_regex=member.regex,
-        assignment=descriptions.describe_assignment(context, member.assigned),
+        assignment=descriptions.describe_assignment(context, {*member.assigned, *member.revoking}),
         target_assignment=descriptions.describe_assignment(context, target),
         member_type=_CONSUMER_MEMBER if member.classic is None else _CLASSIC_MEMBER,
     )

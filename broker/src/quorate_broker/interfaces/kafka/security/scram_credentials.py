@@ -199,7 +199,8 @@ def _describe(
     if times > 1:
         refused = KafkaError(
             ErrorCode.DUPLICATE_RESOURCE,
-            "Cannot describe SCRAM credentials for the same user twice in a single request",
+            "Cannot describe SCRAM credentials for the same user twice in a single request: "
+            + name,
         )
     elif not found:
         refused = KafkaError(

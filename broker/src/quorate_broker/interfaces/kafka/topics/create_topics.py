@@ -105,6 +105,9 @@ def _validate(context: TopicContext, call: Call, topic: create_topics.CreatableT
     """Validate a topic and convert it for the cluster leader. Raises KafkaError."""
     if not lookup.may_create(context, call, topic.name):
         raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    if topic.name == topic_names.METADATA_LOG:
+        message = f"Creation of internal topic {topic.name} is prohibited."
+        raise KafkaError(ErrorCode.INVALID_REQUEST, message)
     problem = topic_names.find_name_problem(topic.name)
     if problem is not None:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem)

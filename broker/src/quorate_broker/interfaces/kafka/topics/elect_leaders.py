@@ -117,7 +117,7 @@ async def _elect(context: TopicContext, kind: int, topic: Topic, index: int) -> 
     if leader_id == -1 or preferred not in lead.isr or preferred not in context.live_brokers:
         raise KafkaError(
             ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE,
-            f"Broker {preferred} is not in sync, or the partition has no leader that can transfer "
-            "the leadership.",
+            f"The preferred leader was not available. Broker {preferred} is not in sync, or the "
+            "partition has no leader that can transfer the leadership.",
         )
     await context.transfer_leadership(topic.id, index, preferred)

@@ -38,7 +38,7 @@ from quorate_broker.core.security.sasl import (
     Success,
 )
 from quorate_broker.core.wire.apis import ApiKey
-from quorate_broker.core.wire.messages import sasl
+from quorate_broker.core.wire.messages import api_versions, sasl
 from quorate_broker.interfaces.kafka.context import Call, CloseAfterResponse
 from quorate_broker.interfaces.net.clients.connection_server import RequestServer
 from quorate_broker.shared.errors import ErrorCode
@@ -63,7 +63,7 @@ class State(enum.Enum):
 
 _SERVED = {
     State.HANDSHAKE: frozenset({ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE}),
-    State.EXCHANGE: frozenset({ApiKey.SASL_AUTHENTICATE}),
+    State.EXCHANGE: frozenset({ApiKey.API_VERSIONS, ApiKey.SASL_AUTHENTICATE}),
     State.REFUSED: frozenset({ApiKey.SASL_AUTHENTICATE}),
     State.FAILED: frozenset[ApiKey](),
 }
@@ -139,7 +139,13 @@ class Session:
             raise NotAuthenticated(f"{_name(api_key)} request before authentication")
         if api_key == ApiKey.SASL_HANDSHAKE:
             return self._handshake
-        return self._authenticate if api_key == ApiKey.SASL_AUTHENTICATE else None
+        if api_key == ApiKey.SASL_AUTHENTICATE:
+            return self._authenticate
+        return self._refuse_versions if self._state is State.EXCHANGE else None
+
+    def _refuse_versions(self, call: Call, request: object) -> Any:
+        response = api_versions.ApiVersionsResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)
+        return self._refuse(response, "ApiVersions request after the SASL handshake")
 
     def _now_ms(self) -> int:
         return self._context.clock.monotonic_ms()

@@ -39,10 +39,17 @@ class ConsumerGroupSettings:
     group_consumer_heartbeat_interval_ms: int = shared(
         "group.consumer.heartbeat.interval.ms",
         5_000,
-        "Interval at which members with group.protocol=consumer send heartbeats. For 10 s after"
-        " the group changes, the interval is at most 1000 ms, so that partitions are reassigned"
-        " sooner",
+        "Interval at which members with group.protocol=consumer send heartbeats",
         unit="ms",
+    )
+    group_consumer_rebalance_heartbeat_interval_ms: int = shared(
+        "group.consumer.rebalance.heartbeat.interval.ms",
+        1_000,
+        "Longest heartbeat interval in the 10 s after a group with group.protocol=consumer changes,"
+        " so that partitions are reassigned sooner. With 0, the interval stays as it is, like in"
+        " Kafka",
+        unit="ms",
+        minimum=0,
     )
     group_consumer_min_heartbeat_interval_ms: int = shared(
         "group.consumer.min.heartbeat.interval.ms",
@@ -105,7 +112,8 @@ class ConsumerGroupSettings:
         " members. With `upgrade`, a classic group is converted when the first member with"
         " group.protocol=consumer joins. With `downgrade`, a group returns to the classic protocol"
         " when the last such member leaves. `bidirectional` allows both conversions, and"
-        " `disabled` allows neither",
+        " `disabled` allows neither. `disabled` also refuses classic members in a group that has"
+        " the consumer protocol",
         scope=Scope.CLUSTER,
         choices=(*_POLICIES, *map(str.upper, _POLICIES)),
     )
