@@ -11,6 +11,8 @@ cache. The page docs/reference/client-suites.md is generated from the cached res
 from __future__ import annotations
 
 import argparse
+import contextlib
+import dataclasses
 import fcntl
 import json
 import os
@@ -44,7 +46,11 @@ def main() -> int:
     chosen = [suite for suite in SUITES if suite.name in options.suite]
     if os.environ.get(INSIDE):
         enable_loopback()
-        run(chosen[0], options.system[0], options.only)
+        file = result_file(chosen[0], options.system[0])
+        earlier = json.loads(file.read_text()) if options.update else {}
+        results = earlier | run(chosen[0], options.system[0], options.only)
+        if options.update or not options.only:
+            file.write_text(json.dumps(results, indent=1, sort_keys=True))
         return 0
     kafka_jars.fetch()
     kafka_jars.fetch(kafka_jars.CONNECT_POM)
@@ -53,10 +59,11 @@ def main() -> int:
         for system in options.system:
             arguments = ["--suite", suite.name, "--system", system]
             arguments += ["--only", *options.only] if options.only else []
+            arguments += ["--update"] if options.update else []
             as_root = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
             command = ["unshare", "--net", *as_root, sys.executable, __file__, *arguments]
             subprocess.run(command, env=os.environ | {INSIDE: "1"}, check=True)
-    if not options.only:
+    if options.update or not options.only:
         reasons = tomllib.loads((HERE / "reasons.toml").read_text())
         old = PAGE.read_text()
         text = suite_results.page(SUITES, stored(), reasons, kafka_jars.version(), old)
@@ -70,6 +77,9 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--suite", nargs="+", choices=names, default=names)
     parser.add_argument("--system", nargs="+", choices=brokers.SYSTEMS, default=[*brokers.SYSTEMS])
     parser.add_argument("--only", nargs="+", default=[], help="names of tests, as printed")
+    parser.add_argument(
+        "--update", action="store_true", help="with --only, replace these tests' stored results"
+    )
     return parser.parse_args()
 
 
@@ -79,23 +89,22 @@ def enable_loopback() -> None:
         fcntl.ioctl(any_socket, SIOCSIFFLAGS, struct.pack("16sH14x", b"lo", IFF_UP))
 
 
-def run(suite: Suite, system: str, only: Sequence[str]) -> None:
-    """Starts the brokers of one system, runs one suite against them, and stores the results."""
+def run(suite: Suite, system: str, only: Sequence[str]) -> Results:
+    """Starts the brokers of one system, and runs one suite against them."""
     logs = sources.folder("logs") / f"{suite.name}-{system}"
     shutil.rmtree(logs, ignore_errors=True)
     logs.mkdir(parents=True)
     print(f"{suite.name} {suite.version} on {system}, logs in {logs}", flush=True)
-    broker = suite.systems[system](logs / "broker", suite.settings)
-    try:
-        broker.start()
-        broker.wait_ready()
-        results = run_repeatedly(suite, logs, only)
-    finally:
-        broker.stop()
+    with contextlib.ExitStack() as stack:
+        if suite.systems:
+            broker = suite.systems[system](logs / "broker", suite.settings)
+            stack.callback(broker.stop)
+            broker.start()
+            broker.wait_ready()
+        results = run_repeatedly(dataclasses.replace(suite, system=system), logs, only)
     for result in ("passed", "failed", "skipped"):
         print(f"  {result}: {sum(one == result for one in results.values())}")
-    if not only:
-        result_file(suite, system).write_text(json.dumps(results, indent=1, sort_keys=True))
+    return results
 
 
 def run_repeatedly(suite: Suite, logs: pathlib.Path, only: Sequence[str]) -> Results:

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 
 import brokers
 import five_brokers
+import request_tests
 import sources
 import tools
 
@@ -51,7 +52,10 @@ class Suite:
     systems: Mapping[str, Callable[[pathlib.Path, Mapping[str, str]], brokers.Broker]] = field(
         default_factory=lambda: brokers.SYSTEMS
     )
-    """For each system, a function that creates its brokers from a directory and `settings`."""
+    """For each system, a function that creates its brokers from a directory and `settings`. It is
+    empty if each test starts its own brokers."""
+    system: str = ""
+    """The system under test, during a run."""
 
 
 def run_go(suite: Suite, folder: pathlib.Path, logs: pathlib.Path, only: Sequence[str]) -> Results:
@@ -108,6 +112,12 @@ def run_tools(
     return tools.run(folder, brokers.BOOTSTRAP, logs, only, TEST_S)
 
 
+def run_requests(
+    suite: Suite, folder: pathlib.Path, logs: pathlib.Path, only: Sequence[str]
+) -> Results:
+    return request_tests.run(folder, suite.system, logs, only)
+
+
 def execute(command: list[str], directory: pathlib.Path, suite: Suite, log: pathlib.Path) -> None:
     """Runs a test program. The exit code is ignored, because the results come from its report."""
     with log.open("wb") as file:
@@ -143,12 +153,17 @@ def bring_tools(suite: Suite) -> pathlib.Path:
     return tools.bring(sources.folder(f"{suite.name}-{suite.version}"))
 
 
+def bring_requests(_suite: Suite) -> pathlib.Path:
+    return request_tests.bring()
+
+
 def bring_python(suite: Suite) -> pathlib.Path:
     return sources.python_package(suite.name, suite.version)
 
 
 SUITES = (
     Suite("kafka-tools", kafka_jars.version(), bring_tools, run_tools),
+    Suite("kafka-requests", kafka_jars.version(), bring_requests, run_requests, systems={}),
     Suite(
         "kafka-python",
         "3.0.12",

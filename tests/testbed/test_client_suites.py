@@ -69,6 +69,17 @@ def test_the_page_counts_what_ran_and_names_each_failure_with_its_reason() -> No
     assert "not-run" not in page
 
 
+def test_tests_of_a_class_share_a_row_if_they_have_the_same_reason_and_results() -> None:
+    failed = dict.fromkeys(["A#a[1]", "A#b[1]", "A#c[1]", "A#d[1]"], "failed")
+    results = {("java", "kafka"): failed | {"A#d[1]": "passed"}, ("java", "quorate"): failed}
+    reasons = {"java": {"A": "of the class", "A#c": "of the method"}}
+    assert suite_results.page([Suite("java", "1")], results, reasons, "4").splitlines()[-3:] == [
+        "| java | `A` (2 tests) | failed | failed | of the class |",
+        "| java | `A#c[1]` | failed | failed | of the method |",
+        "| java | `A#d[1]` | passed | failed | of the class |",
+    ]
+
+
 def test_a_suite_that_was_not_run_keeps_its_lines() -> None:
     suites = [Suite("client", "1.2"), Suite("other", "7")]
     of_both = {

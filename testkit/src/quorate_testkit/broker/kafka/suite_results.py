@@ -24,8 +24,13 @@ Many Kafka client libraries have their own integration tests. This page shows th
 these test suites against Apache Kafka {kafka} and against Quorate. The suite `kafka-tools` is part
 of Quorate, and [checks Kafka's command-line tools](../../tests/suites/tools.toml).
 
-Both systems run on the same machine, with the same settings. Sarama's tests
-use five brokers, and all other suites use one broker. A test counts as failed if it fails twice.
+The suite `kafka-requests` consists of Apache Kafka's own request tests. They reach both systems
+through [the same adapter](../../tests/suites/README.md#kafkas-request-tests), so a test that
+inspects the objects or files of Kafka's server fails on both.
+
+Both systems run on the same machine, with the same settings. Each request test starts its own
+cluster, Sarama's tests use five brokers, and all other suites use one broker. A test counts as
+failed if it fails twice.
 To repeat the tests, see [Run the client suites](../../tests/suites/README.md).
 
 | Suite | Version | Tests run | Passed on Kafka | Passed on Quorate |
@@ -87,7 +92,7 @@ def page(
     that both systems skip are not counted. A suite without results keeps its lines of the
     `previous` page, if those are for the same versions."""
     head = HEAD.format(kafka=kafka_version)
-    kept = previous if previous.startswith(head) else ""
+    kept = previous if f"against Apache Kafka {kafka_version} " in previous else ""
     old_rows, _, old_differences = kept.partition(DIFFERENCES)
     rows, differences = "", ""
     for suite in suites:
@@ -102,11 +107,24 @@ def page(
         run = [outcome for outcome in both.values() if outcome != ["skipped", "skipped"]]
         passed = [sum(one[column] == "passed" for one in run) for column in (0, 1)]
         rows += f"| {suite.name} | {suite.version} | {len(run)} | {passed[0]} | {passed[1]} |\n"
-        for name, (kafka, quorate) in both.items():
-            if {kafka, quorate} not in ({"passed"}, {"skipped"}):
-                reason = reasons.get(suite.name, {}).get(name, "not known")
-                differences += f"| {suite.name} | `{name}` | {kafka} | {quorate} | {reason} |\n"
+        differences += _failures(suite.name, both, reasons.get(suite.name, {}))
     return head + rows + (DIFFERENCES + differences if differences else EQUAL)
+
+
+def _failures(suite: str, both: Mapping[str, Sequence[str]], reasons: Mapping[str, str]) -> str:
+    """Renders a suite's failed tests. For a test `Class#method[2]`, the reason may also be that of
+    its method or class. Such tests share a row if they have the same results."""
+    rows: dict[tuple[str, str, str], list[str]] = {}
+    for name, (kafka, quorate) in both.items():
+        if {kafka, quorate} not in ({"passed"}, {"skipped"}):
+            keys = (name, name.partition("[")[0], name.partition("#")[0])
+            key = next((one for one in keys if one in reasons), name)
+            rows.setdefault((key, kafka, quorate), []).append(name)
+    text = ""
+    for (key, kafka, quorate), names in rows.items():
+        tests = f"`{key}` ({len(names)} tests)" if len(names) > 1 else f"`{names[0]}`"
+        text += f"| {suite} | {tests} | {kafka} | {quorate} | {reasons.get(key, 'not known')} |\n"
+    return text
 
 
 def _lines(text: str, start: str) -> str:
