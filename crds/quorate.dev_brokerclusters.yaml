@@ -1879,6 +1879,44 @@ spec:
                       rule: '!(''ANONYMOUS'' in self)'
                 required:
                 - mode
+              dashboard:
+                description: The brokers' web page.
+                type: object
+                properties:
+                  oidc:
+                    description: Single sign-on with OpenID Connect. Set scopes and claims in `config`.
+                    type: object
+                    properties:
+                      issuerUrl:
+                        description: Issuer of the provider.
+                        type: string
+                        maxLength: 512
+                        pattern: ^https://[-.:a-zA-Z0-9]+(/.*)?$
+                      clientId:
+                        description: Client ID of the dashboard.
+                        type: string
+                        maxLength: 256
+                        minLength: 1
+                      redirectUrl:
+                        description: Address of the dashboard in browsers. Must end in `/ui/`.
+                        type: string
+                        maxLength: 512
+                        pattern: ^https://[-.:a-zA-Z0-9]+(/.*)?/ui/$
+                      secretName:
+                        description: Secret with the client secret in `client-secret`.
+                        type: string
+                        maxLength: 253
+                        minLength: 1
+                      caSecretName:
+                        description: Secret with the provider's private CA in `ca.crt`.
+                        type: string
+                        maxLength: 253
+                        minLength: 1
+                    required:
+                    - issuerUrl
+                    - clientId
+                    - redirectUrl
+                    - secretName
               declarations:
                 description: Namespaces that are allowed to manage topics and users of this cluster with
                   BrokerTopic and BrokerUser resources. Each entry restricts one namespace to certain
@@ -1918,6 +1956,15 @@ spec:
                       description: Allowed prefixes of consumer group IDs and transactional IDs. They
                         apply to the ACLs of the namespace's BrokerUsers. An empty prefix allows all names.
                         By default, no name is allowed.
+                      type: array
+                      items:
+                        type: string
+                        maxLength: 249
+                      maxItems: 64
+                      x-kubernetes-list-type: set
+                    userGroupPrefixes:
+                      description: Allowed prefixes of the `groups` of the namespace's BrokerUsers. An
+                        empty prefix allows all names. By default, no name is allowed.
                       type: array
                       items:
                         type: string
@@ -2747,6 +2794,8 @@ spec:
                 TLS could not connect to each other during the rolling restart. To serve plaintext clients,
                 add a listener without TLS, and set tls.httpProxy: Optional'
               rule: (has(self.tls) && self.tls.enabled) || !(has(oldSelf.tls) && oldSelf.tls.enabled)
+            - message: dashboard.oidc needs authorization, or every user of the provider has all permissions
+              rule: '!has(self.dashboard) || !has(self.dashboard.oidc) || has(self.authorization)'
             - message: 'backup requires a place for the backups: set objectStore'
               rule: '!has(self.backup) || has(self.objectStore)'
             - message: 'bootstrap.recovery requires the store of the backup: set objectStore or bootstrap.recovery.objectStore'

@@ -147,7 +147,8 @@ spec:
                   rule: self.type != 'tls' || !has(self.password)
               acls:
                 description: ACLs of the user. If the cluster enforces authorization, a user without ACLs
-                  has no permissions. The operator deletes any ACLs of the user that are not listed here.
+                  or groups has no permissions. The operator deletes any ACLs of the user that are not
+                  listed here.
                 type: array
                 items:
                   description: A permission of the user, as in a Kafka ACL.
@@ -227,6 +228,16 @@ spec:
                   - operations
                 maxItems: 256
                 x-kubernetes-list-type: atomic
+              groups:
+                description: Groups that the user belongs to. The ACLs of the principal `Group:NAME` also
+                  apply to the user. The operator removes the user from all other stored groups.
+                type: array
+                items:
+                  type: string
+                  maxLength: 256
+                  minLength: 1
+                maxItems: 256
+                x-kubernetes-list-type: set
               quotas:
                 description: Quotas of the user. Each broker applies them to the combined traffic of all
                   the user's clients.

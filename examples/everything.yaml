@@ -89,6 +89,11 @@ spec:
   # tls: {enabled: true, httpProxy: Optional, schemaRegistry: Optional}
   # authorization: {mode: Enforce, superUsers: [admin]}
 
+  # Single sign-on for the dashboard. It needs authorization.
+  # dashboard:
+  #   oidc: {issuerUrl: "https://id.example.com", clientId: quorate, secretName: dashboard-oidc,
+  #          redirectUrl: "https://kafka.example.com/ui/", caSecretName: company-ca}
+
   # Other namespaces whose BrokerTopics and BrokerUsers may declare topics and users of this cluster,
   # by their prefixes. The cluster's own namespace may declare all, unless it is listed.
   declarations:
@@ -96,6 +101,7 @@ spec:
       topicPrefixes: [payments., audit-]
       userPrefixes: [payments-]
       groupPrefixes: [payments.]
+      userGroupPrefixes: [payments]
 
   # Generate: NetworkPolicies that allow only the peers that need a port. None: no policies.
   networkPolicy: Generate

@@ -409,6 +409,7 @@ class User:
     """The quotas by Kafka's quota name, such as `producer_byte_rate`."""
     managed_by: str = ""
     """The operator's mark: `CLUSTER_ID NAMESPACE/RESOURCE`. See `plan/access/revocation.py`."""
+    groups: frozenset[str] = frozenset()
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -420,6 +421,7 @@ class UserChange:
     acls: frozenset[Acl] | None = None
     quotas: Mapping[str, float] | None = None
     managed_by: str | None = None
+    groups: frozenset[str] | None = None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -52,6 +52,8 @@ ON_THEIR_OWN = {
     "swap-the-image": "tests/packages/test_containers.py",
     "replace-redpanda": "tests/broker/processes/test_replace_redpanda.py",
     "dashboard": "tests/broker/dashboard/test_in_browser.py",
+    "single-sign-on": "tests/broker/dashboard/test_single_sign_on.py",
+    "user-groups": "tests/broker/processes/test_user_groups.py",
     "kafka-connect": "tests/conformance/test_connect_guide.py",
     "move-from-kafka": "tests/conformance/test_migration_guides.py",
     "back-to-kafka": "tests/conformance/test_migration_guides.py",

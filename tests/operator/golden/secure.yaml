@@ -24,7 +24,7 @@ metadata:
   annotations:
     quorate.dev/cluster-id: 11111111-1111-1111-1111-111111111111
     quorate.dev/rpc-ssl-mode: require
-    quorate.dev/applied: 21784ddcef56bb96
+    quorate.dev/applied: 1635aec2cfce22f3
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -107,6 +107,16 @@ data:
     "authorizer.log.only" = false
 
     "super.users" = "User:quorate-operator;User:admin"
+
+    "dashboard.oidc.issuer.url" = "https://id.example.com"
+
+    "dashboard.oidc.client.id" = "quorate"
+
+    "dashboard.oidc.client.secret.location" = "/etc/quorate-oidc-client/client-secret"
+
+    "dashboard.oidc.redirect.url" = "https://kafka.example.com/ui/"
+
+    "dashboard.oidc.ssl.truststore.location" = "/etc/quorate-oidc-ca/ca.crt"
 
 
     [[listeners]]
@@ -481,10 +491,10 @@ metadata:
   annotations:
     quorate.dev/brokers: '3'
     quorate.dev/rpc-ssl-mode: require
-    quorate.dev/asked: e68fb17df02f350a
+    quorate.dev/asked: 6a82c9bb3ce8c0f0
     quorate.dev/rendered-by: 0.1.0/3
     quorate.dev/image: quorate-broker:0.1.0
-    quorate.dev/applied: e66c1f6074b56597
+    quorate.dev/applied: 863c4c100b6c7e28
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: quorate-operator
@@ -516,7 +526,7 @@ spec:
     metadata:
       annotations:
         quorate.dev/admin-protocol: HTTPS
-        quorate.dev/config-hash: 64627d866661e8d1
+        quorate.dev/config-hash: 6cd65112cd59018e
       labels:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: quorate-operator
@@ -607,6 +617,12 @@ spec:
           readOnly: true
         - name: tmp
           mountPath: /tmp
+        - name: quorate-oidc-client
+          mountPath: /etc/quorate-oidc-client
+          readOnly: true
+        - name: quorate-oidc-ca
+          mountPath: /etc/quorate-oidc-ca
+          readOnly: true
         - name: tls
           mountPath: /etc/quorate-tls
           readOnly: true
@@ -629,6 +645,16 @@ spec:
       - name: tmp
         emptyDir:
           sizeLimit: 64Mi
+      - name: quorate-oidc-client
+        secret:
+          secretName: dashboard-oidc
+          defaultMode: 288
+          optional: true
+      - name: quorate-oidc-ca
+        secret:
+          secretName: company-ca
+          defaultMode: 288
+          optional: true
       - name: tls
         secret:
           secretName: orders-broker-certificates

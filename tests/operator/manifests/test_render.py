@@ -276,6 +276,15 @@ def load(text: str, pod: str, role: str, directory: Path) -> config.Settings:
     return config.load(path, {"QUORATE_POD_NAME": pod}, [f"node.role={role}"])
 
 
+def test_brokers_accept_their_settings_for_single_sign_on(tmp_path: Path):
+    example = Path(__file__).parents[3] / "examples/single-sign-on/cluster.yaml"
+    spec = subject(**yaml.safe_load(example.read_text(encoding="utf-8"))["spec"]).spec
+    text = config_file.brokers(spec, NAMES, "id-1", 3, "require")
+    settings = load(text, "orders-broker-1", "broker", tmp_path)
+    assert settings.dashboard_oidc_issuer_url == "https://id.example.com"
+    assert settings.dashboard_oidc_scopes == ("email", "groups")
+
+
 def test_brokers_accept_their_security_settings(tmp_path: Path):
     text = config_file.brokers(subject(**SECURE).spec, NAMES, "id-1", 3, "allow")
     settings = load(text, "orders-broker-1", "broker", tmp_path)

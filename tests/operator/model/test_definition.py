@@ -143,9 +143,9 @@ def test_kubectl_get_shows_the_most_important_columns_by_default():
 
 
 def test_the_definition_is_small_enough_for_client_side_apply():
-    """kubectl keeps it as JSON in an annotation, which may have 256 KiB."""
+    """kubectl keeps it as compact JSON in an annotation, which may have 256 KiB."""
     for one in crds.RESOURCES.values():
-        assert len(json.dumps(one.definition())) < 256 * 1024 / 2
+        assert len(json.dumps(one.definition(), separators=(",", ":"))) < 256 * 1024 / 2
 
 
 @pytest.mark.parametrize("path", sorted((ROOT / "examples").glob("*.yaml")), ids=lambda p: p.name)

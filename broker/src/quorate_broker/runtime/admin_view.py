@@ -26,6 +26,7 @@ from quorate_broker.core.metadata.replicas.replication_factor import find_short_
 from quorate_broker.core.metadata.topics import store_claim
 from quorate_broker.core.partition.partition import Traffic
 from quorate_broker.core.partition.replica_state import NO_LEADER
+from quorate_broker.core.security.authorizer import Policy
 from quorate_broker.interfaces.admin.brokers import replica_limit
 from quorate_broker.interfaces.admin.brokers.controller_status import ControllerStatus
 from quorate_broker.interfaces.admin.findings import rules
@@ -197,6 +198,10 @@ class NodeView:
 
     def has_java_clients(self) -> bool:
         return any(server.has_java_clients() for server in self.servers)
+
+    @property
+    def authorizer_policy(self) -> Policy | None:
+        return self._security.authorization.policy
 
     def security(self) -> SecurityStatus:
         return self._security.status(self.servers)

@@ -78,11 +78,11 @@ replay. Kafka's default of 100 MiB would take 16 s.
 """
 
 
-def _make_tokens(settings: config.Settings, clock: Clock) -> Tokens:
+def _make_tokens(parts: BrokerComponents) -> Tokens:
     """Import `Tokens` on demand: importing its HTTP client takes a quarter of the startup time."""
     from quorate_broker.runtime.security.tokens import Tokens
 
-    return Tokens(settings, clock)
+    return Tokens(parts.settings, parts.clock, lambda: parts.controller.image.feature_level)
 
 
 class NodeContext:
@@ -101,7 +101,7 @@ class NodeContext:
         self.authorizer = authorizer
         settings = parts.settings
         has_issuer = bool(settings.sasl_oauthbearer_jwks_endpoint_url)
-        self.tokens = _make_tokens(settings, parts.clock) if has_issuer else None
+        self.tokens = _make_tokens(parts) if has_issuer else None
         self.authenticator = Authentication(
             lambda: parts.controller.image.credentials,
             parts.clock,

@@ -25,6 +25,7 @@ def _read_user(found: Json) -> User:
         acls=frozenset(map(_read_acl, found["acls"])),
         quotas={str(name): float(value) for name, value in found["quotas"].items()},
         managed_by=str(found.get("managed_by", "")),
+        groups=frozenset(map(str, found.get("groups", ()))),
     )
 
 
@@ -55,6 +56,8 @@ def write_change(change: UserChange) -> Json:
         found["quotas"] = dict(change.quotas)
     if change.managed_by is not None:
         found["managed_by"] = change.managed_by
+    if change.groups is not None:
+        found["groups"] = sorted(change.groups)
     return found
 
 

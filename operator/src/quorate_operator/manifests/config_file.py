@@ -16,7 +16,13 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from quorate_operator.manifests import listeners, object_stores, schema_registry, security
+from quorate_operator.manifests import (
+    dashboard,
+    listeners,
+    object_stores,
+    schema_registry,
+    security,
+)
 from quorate_operator.model import ADMIN_PORT, METRICS_PORT, PROXY_PORT, REGISTRY_PORT, RPC_PORT
 from quorate_operator.model.balancing import Balancer
 from quorate_operator.model.cluster import BrokerClusterSpec, Logging
@@ -75,6 +81,7 @@ def brokers(
         **_logging(spec),
         **security.broker_settings(spec, rpc_ssl_mode),
         **schema_registry.broker_settings(spec, rpc_ssl_mode),
+        **dashboard.broker_settings(spec, rpc_ssl_mode),
         **object_stores.broker_settings(spec),
     }
     lines = [*_lines(_merge_settings(ours, _parse_settings(spec.shared_config)))]

@@ -24,6 +24,7 @@ from quorate_operator import model
 from quorate_operator.facts import Pod, Subject, VolumeClaim
 from quorate_operator.manifests import (
     config_file,
+    dashboard,
     listeners,
     network_policies,
     object_stores,
@@ -382,7 +383,7 @@ def _context(subject: Subject) -> Json:
         "config_annotations": _config_annotations(subject) | recorded,
         "tls_dir": security.DIR,
         "tls_roles": tls_roles,
-        "store_secrets": object_stores.secret_volumes(spec),
+        "secret_volumes": [*object_stores.secret_volumes(spec), *dashboard.secret_volumes(spec)],
         "trusted_ca": subject.trusted_ca,
         "disruptions": subject.disruptions,
         "brokers": 0 if spec.hibernate else subject.brokers,

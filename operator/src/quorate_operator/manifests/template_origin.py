@@ -70,6 +70,7 @@ _BROKER_FIELDS: Final = (
     "scheduling",
     "object_store",
     "bootstrap",
+    "dashboard",
 )
 
 

@@ -28,6 +28,7 @@ from quorate_operator.model.backup_fields import (
 from quorate_operator.model.balancing import Balancer
 from quorate_operator.model.base import BY_NAME, Model, Name, Resources, list_map, rule, rules
 from quorate_operator.model.config import Config, declare, has_none
+from quorate_operator.model.dashboard import DASHBOARD_RULE, Dashboard
 from quorate_operator.model.declarations import Declaration
 from quorate_operator.model.lifecycle import Disruption, Scaling, Storage, UpdateStrategy
 from quorate_operator.model.listeners import Listener, PortPeers
@@ -357,6 +358,7 @@ class BrokerClusterSpec(Model):
     )
     tls: Tls | None = None
     authorization: Authorization | None = None
+    dashboard: Dashboard = Dashboard()
     declarations: list[Declaration] = Field(
         default=[],
         max_length=256,
@@ -436,6 +438,7 @@ class BrokerClusterSpec(Model):
                 "with the pods",
             ),
             *SECURITY_RULES,
+            DASHBOARD_RULE,
             *BACKUP_RULES,
             REGISTRY_RULE,
             DECODE_RULE,

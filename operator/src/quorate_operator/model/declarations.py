@@ -43,3 +43,6 @@ class Declaration(Model):
         "Allowed prefixes of consumer group IDs and transactional IDs. They apply to the ACLs of"
         " the namespace's BrokerUsers."
     )
+    user_group_prefixes: list[Prefix] = _prefixes(
+        "Allowed prefixes of the `groups` of the namespace's BrokerUsers."
+    )

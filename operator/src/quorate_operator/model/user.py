@@ -211,10 +211,20 @@ class BrokerUserSpec(Model):
         default=[],
         max_length=256,
         description=(
-            "ACLs of the user. If the cluster enforces authorization, a user without ACLs has no"
-            " permissions. The operator deletes any ACLs of the user that are not listed here."
+            "ACLs of the user. If the cluster enforces authorization, a user without ACLs or"
+            " groups has no permissions. The operator deletes any ACLs of the user that are"
+            " not listed here."
         ),
         json_schema_extra=ATOMIC,
+    )
+    groups: list[Annotated[str, Field(min_length=1, max_length=256)]] = Field(
+        default=[],
+        max_length=256,
+        description=(
+            "Groups that the user belongs to. The ACLs of the principal `Group:NAME` also apply to"
+            " the user. The operator removes the user from all other stored groups."
+        ),
+        json_schema_extra={"x-kubernetes-list-type": "set"},
     )
     quotas: Quotas = Quotas()
     secret_name: Annotated[str, Field(min_length=1, max_length=253)] | None = Field(

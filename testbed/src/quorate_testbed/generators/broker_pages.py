@@ -139,6 +139,8 @@ FEATURE_DESCRIPTIONS = {
     "numbered_markers": "The cluster renews its marker in the store without overwriting an object.",
     "planned_resizing": "A changed replication factor copies a few partitions at a time.",
     "share_retries": "Share groups can delay retries, and deliver dead letters again.",
+    "user_groups": "ACLs apply to [groups of users](../guides/user-groups.md).",
+    "dashboard_sessions": "The dashboard has [single sign-on](../guides/single-sign-on.md).",
     "mirrored_deletions": "Mirrors delete the groups and offsets that their source has deleted.",
     "store_owner": "Brokers recognize the cluster's object store and its owner.",
     "topic_restore": "A topic can be restored from a backup into a running cluster.",

@@ -156,6 +156,15 @@ SUBJECTS: Final[Mapping[str, Mapping[str, Any]]] = {
         "storage": {"size": "1Gi"},
         "tls": {"enabled": True, "httpProxy": "Optional"},
         "authorization": {"mode": "Enforce", "superUsers": ["admin"]},
+        "dashboard": {
+            "oidc": {
+                "issuerUrl": "https://id.example.com",
+                "clientId": "quorate",
+                "redirectUrl": "https://kafka.example.com/ui/",
+                "secretName": "dashboard-oidc",
+                "caSecretName": "company-ca",
+            }
+        },
         "listeners": [
             {"name": "clients", "port": 9093, "tls": True, "authentication": {"type": "scram"}},
             {"name": "machines", "port": 9094, "tls": True, "authentication": {"type": "tls"}},

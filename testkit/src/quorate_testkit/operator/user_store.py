@@ -53,5 +53,7 @@ class UserStore:
                 found = dataclasses.replace(found, quotas=dict(one.quotas))
             if one.managed_by is not None or one == remove(one.name):
                 found = dataclasses.replace(found, managed_by=one.managed_by or "")
+            if one.groups is not None or one == remove(one.name):
+                found = dataclasses.replace(found, groups=one.groups or frozenset())
             self.put(one.name, found)
         return errors

@@ -221,6 +221,8 @@ def test_features_are_active_available_or_not() -> None:
         "numbered_markers": "unavailable",
         "planned_resizing": "unavailable",
         "share_retries": "unavailable",
+        "user_groups": "unavailable",
+        "dashboard_sessions": "unavailable",
         "mirrored_deletions": "unavailable",
         "topic_restore": "unavailable",
     }

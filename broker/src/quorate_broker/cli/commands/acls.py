@@ -1,9 +1,10 @@
-"""`quorate acls`: lists, creates and deletes ACLs through the Kafka API."""
+"""`quorate acls`: lists, creates and deletes ACLs through the Kafka API, and explains them."""
 
 from __future__ import annotations
 
 from argparse import Namespace
 from typing import NamedTuple
+from urllib.parse import urlencode
 
 from quorate_broker.cli import output
 from quorate_broker.cli.connection.kafka import Kafka
@@ -17,6 +18,10 @@ from quorate_broker.shared.text import counted
 _ANY = 1
 _LITERAL, _PREFIXED = 3, 4
 _DENY, _ALLOW = 2, 3
+_REQUIRED = (
+    "--principal, --operation, and one of --topic, --group, --transactional-id, --subject and "
+    "--on-cluster"
+)
 
 
 class _Acl(NamedTuple):
@@ -59,7 +64,7 @@ def _operations(chosen: Namespace) -> list[int]:
 
 
 def _principal(name: str) -> str:
-    return "User:" + name.removeprefix("User:")
+    return name if name.startswith(("User:", "Group:")) else f"User:{name}"
 
 
 def _matching(kafka: Kafka, chosen: Namespace) -> list[_Acl]:
@@ -96,10 +101,7 @@ def list_all(session: Session, chosen: Namespace) -> None:
 
 def create(session: Session, chosen: Namespace) -> None:
     if not (chosen.principal and chosen.operation and _resources(chosen)):
-        raise CommandError(
-            "an ACL needs --principal, --operation, and one of --topic, --group, "
-            "--transactional-id, --subject and --on-cluster"
-        )
+        raise CommandError(f"an ACL needs {_REQUIRED}")
     pattern, permission = _PREFIXED if chosen.prefix else _LITERAL, _DENY if chosen.deny else _ALLOW
     principal, host = _principal(chosen.principal), chosen.host or "*"
     wanted = [
@@ -140,3 +142,45 @@ def delete(session: Session, chosen: Namespace) -> None:
         request = acls.DeleteAclsRequest(filters=filters)
         session.kafka.call("delete the ACLs", request, 3, lambda response: response.filter_results)
     output.show(chosen, rows, [*output.table(rows if chosen.yes else []), f"Deleted {amount}."])
+
+
+def explain(session: Session, chosen: Namespace) -> None:
+    if not (chosen.principal and chosen.operation and _resources(chosen)):
+        raise CommandError(f"an explanation needs {_REQUIRED}")
+    client = {"host": chosen.host or "", "member_of": chosen.member_of}
+    answers = []
+    for kind, name in _resources(chosen):
+        for operation in _operations(chosen):
+            asked = {
+                "principal": _principal(chosen.principal),
+                "operation": Operation(operation).name,
+                "resource_type": ResourceType(kind).name,
+                "resource_name": name,
+            }
+            query = urlencode({**asked, **client}, doseq=True)
+            answers.append(asked | session.admin.call("GET", f"/v1/security/access?{query}"))
+    lines = [line for one in answers for line in (*_describe(one), "")]
+    groups = ", ".join(answers[0]["groups"]) or "none"
+    hint = "" if chosen.member_of else " Add the groups of a token with --member-of."
+    output.show(chosen, answers, [*lines, f"Groups: {groups}.{hint}"])
+
+
+def _describe(answer: Json) -> list[str]:
+    verb = "may" if answer["allowed"] else "may not"
+    what = f"{answer['operation']} the {answer['resource_type']}".lower().replace("_", "-")
+    lines = [f"{answer['principal']} {verb} {what} {answer['resource_name']}: {answer['message']}."]
+    if answer["log_only"] and not answer["allowed"]:
+        lines.append("The brokers only log this denial, because authorizer.log.only is true.")
+    rows = [
+        {
+            "effect": one["effect"].replace("_", " "),
+            "principal": one["principal"],
+            "permission": one["permission"].lower(),
+            "operation": one["operation"].lower().replace("_", "-"),
+            "name": one["resource_name"],
+            "pattern": "prefix" if one["pattern_type"] == "PREFIXED" else "literal",
+            "host": one["host"],
+        }
+        for one in answer["acls"]
+    ]
+    return [*lines, *output.table(rows)]

@@ -43,6 +43,24 @@ def delete(session: Session, chosen: Namespace) -> None:
     output.show(chosen, {"name": chosen.name, "deleted": True}, [f"Deleted user {chosen.name}."])
 
 
+def list_groups(session: Session, chosen: Namespace) -> None:
+    users = session.admin.call("GET", "/v1/users")
+    pairs = sorted((group, one["name"]) for one in users for group in one.get("groups", ()))
+    rows = [{"group": group, "user": user} for group, user in pairs]
+    empty = "No user has a stored group. Set a user's groups with `quorate users set-groups`."
+    output.show(chosen, rows, output.table(rows, empty))
+
+
+def set_groups(session: Session, chosen: Namespace) -> None:
+    if bool(chosen.member_of) == chosen.none:
+        raise CommandError("name all groups of the user with --member-of, or use --none")
+    change = {"name": chosen.name, "groups": sorted({*chosen.member_of})}
+    if errors := session.admin.call("POST", "/v1/users", {"users": [change]})["errors"]:
+        raise CommandError(f"cannot set the groups of {chosen.name}: {errors[0]['message']}")
+    groups = ", ".join(change["groups"]) or "none"
+    output.show(chosen, change, [f"Groups of user {chosen.name}: {groups}."])
+
+
 def _find(session: Session, name: str) -> str:
     """Return the Admin API path of an existing user."""
     if name not in session.admin.call("GET", PATH):

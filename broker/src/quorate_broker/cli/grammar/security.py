@@ -13,9 +13,9 @@ _NEW_PASSWORD = Option(
     "File with the new password, or - for standard input (default: a prompt).",
 )
 _ACL = (
-    Option("--principal", "USER", "User that the ACLs apply to, as NAME or User:NAME."),
+    Option("--principal", "USER", "User (NAME or User:NAME), or group of users (Group:NAME)."),
     repeated("--topic", "TOPIC", "Topic that the ACLs apply to."),
-    repeated("--group", "GROUP", "Group that the ACLs apply to."),
+    repeated("--group", "GROUP", "Consumer group that the ACLs apply to."),
     repeated("--transactional-id", "NAME", "Transactional ID that the ACLs apply to."),
     repeated("--subject", "NAME", "Subject of the schema registry that the ACLs apply to."),
     Option("--on-cluster", "", "The ACLs apply to the cluster resource."),
@@ -26,7 +26,7 @@ _ACL = (
 )
 
 FAMILIES = {
-    "users": "Manage users and their passwords.",
+    "users": "Manage users, their passwords and their groups.",
     "acls": "Manage the permissions of users.",
 }
 COMMANDS = {
@@ -47,9 +47,22 @@ COMMANDS = {
         _USER,
         _NEW_PASSWORD,
     ),
+    "users groups": Command(
+        "quorate_broker.cli.commands.users:list_groups",
+        "List the members of each group of users. Groups in tokens are not listed.",
+        "",
+    ),
+    "users set-groups": Command(
+        "quorate_broker.cli.commands.users:set_groups",
+        "Replace the groups of a user. The change also applies to open connections.",
+        "billing --member-of payments",
+        _USER,
+        repeated("--member-of", "NAME", "Group that the user belongs to."),
+        Option("--none", "", "Remove the user from all groups."),
+    ),
     "users delete": Command(
         "quorate_broker.cli.commands.users:delete",
-        "Delete a user. The user's ACLs remain.",
+        "Delete a user. The user's ACLs and groups remain.",
         "billing",
         _USER,
         YES,
@@ -65,6 +78,14 @@ COMMANDS = {
         "Create an ACL for each combination of resource and operation.",
         "--principal billing --operation read --topic orders --group billing",
         *_ACL,
+    ),
+    "acls explain": Command(
+        "quorate_broker.cli.commands.acls:explain",
+        "Explain why a principal may or may not do something.",
+        "--principal billing --operation read --topic orders --group billing",
+        *(one for one in _ACL if one.flags[0] not in ("--prefix", "--host", "--deny")),
+        Option("--host", "IP", "Address of the client (default: only ACLs for all hosts match)."),
+        repeated("--member-of", "NAME", "Group that the user's token names."),
     ),
     "acls delete": Command(
         "quorate_broker.cli.commands.acls:delete",

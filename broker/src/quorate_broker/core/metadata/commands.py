@@ -17,9 +17,11 @@ from quorate_broker.core.metadata.records import (
     CredentialSet,
     Endpoint,
     Member,
+    Session,
     Start,
     StoreClaim,
     TopicSource,
+    UserGroupsSet,
 )
 from quorate_broker.core.raft.state_machine import MachineCommand, Reply_co
 from quorate_broker.core.security.acls import Acl, AclFilter
@@ -495,6 +497,8 @@ class AlterCredentials(
     deletes_paired: bool = False
     """Whether to also delete the user's credential for the other SCRAM mechanism, if both were
     derived from the same password. The old password would otherwise stay valid."""
+    first_groups: tuple[UserGroupsSet, ...] = ()
+    """The groups of the first users, which are stored together with their credentials."""
 
     def __repr__(self) -> str:
         return f"AlterCredentials({self.changes!r})"
@@ -508,6 +512,7 @@ class UserChange(msgspec.Struct, frozen=True):
     acls: tuple[Acl, ...] | None = None
     quotas: dict[str, float] | None = None
     managed_by: str | None = None
+    groups: tuple[str, ...] | None = None
 
 
 class AlterUsers(msgspec.Struct, Command[UserResults], frozen=True, tag="alter-users"):
@@ -521,8 +526,24 @@ class AlterUsers(msgspec.Struct, Command[UserResults], frozen=True, tag="alter-u
         return f"AlterUsers({self.users!r})"
 
 
-SecurityCommand = CreateAcls | DeleteAcls | AlterClientQuotas | AlterCredentials | AlterUsers
-"""The commands that require feature level 5."""
+class OpenSession(msgspec.Struct, Command[Done], frozen=True, tag="open-session"):
+    """Store a session of the dashboard."""
+
+    session: Session
+    now_ms: int
+
+
+class EndSession(msgspec.Struct, Command[Done], frozen=True, tag="end-session"):
+    """Remove a session of the dashboard, if it exists."""
+
+    digest: bytes
+
+
+SessionCommand = OpenSession | EndSession
+SecurityCommand = (
+    CreateAcls | DeleteAcls | AlterClientQuotas | AlterCredentials | AlterUsers | SessionCommand
+)
+"""The commands that require at least feature level 5."""
 
 ClientCommand = (
     CreateTopics

@@ -29,7 +29,7 @@ from quorate_broker.core.metadata.replicas import partition_assignment
 from quorate_broker.core.metadata.replicas.partition_assignment import (
     PartitionInfo as PartitionInfo,
 )
-from quorate_broker.core.metadata.security import acls, quota_records
+from quorate_broker.core.metadata.security import acls, quota_records, sessions
 from quorate_broker.core.metadata.security.credentials import Credentials
 from quorate_broker.core.quotas.quotas import Quotas
 from quorate_broker.core.security.acl_index import AclIndex
@@ -156,6 +156,7 @@ class Image:
         "next_producer_id",
         "purged_topics",
         "retired",
+        "sessions",
         "settings",
         "settings_version",
         "starts",
@@ -225,6 +226,8 @@ class Image:
         """The client quotas. Each change produces a new mapping."""
         self.credentials = Credentials()
         self.user_managers: dict[str, str] = {}
+        self.sessions: Mapping[bytes, records.Session] = {}
+        """The dashboard's sessions by their digests, oldest first."""
         self.users_version = 0
         """A counter of changes to credentials, ACLs and quotas. Its value differs between
         brokers."""
@@ -268,7 +271,7 @@ class Image:
     def apply(self, record: records.MetadataRecord) -> None:
         """Apply one decoded record."""
         self.version += 1
-        self.users_version += isinstance(record, records.SecurityRecord | records.UserManaged)
+        self.users_version += isinstance(record, records.UserRecord)
         match record:
             case records.ClusterFormed():
                 self.cluster_id = record.cluster_id
@@ -289,7 +292,12 @@ class Image:
                 | records.MirrorChanged()
             ):
                 self._apply_settings(record)
-            case records.CredentialSet() | records.CredentialDeleted() | records.UserManaged():
+            case (
+                records.CredentialSet()
+                | records.CredentialDeleted()
+                | records.UserManaged()
+                | records.SessionsChanged()
+            ):
                 self._apply_to_user(record)
             case (
                 records.TopicCreated()
@@ -304,15 +312,19 @@ class Image:
                 | records.TopicMirrorChanged()
             ):
                 self._apply_to_topic(record)
-            case records.AclsCreated() | records.AclsDeleted():
+            case records.AclsCreated() | records.AclsDeleted() | records.UserGroupsSet():
                 acls.apply(self.acls, record, self.feature_level)
             case records.ClientQuotasChanged():
                 self._quotas.apply(record)
             case _:
                 self._apply_to_member(record)
 
-    def _apply_to_user(self, record: records.CredentialRecord | records.UserManaged) -> None:
-        if not isinstance(record, records.UserManaged):
+    def _apply_to_user(
+        self, record: records.CredentialRecord | records.UserManaged | records.SessionsChanged
+    ) -> None:
+        if isinstance(record, records.SessionsChanged):
+            self.sessions = sessions.apply(self.sessions, record)
+        elif not isinstance(record, records.UserManaged):
             self.credentials.apply(record)
         elif record.manager:
             self.user_managers[record.user] = record.manager
@@ -536,6 +548,8 @@ class Image:
             settings_version=self.settings_version,
             active_ranges=self.acls.list_active_ranges() or msgspec.UNSET,
             user_managers=dict(sorted(self.user_managers.items())),
+            user_groups=dict(sorted(self.acls.groups_by_user.items())) or msgspec.UNSET,
+            sessions=tuple(self.sessions.values()) or msgspec.UNSET,
             decoy_key=self.credentials.decoy_key,
             features=dict(sorted(self.features.items())),
             group_configs={
@@ -579,7 +593,7 @@ class Image:
         deleted = yield from pacing.collect(
             DeletedTopic(_from_stored(one.topic), one.deleted_ms) for one in state.deleted_topics
         )
-        known_acls = yield from acls.restore(state.acls, state.active_ranges or ())
+        known_acls = yield from acls.restore(state)
         quotas = quota_records.QuotaTable()
         yield from map(quotas.apply, state.client_quotas)
         credentials = Credentials((), state.decoy_key, state.deleted_users)
@@ -611,6 +625,7 @@ class Image:
         self.settings_version = state.settings_version
         self.acls, self._quotas, self.credentials = known_acls, quotas, credentials
         self.user_managers = dict(state.user_managers)
+        self.sessions = {one.digest: one for one in state.sessions or ()}
         self.users_version += 1
         self.version = state.version
 

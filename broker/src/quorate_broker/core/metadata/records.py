@@ -22,6 +22,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 10  the object store has an identity and an owner; topics are restored from backups
     level 11  mirrors; the features of Kafka 4.4; each cluster has its own range of producer ids
     level 12  each start of a broker is recorded; the store's markers are numbered
+    level 13  groups of users; sessions of the dashboard
 
 Read next: `image`.
 """
@@ -34,7 +35,7 @@ from quorate_broker.core.metadata.mirrors import Mirror, TopicMirror
 from quorate_broker.core.security.acls import Acl
 from quorate_broker.core.wire import batch
 
-FEATURE_LEVEL = 12
+FEATURE_LEVEL = 13
 OLDEST = 2
 """The lowest supported feature level, at which every new cluster starts."""
 MOVING = 2
@@ -84,6 +85,10 @@ NUMBERED_MARKERS = 12
 PLANNED_RESIZING = 12
 """The first level at which all brokers know the balancer's goals `decommission` and `filling`, and
 at which the metadata stores a pending change of a replication factor."""
+USER_GROUPS = 13
+"""The first level at which users belong to groups, whose ACLs older brokers ignore."""
+DASHBOARD_SESSIONS = 13
+"""The first level at which the metadata stores who has signed in with OpenID Connect."""
 
 FEATURES = {
     "membership_changes": MOVING,
@@ -107,6 +112,8 @@ FEATURES = {
     "planned_resizing": PLANNED_RESIZING,
     "mirrored_deletions": MIRRORED_DELETIONS,
     "share_retries": SHARE_RETRIES,
+    "user_groups": USER_GROUPS,
+    "dashboard_sessions": DASHBOARD_SESSIONS,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 
@@ -422,6 +429,29 @@ class UserManaged(msgspec.Struct, frozen=True, tag="user-managed"):
     manager: str
 
 
+class UserGroupsSet(msgspec.Struct, frozen=True, tag="user-groups-set"):
+    """All stored groups of a user, sorted."""
+
+    user: str
+    groups: tuple[str, ...]
+
+
+class Session(msgspec.Struct, frozen=True):
+    """A user's session in the dashboard. `digest` is a hash of the browser's secret."""
+
+    digest: bytes
+    user: str
+    groups: tuple[str, ...]
+    expires_ms: int
+
+
+class SessionsChanged(msgspec.Struct, frozen=True, tag="sessions-changed"):
+    """The digests of the sessions that have ended, and a new session."""
+
+    ended: tuple[bytes, ...]
+    opened: Session | None = None
+
+
 class FeaturesFinalized(msgspec.Struct, frozen=True, tag="features-finalized"):
     """The levels of Kafka's features that users have set; others have their default."""
 
@@ -476,6 +506,7 @@ class TopicMirrorChanged(msgspec.Struct, frozen=True, tag="topic-mirror-changed"
 CredentialRecord = CredentialSet | CredentialDeleted
 SecurityRecord = AclsCreated | AclsDeleted | ClientQuotasChanged | CredentialRecord
 """The records that require feature level 5."""
+UserRecord = SecurityRecord | UserManaged | UserGroupsSet
 
 MetadataRecord = (
     ClusterFormed
@@ -498,14 +529,14 @@ MetadataRecord = (
     | FactorRequested
     | TopicConfigChanged
     | SettingsChanged
-    | UserManaged
+    | SessionsChanged
     | FeaturesFinalized
     | GroupConfigChanged
     | ClientMetricsChanged
     | StoreClaim
     | MirrorChanged
     | TopicMirrorChanged
-    | SecurityRecord
+    | UserRecord
 )
 
 TopicRecord = (

@@ -14,6 +14,7 @@ from quorate_broker.core.metadata.records import (
     ClientQuotasChanged,
     CredentialSet,
     Member,
+    Session,
     Start,
     StoreClaim,
     TopicSource,
@@ -92,6 +93,8 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     active_ranges: tuple[Acl, ...] | msgspec.UnsetType = msgspec.UNSET
     """Those of the `acls` whose address range is in effect."""
     starts: tuple[tuple[Member, tuple[Start, ...]], ...] | msgspec.UnsetType = msgspec.UNSET
+    user_groups: dict[str, tuple[str, ...]] | msgspec.UnsetType = msgspec.UNSET
+    sessions: tuple[Session, ...] | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
         return f"State(cluster_id={self.cluster_id!r}, version={self.version})"

@@ -20,7 +20,7 @@ from quorate_broker.core.metadata import commands, producer_ids, records
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership import members, starts
 from quorate_broker.core.metadata.replicas import reassignment, rebalancing
-from quorate_broker.core.metadata.security import acls, client_quotas, credentials, users
+from quorate_broker.core.metadata.security import acls, client_quotas, credentials, sessions, users
 from quorate_broker.core.metadata.settings import (
     client_metrics,
     cluster_settings,
@@ -187,6 +187,9 @@ class ClusterStateMachine:
                 return credentials.alter(self.image.credentials, command)
             case commands.AlterUsers():
                 return users.alter(self.image, command)
+            case commands.OpenSession() | commands.EndSession():
+                self._require(records.DASHBOARD_SESSIONS)
+                return sessions.change(self.image.sessions, command), commands.Done()
 
     def _decide_moving(self, command: _MOVING) -> Decision:
         match command:

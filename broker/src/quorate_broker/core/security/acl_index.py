@@ -2,7 +2,7 @@
 
 A check costs a few dictionary lookups, however many ACLs there are: one for the literal name, one
 for the wildcard, and one for each prefix length that ACLs of this resource type use. For each
-matching pattern, the index then looks up the client's principal and host, both exactly and as
+matching pattern, the index then looks up the client's principal, groups and host, and the
 wildcards. Results are cached until the next change. Read next: `authorizer`.
 """
 
@@ -16,6 +16,7 @@ from dataclasses import dataclass
 
 import msgspec
 
+from quorate_broker.core.security import user_groups
 from quorate_broker.core.security.acls import (
     WILDCARD,
     WILDCARD_PRINCIPAL,
@@ -57,7 +58,7 @@ class Operations:
 
 
 class AclIndex:
-    """A set of ACLs.
+    """A set of ACLs, and the stored groups of users.
 
     Earlier versions accepted an address range as a host, but matched no client with it. Such an ACL
     stays inactive until it is created again, so that an upgrade changes nobody's permissions.
@@ -66,6 +67,8 @@ class AclIndex:
     def __init__(self, acls: Iterable[Acl] = ()) -> None:
         self._acls: set[Acl] = set()
         self.inactive: set[Acl] = set()
+        self.groups_by_user: dict[str, tuple[str, ...]] = {}
+        """Only `set_groups` may change this, because cached results depend on it."""
         self._subjects: dict[Pattern, dict[Subject, Operations]] = {}
         self._patterns: dict[Subject, set[Pattern]] = {}
         """The reverse index: the patterns for which each subject has ACLs."""
@@ -92,7 +95,30 @@ class AclIndex:
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, AclIndex):
             return False
-        return (self._acls, self.inactive) == (other._acls, other.inactive)
+        has_same_acls = (self._acls, self.inactive) == (other._acls, other.inactive)
+        return has_same_acls and self.groups_by_user == other.groups_by_user
+
+    def set_groups(self, user: str, groups: tuple[str, ...]) -> None:
+        self._cache.clear()
+        self.groups_by_user.pop(user, None)
+        if groups:
+            self.groups_by_user[user] = groups
+
+    def groups_of(self, client: Client) -> frozenset[str]:
+        """Return the groups of the client's token, and the stored groups of its user."""
+        who = client.principal
+        stored = self.groups_by_user.get(who.name, ()) if who.kind == "User" else ()
+        return client.groups.union(stored)
+
+    def principals_of(self, client: Client) -> tuple[str, ...]:
+        """Return the principals under which an ACL can apply to a client."""
+        groups = (user_groups.PREFIX + name for name in self.groups_of(client))
+        with_acls = (one for one in groups if ("principal", one) in self._by_text)
+        return str(client.principal), WILDCARD_PRINCIPAL, *with_acls
+
+    def applies_to(self, acl: Acl, client: Client) -> bool:
+        """Whether the ACL's principal and host match the client."""
+        return self._subject_of(acl) in self._subjects_of(client)
 
     def list_active_ranges(self) -> tuple[Acl, ...]:
         return tuple(sorted(one for one in self._acls - self.inactive if one.has_range))
@@ -205,11 +231,11 @@ class AclIndex:
 
     def _subjects_of(self, client: Client) -> tuple[Subject, ...]:
         """Return the (principal, host) pairs under which an ACL can apply to a client."""
-        own = spellings(client.host)
+        own, principals = spellings(client.host), self.principals_of(client)
         return tuple(
             (principal, host)
             for host in (WILDCARD, *own, *self._ranges.containing(own[0]))
-            for principal in (str(client.principal), WILDCARD_PRINCIPAL)
+            for principal in principals
         )
 
     def _matching_patterns(self, resource: ResourceType, name: str) -> Iterator[Pattern]:

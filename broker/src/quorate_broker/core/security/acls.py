@@ -25,7 +25,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from quorate_broker.core.security import address_ranges
+from quorate_broker.core.security import address_ranges, user_groups
 from quorate_broker.core.security.principal import CLUSTER_NAME, Operation, ResourceType
 
 WILDCARD = "*"
@@ -80,6 +80,11 @@ class Acl(msgspec.Struct, frozen=True, array_like=True, order=True):
     @property
     def has_range(self) -> bool:
         return "/" in self.host
+
+    @property
+    def names_group(self) -> bool:
+        """Whether the principal is a group of users."""
+        return self.principal.startswith(user_groups.PREFIX)
 
     def __str__(self) -> str:
         verb = "allow" if self.permission is Permission.ALLOW else "deny"

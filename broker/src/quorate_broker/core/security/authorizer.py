@@ -79,9 +79,8 @@ class AclAuthorizer:
         self._report = report
 
     @property
-    def logs_only(self) -> bool:
-        """Whether denials are only logged, and not enforced."""
-        return self._policy.logs_only
+    def policy(self) -> Policy:
+        return self._policy
 
     def allows(
         self, client: Client, operation: Operation, resource: ResourceType, name: str

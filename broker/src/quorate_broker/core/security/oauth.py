@@ -19,6 +19,7 @@ import json
 import re
 from typing import Any
 
+from quorate_broker.core.security import user_groups
 from quorate_broker.core.security.principal import RESERVED_NAMES, Principal
 from quorate_broker.core.security.sasl import AuthenticationFailed, CheckToken, Identity
 
@@ -75,6 +76,8 @@ class TokenRules:
     clock_skew_s: int = 30
     audience_claim: str = "aud"
     """The claim that is compared with `audiences`."""
+    groups_claim: str = ""
+    """The claim with the user's groups, if any."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -86,6 +89,7 @@ class UnverifiedToken:
     algorithm: str
     claimed: Identity
     """The client's identity, if the signature is valid."""
+    claims: dict[str, Any] = dataclasses.field(repr=False)
 
 
 def read_token(text: str, rules: TokenRules, now_ms: int) -> UnverifiedToken:
@@ -115,17 +119,27 @@ def read_token(text: str, rules: TokenRules, now_ms: int) -> UnverifiedToken:
         raise _refused("it has expired")
     if "nbf" in claims and now_ms < (_read_time(claims, "nbf") - rules.clock_skew_s) * 1000:
         raise _refused("it is not valid yet")
-    name = claims.get(rules.name_claim)
-    if not isinstance(name, str) or not 1 <= len(name) <= MAX_NAME:
-        raise _refused(f"its claim {rules.name_claim!r} is not a valid user name")
-    if name in RESERVED_NAMES:
-        raise _refused(f"the name {name!r} is reserved")
-    identity = Identity(Principal(name), expires_ms=int(expires_s * 1000))
+    user = identify(claims, rules.name_claim, rules.groups_claim)
+    identity = dataclasses.replace(user, expires_ms=int(expires_s * 1000))
     header = found["header"]
     algorithm = header.get("alg")
     if not isinstance(algorithm, str):
         raise _refused(f"its algorithm (alg) is {_show(algorithm)}, which is not a string")
-    return UnverifiedToken(text, header.get("kid"), algorithm, identity)
+    return UnverifiedToken(text, header.get("kid"), algorithm, identity, claims)
+
+
+def identify(claims: dict[str, Any], name_claim: str, groups_claim: str) -> Identity:
+    """Return the user and the groups that the claims name. Raises AuthenticationFailed."""
+    name = claims.get(name_claim)
+    if not isinstance(name, str) or not 1 <= len(name) <= MAX_NAME:
+        raise _refused(f"its claim {name_claim!r} is not a valid user name")
+    if name in RESERVED_NAMES:
+        raise _refused(f"the name {name!r} is reserved")
+    try:
+        groups = user_groups.read_claim(claims, groups_claim) if groups_claim else frozenset()
+    except ValueError as error:
+        raise _refused(f"its claim {groups_claim!r} cannot be used: {error}") from None
+    return Identity(Principal(name), groups=groups)
 
 
 def _read_time(claims: dict[str, Any], name: str) -> float:

@@ -73,6 +73,8 @@ class Client:
     principal: Principal = ANONYMOUS
     host: str = ""
     """The address, without the port."""
+    groups: frozenset[str] = frozenset()
+    """The groups that the client's token names. `acl_index` adds the user's stored groups."""
 
 
 UNKNOWN = Client()

@@ -42,6 +42,8 @@ class Identity:
     changes."""
     expires_ms: int | None = None
     """The wall-clock time at which the client's token expires."""
+    groups: frozenset[str] = frozenset()
+    """The groups that the client's token names."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -4,13 +4,15 @@
     GET  /ui/api/views/NAME      a view as JSON, or as a stream if the client accepts one
     POST /ui/api/previews/NAME   what an action would do
     POST /ui/api/actions/NAME    carry out an action
+    /ui/api/sign-on/STEP         single sign-on
 
-Read next: `views`, `actions`.
+Read next: `views`, `actions`, `sign_on`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import functools
 import pathlib
 import zlib
@@ -30,6 +32,8 @@ from quorate_broker.features.dashboard.actions import brokers, dead_letters, off
 from quorate_broker.features.dashboard.actions import topics as topic_actions
 from quorate_broker.features.dashboard.actions.plan import Plan
 from quorate_broker.features.dashboard.entry import PREFIX
+from quorate_broker.features.dashboard.sign_on import routes as sign_on
+from quorate_broker.features.dashboard.sign_on.sessions import Sessions, secret_of
 from quorate_broker.features.dashboard.survey import INTERVAL_S, Survey
 from quorate_broker.features.dashboard.user import User
 from quorate_broker.features.dashboard.views import (
@@ -136,6 +140,10 @@ class Dashboard:
             if path.suffix in MEDIA_TYPES
         }
         self._files[PREFIX] = self._files[PREFIX + "index.html"]
+        handlers: paths.Handlers = {**ERROR_HANDLERS, KafkaError: _on_kafka_error}
+        steps = sign_on.SignOn(self._sessions, sign_in.log_failure)
+        self._sign_on = paths.build(steps.routes(), handlers, [])
+        sign_in = dataclasses.replace(sign_in, authenticator=self._sessions)
         self._api = paths.build(
             [
                 Route("/ui/api/views/records", self._show_records, methods=["GET"]),
@@ -143,7 +151,7 @@ class Dashboard:
                 Route("/ui/api/previews/{name}", self._preview, methods=["POST"]),
                 Route("/ui/api/actions/{name}", self._act, methods=["POST"]),
             ],
-            {**ERROR_HANDLERS, KafkaError: _on_kafka_error},
+            handlers,
             authentication.middleware(sign_in, error_response),
         )
 
@@ -163,11 +171,15 @@ class Dashboard:
         if scope["path"] in self._files and scope["method"] in ("GET", "HEAD"):
             return self._file(scope)
         try:
-            self._survey()
+            self._context = self._survey().backend.context
         except KafkaError as error:
             # A starting broker knows no users yet, and a 401 would sign the user out.
             return error_response(*describe_error(error))
-        return self._api
+        return self._sign_on if scope["path"].startswith(sign_on.PREFIX) else self._api
+
+    def _sessions(self) -> Sessions:
+        """Unlike `_survey`, this also works if the broker begins to stop during a request."""
+        return Sessions(self._context)
 
     def _file(self, scope: Scope) -> Response:
         content, media_type = self._files[scope["path"]]
@@ -199,7 +211,14 @@ class Dashboard:
             def max_age_s() -> float:
                 return max(INTERVAL_S, survey.contents.remaining_s if is_list else 0)
 
-            return streams.Stream(read, survey.backend, self._closing, self._streams, max_age_s)
+            async def read_in_session() -> Json:
+                if (secret := secret_of(request)) and not self._sessions().find(secret):
+                    raise HTTPException(401, "the session has ended: sign in again")
+                return await read()
+
+            return streams.Stream(
+                read_in_session, survey.backend, self._closing, self._streams, max_age_s
+            )
         return _json(await read())
 
     async def _plan(self, request: Request) -> Plan:

@@ -33,7 +33,7 @@ from quorate_broker.interfaces.admin.flanking import flanking_nodes
 from quorate_broker.interfaces.admin.http import access, auditing, openapi, requests, responses
 from quorate_broker.interfaces.admin.http.openapi import Endpoint, Query
 from quorate_broker.interfaces.admin.metrics import metrics
-from quorate_broker.interfaces.admin.security import security, user_batches, users
+from quorate_broker.interfaces.admin.security import explained_access, security, user_batches, users
 from quorate_broker.interfaces.admin.settings import cluster_config, log_levels
 from quorate_broker.interfaces.admin.topics import (
     deleted_topics,
@@ -105,6 +105,7 @@ class AdminView(
     FeatureView,
     brokers.View,
     controller_status.View,
+    explained_access.View,
     findings.View,
     flanking_nodes.View,
     moving.View,
@@ -135,6 +136,7 @@ def build(
             *cluster_config.routes(view),
             *controller_status.routes(view),
             *deleted_topics.routes(view),
+            *explained_access.routes(view),
             *log_levels.routes(),
             *maintenance.routes(view),
             *moving.routes(view),

@@ -396,6 +396,7 @@ class UserState:
     acls: tuple[Acl, ...]
     quotas: Mapping[str, float]
     managed_by: str = ""
+    groups: tuple[str, ...] = ()
 
 
 class Users(Protocol):

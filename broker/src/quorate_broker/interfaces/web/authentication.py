@@ -120,10 +120,11 @@ class Authenticate:
 
 
 def client_of(scope: Scope) -> Client:
-    """Return the client of a request, with its authenticated principal."""
+    """Return the client of a request, with its authenticated principal and groups."""
     address = scope.get("client")
-    principal = scope.get("state", {}).get("principal", ANONYMOUS)
-    return Client(principal, address[0] if address else "")
+    state = scope.get("state", {})
+    groups = state["identity"].groups if "identity" in state else frozenset()
+    return Client(state.get("principal", ANONYMOUS), address[0] if address else "", groups)
 
 
 def middleware(sign_in: SignIn | None, refuse: Refuse) -> list[Middleware]:

@@ -132,5 +132,6 @@ def _is_own_host(host: str, settings: config.Settings) -> bool:
         names.append(settings.registry_host)
         names += [listener.advertised_host for listener in settings.listeners]
         names += settings.dashboard_allowed_hosts.split(",")
+        names += map(_host_name, settings.dashboard_oidc_redirect_url.split("/")[2:3])
         return bool(host) and host in {name.strip().lower().removesuffix(".") for name in names}
     return True

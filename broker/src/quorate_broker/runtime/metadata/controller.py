@@ -261,6 +261,13 @@ class Controller:
                 require(self.image, records.KAFKA_API)
             case commands.RestoreTopic() | commands.PurgeTopics():
                 require(self.image, records.STORAGE_CARE)
+            case commands.AlterCredentials() if command.first_groups:
+                require(self.image, records.USER_GROUPS)
+            case commands.OpenSession() | commands.EndSession():
+                require(self.image, records.DASHBOARD_SESSIONS)
+            case commands.CreateAcls():
+                new = (one for one in command.acls if one not in self.image.acls)
+                acls.check_level(new, self.image.feature_level)
             case commands.RaiseFeatureLevel():
                 members.raise_level(self.image, command)
 

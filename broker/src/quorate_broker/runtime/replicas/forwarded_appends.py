@@ -24,10 +24,15 @@ class Sender(msgspec.Struct, frozen=True, array_like=True):
     kind: str
     name: str
     host: str
+    groups: frozenset[str] = frozenset()
+
+    @classmethod
+    def of(cls, client: Client) -> Sender:
+        return cls(client.principal.kind, client.principal.name, client.host, client.groups)
 
     @property
     def client(self) -> Client:
-        return Client(Principal(self.name, self.kind), self.host)
+        return Client(Principal(self.name, self.kind), self.host, self.groups)
 
 
 class Produce(msgspec.Struct, frozen=True):
@@ -87,8 +92,7 @@ class ProxyAppends:
     async def append(
         self, client: Client, topic_id: uuid.UUID, index: int, batch: Buffer, timeout_ms: int
     ) -> int:
-        sender = Sender(client.principal.kind, client.principal.name, client.host)
-        asked = Produce(str(topic_id), index, timeout_ms, sender)
+        asked = Produce(str(topic_id), index, timeout_ms, Sender.of(client))
         return await append_anywhere(self.parts, self.context, asked, batch)
 
 

@@ -60,11 +60,16 @@ class Authorization:
         self._authorizer = AclAuthorizer(policy, self.acls, self._refusals.write)
 
     @property
+    def policy(self) -> Policy | None:
+        """The authorizer's settings, or None without an authorizer."""
+        return self._authorizer.policy if isinstance(self._authorizer, AclAuthorizer) else None
+
+    @property
     def mode(self) -> str:
         """The authorizer's mode, for `admin.view.SecurityStatus`."""
-        if not isinstance(self._authorizer, AclAuthorizer):
+        if self.policy is None:
             return "none"
-        return "log-only" if self._authorizer.logs_only else "enforce"
+        return "log-only" if self.policy.logs_only else "enforce"
 
     def allows(
         self, client: Client, operation: Operation, resource: ResourceType, name: str

@@ -31,7 +31,7 @@ class SecurityState:
     """Tracks the TLS and authorization state of a node. Each port is registered when it opens."""
 
     def __init__(self, authorization: Authorization) -> None:
-        self._authorization = authorization
+        self.authorization = authorization
         self.peers: Peers | None = None
         self._https: dict[str, TlsServer] = {}
 
@@ -40,8 +40,8 @@ class SecurityState:
 
         def authorize() -> None:
             settings = dynamic_config.current
-            self._authorization.configure(settings)
-            audit.log_authorizer(self._authorization.mode, settings.super_users)
+            self.authorization.configure(settings)
+            audit.log_authorizer(self.authorization.mode, settings.super_users)
 
         def secure() -> None:
             if self.peers is not None and self.peers.tls is not None:
@@ -62,7 +62,7 @@ class SecurityState:
         tls = None if self.peers is None else self.peers.tls
         return SecurityStatus(
             "disabled" if tls is None else tls.mode,
-            self._authorization.mode,
+            self.authorization.mode,
             tuple(self._ports(servers)),
         )
 

@@ -19,10 +19,12 @@ import asyncio
 import logging
 import pathlib
 import re
+from collections.abc import Callable, Mapping
 from urllib.parse import unquote, urlsplit
 
 import aiohttp
 
+from quorate_broker.core.metadata import records
 from quorate_broker.core.security import oauth
 from quorate_broker.core.security.jwks import KeySet
 from quorate_broker.core.security.sasl import (
@@ -57,7 +59,13 @@ _BEARER_TOKEN = re.compile(r"[A-Za-z0-9._~+/-]+=*")
 class Tokens:
     """Validates the bearer tokens that a broker receives."""
 
-    def __init__(self, settings: config.Settings, clock: Clock) -> None:
+    def __init__(
+        self,
+        settings: config.Settings,
+        clock: Clock,
+        feature_level: Callable[[], int] = lambda: records.FEATURE_LEVEL,
+    ) -> None:
+        self._feature_level = feature_level
         self._url = settings.sasl_oauthbearer_jwks_endpoint_url
         self._authorities = settings.sasl_oauthbearer_ssl_truststore_location
         self._token_file = settings.sasl_oauthbearer_jwks_endpoint_token_location
@@ -68,6 +76,7 @@ class Tokens:
             settings.sasl_oauthbearer_sub_claim_name,
             settings.sasl_oauthbearer_clock_skew_seconds,
             settings.sasl_oauthbearer_aud_claim_name,
+            settings.sasl_oauthbearer_groups_claim_name,
         )
         self._clock = clock
         self._keys: KeySet | None = None
@@ -95,6 +104,12 @@ class Tokens:
         token = oauth.read_token(step.token, self._rules, self._clock.wall_ms())
         if step.authzid not in ("", token.claimed.principal.name):
             raise AuthenticationFailed("a client asked to act as another user")
+        if token.claimed.groups and self._feature_level() < records.USER_GROUPS:
+            # An older broker would run a forwarded request without the denials for these groups.
+            raise AuthenticationUnavailable(
+                f"a token with groups needs feature level {records.USER_GROUPS}: raise the level, "
+                "or unset sasl.oauthbearer.groups.claim.name"
+            )
         keys = self._keys
         identity = None if keys is None else keys.verify(token)
         if identity is None:
@@ -135,26 +150,36 @@ async def fetch(url: str, authorities: str = "", token_file: str = "") -> bytes:
     """
     parts = urlsplit(url)
     if parts.scheme == "file":
-        content = await asyncio.to_thread(_read_file, unquote(parts.path))
-    else:
-        trust = await asyncio.to_thread(client_context, TlsFiles(truststore=authorities))
-        headers = dict(_HEADERS)
-        if token_file:  # read each time, because the kubelet rotates the token
-            token = await asyncio.to_thread(_read_token, token_file)
-            headers["Authorization"] = f"Bearer {token}"
-        timeout = aiohttp.ClientTimeout(total=FETCH_SECONDS)
-        async with (
-            aiohttp.ClientSession(timeout=timeout) as session,
-            session.get(url, allow_redirects=False, ssl=trust, headers=headers) as response,
-        ):
-            if response.status in (401, 403):
-                advice = "check the token in" if token_file else "if it needs a token, set"
-                raise ValueError(f"status {response.status} ({advice} {_TOKEN_SETTING})")
-            if response.status != 200:
-                raise ValueError(f"status {response.status}")
-            content = b""
-            while len(content) <= MAX_BYTES and (more := await response.content.read(MAX_BYTES)):
-                content += more
+        return _within_limit(await asyncio.to_thread(_read_file, unquote(parts.path)))
+    headers = {}
+    if token_file:  # read each time, because the kubelet rotates the token
+        headers["Authorization"] = f"Bearer {await asyncio.to_thread(_read_token, token_file)}"
+    status, content = await ask_issuer(url, authorities, headers)
+    if status in (401, 403):
+        advice = "check the token in" if token_file else "if it needs a token, set"
+        raise ValueError(f"status {status} ({advice} {_TOKEN_SETTING})")
+    if status != 200:
+        raise ValueError(f"status {status}")
+    return content
+
+
+async def ask_issuer(
+    url: str, authorities: str, headers: Mapping[str, str], body: str | None = None
+) -> tuple[int, bytes]:
+    """Send a GET request, or POST a body. Returns the status and the content; raises as `fetch`."""
+    trust = await asyncio.to_thread(client_context, TlsFiles(truststore=authorities))
+    method, timeout = "GET" if body is None else "POST", aiohttp.ClientTimeout(total=FETCH_SECONDS)
+    async with (
+        aiohttp.ClientSession(timeout=timeout, headers={**_HEADERS, **headers}) as session,
+        session.request(method, url, data=body, allow_redirects=False, ssl=trust) as response,
+    ):
+        content = b""
+        while len(content) <= MAX_BYTES and (more := await response.content.read(MAX_BYTES)):
+            content += more
+    return response.status, _within_limit(content)
+
+
+def _within_limit(content: bytes) -> bytes:
     if len(content) > MAX_BYTES:
         raise ValueError(f"more than {MAX_BYTES} bytes")
     return content

@@ -21,7 +21,7 @@ from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.security import users as user_changes
 from quorate_broker.core.metadata.security.credentials import find_problem, to_record
 from quorate_broker.core.quotas.quotas import Entity
-from quorate_broker.core.security import audit, passwords, verifiers
+from quorate_broker.core.security import audit, passwords, user_groups, verifiers
 from quorate_broker.core.security.acls import WILDCARD_PRINCIPAL, Acl
 from quorate_broker.core.security.principal import Client
 from quorate_broker.core.security.verifiers import ScramMechanism, Verifier
@@ -52,7 +52,7 @@ class Users:
         return self._context.image.credentials.users
 
     def states(self) -> list[UserState]:
-        """Return every user that has its own credential, ACL, quota or manager, sorted by name."""
+        """Return every user that has its own credential, ACL, quota, group or manager, sorted."""
         image = self._context.image
         acls: dict[str, list[Acl]] = {}
         for acl in sorted(image.acls):
@@ -60,6 +60,7 @@ class Users:
             if kind == "User" and acl.principal != WILDCARD_PRINCIPAL:
                 acls.setdefault(name, []).append(acl)
         limited = {one.user for one in image.client_quotas if one.user and one == Entity(one.user)}
+        groups = image.acls.groups_by_user
         return [
             UserState(
                 name,
@@ -67,8 +68,11 @@ class Users:
                 tuple(acls.get(name, ())),
                 image.client_quotas.get(Entity(user=name), {}),
                 image.user_managers.get(name, ""),
+                groups.get(name, ()),
             )
-            for name in sorted({*image.credentials.users, *acls, *limited, *image.user_managers})
+            for name in sorted(
+                {*image.credentials.users, *acls, *limited, *groups, *image.user_managers}
+            )
         ]
 
     async def change(
@@ -81,6 +85,15 @@ class Users:
         command = commands.AlterUsers(tuple(users), self._context.authenticator.decoy_key)
         _, expected = user_changes.alter(self._context.image, command)
         assert isinstance(expected, commands.UserResults)
+        if self._context.image.feature_level < records.USER_GROUPS and any(
+            one.groups for one in users
+        ):
+            # An older leader would ignore the groups, and apply the rest of these users' changes.
+            others = iter(await self.change(client, [one for one in users if not one.groups]))
+            return tuple(
+                refusal if one.groups else next(others)
+                for one, refusal in zip(users, expected.results, strict=True)
+            )
         reply = await metadata_commands.submit(self._context, command, TIMEOUT_MS)
         # If the command was retried after a failover, the first attempt may already have made the
         # changes, and the reply lists none. Log the expected changes instead.
@@ -172,10 +185,15 @@ class Users:
         """Try to create the users once. Returns the error text, or an empty string on success."""
         try:
             changes: list[records.CredentialRecord] = []
-            for name, password in await asyncio.to_thread(read_file, pathlib.Path(path)):
-                changes += await self._derive(name, password, [*ScramMechanism])
+            entries = await asyncio.to_thread(read_file, pathlib.Path(path))
+            for entry in entries:
+                changes += await self._derive(entry.name, entry.password, [*ScramMechanism])
+            groups = [records.UserGroupsSet(one.name, one.groups) for one in entries if one.groups]
             command = commands.AlterCredentials(
-                tuple(changes), self._context.authenticator.decoy_key, first_only=True
+                tuple(changes),
+                self._context.authenticator.decoy_key,
+                first_only=True,
+                first_groups=tuple(groups),
             )
             reply = await self._context.controller(command)
         except (ValueError, KafkaError) as error:
@@ -183,8 +201,8 @@ class Users:
         return next((result.message or "" for result in reply.results if result.code), "")
 
 
-def read_file(path: pathlib.Path) -> list[tuple[str, str]]:
-    """Read and validate the user names and passwords in a file.
+def read_file(path: pathlib.Path) -> list[users_file.Entry]:
+    """Read and validate the user names, passwords and groups in a file.
 
     Raises ValueError, with a message that shows no name or password.
     """
@@ -197,4 +215,6 @@ def read_file(path: pathlib.Path) -> list[tuple[str, str]]:
             )
         if problem := passwords.find_problem(entry.password):
             raise ValueError(f"line {entry.line}: {problem}")
-    return [(entry.name, entry.password) for entry in entries]
+        if problem := user_groups.find_problem(entry.groups):
+            raise ValueError(f"the user in line {entry.line}: {problem}")
+    return entries

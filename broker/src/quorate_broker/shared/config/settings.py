@@ -21,6 +21,7 @@ from quorate_broker.shared.config.definitions.registry_settings import RegistryS
 from quorate_broker.shared.config.definitions.rows import broker, shared, string
 from quorate_broker.shared.config.definitions.security_settings import SecuritySettings
 from quorate_broker.shared.config.definitions.share_group_settings import ShareGroupSettings
+from quorate_broker.shared.config.definitions.sign_on_settings import SignOnSettings
 from quorate_broker.shared.config.definitions.storage_settings import StorageSettings
 from quorate_broker.shared.config.definitions.tiered_storage_settings import TieredStorageSettings
 from quorate_broker.shared.config.definitions.topic_config import TopicDefaults
@@ -45,6 +46,7 @@ class Settings(
     TransactionSettings,
     TopicDefaults,
     StorageSettings,
+    SignOnSettings,
     SecuritySettings,
     ClientSettings,
     NodeSettings,

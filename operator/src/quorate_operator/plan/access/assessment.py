@@ -12,7 +12,7 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Iterator, Mapping
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from quorate_operator.facts import DeclaredUser, Json, Secret, User, UserChange
 from quorate_operator.manifests import binding_secret
@@ -29,6 +29,9 @@ from quorate_operator.plan.access.context import Identity, UsersContext
 from quorate_operator.plan.declared import owners
 from quorate_operator.plan.declared.assessment import Assessment
 from quorate_operator.plan.declared.owners import Problem
+
+GROUPS_LEVEL: Final = 13
+"""The first feature level at which brokers store the groups of users."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -76,11 +79,12 @@ def assess(
         _find_refusal(context, one)
         or _find_invalid_name(one)
         or owners.find_wait(context, one, is_answered=context.users is not None)
+        or _find_missing_level(context, one)
         or user_secret.find_problem(context, one)
         or _find_identity(context, one)
     )
     if isinstance(present, Problem):
-        trimmed = tuple(_find_withdrawn_acls(context, one))
+        trimmed = tuple(_find_withdrawn(context, one))
         return UserAssessment(one, trimmed, present, keeps_finalizer=has_finalizer, exists=True)
     identity, connection = present
     due = (
@@ -140,14 +144,27 @@ def _find_invalid_name(one: DeclaredUser) -> Problem | None:
     return None
 
 
-def _find_withdrawn_acls(context: UsersContext, one: DeclaredUser) -> Iterator[UserChange]:
-    """Removes the ACLs that the cluster's `spec.declarations` no longer allows for the resource's
-    namespace. The ACLs are removed even if other updates are blocked."""
+def _find_missing_level(context: UsersContext, one: DeclaredUser) -> Problem | None:
+    """A user is not created without its groups, because their ACLs may deny something."""
+    if one.spec is None or not one.spec.groups or context.feature_level >= GROUPS_LEVEL:
+        return None
+    message = (
+        f"Groups need feature level {GROUPS_LEVEL}, but the cluster is at level "
+        f"{context.feature_level}: upgrade the brokers, and raise or remove spec.metadataVersion."
+    )
+    return Problem("FeatureLevelTooLow", message, needs_user=False, is_awaited=True)
+
+
+def _find_withdrawn(context: UsersContext, one: DeclaredUser) -> Iterator[UserChange]:
+    """Removes the ACLs and groups that the cluster's `spec.declarations` no longer allows for the
+    resource's namespace. They are removed even if other updates are blocked."""
     present = (context.users or {}).get(one.declares)
     if present is not None and context.manages(one) and not context.is_paused:
-        permitted = permissions.find_permitted(present.acls, context.allowed(one.namespace))
-        if permitted != present.acls:
-            yield UserChange(one.declares, acls=permitted)
+        allowed = context.allowed(one.namespace)
+        acls = permissions.find_permitted(present.acls, allowed)
+        groups = frozenset(name for name in present.groups if name.startswith(allowed.user_groups))
+        if (acls, groups) != (present.acls, present.groups):
+            yield UserChange(one.declares, acls=acls, groups=groups if present.groups else None)
 
 
 def _find_changes(

@@ -8,6 +8,7 @@ This module does no I/O.
 
 from __future__ import annotations
 
+import dataclasses
 import re
 from typing import Final
 
@@ -73,9 +74,14 @@ def find_change(
         acls=None if acls == present.acls else acls,
         quotas=None if quotas == present.quotas else quotas,
     )
-    return None if change == UserChange(name) else change
+    groups = frozenset(spec.groups)
+    if change == UserChange(name) and groups == present.groups:
+        return None
+    # Unchanged groups are sent too, because emptying the other parts would else delete the user.
+    # Older brokers reject the field.
+    return dataclasses.replace(change, groups=groups) if groups or present.groups else change
 
 
 def remove(name: str) -> UserChange:
-    """Returns the change that deletes a user's credentials, ACLs and quotas."""
+    """Returns the change that deletes a user's credentials, ACLs, quotas and groups."""
     return UserChange(name, credentials=(), acls=frozenset(), quotas={})

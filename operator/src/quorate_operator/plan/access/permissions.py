@@ -46,6 +46,11 @@ def find_problems(
         yield (
             f"User {user} is reserved: a BrokerUser cannot manage super users or internal users."
         )
+    if refused := sorted(one for one in spec.groups if not one.startswith(allowed.user_groups)):
+        yield (
+            f"The namespace may not add users to the group {refused[0]}: see userGroupPrefixes in "
+            "spec.declarations of the BrokerCluster."
+        )
     for rule in spec.acls:
         if rule.type == "allow" and not _covers(allowed, rule.resource):
             name = f" {rule.resource.name}" if rule.resource.name else ""

@@ -25,9 +25,13 @@ class AllowedPrefixes:
     """The prefixes of consumer groups and of transactional IDs."""
     cluster: bool = False
     """Whether the namespace may grant permissions on the cluster itself."""
+    user_groups: tuple[str, ...] = ()
+    """The prefixes of the groups that the namespace's users may join."""
 
 
-ALL: Final = AllowedPrefixes(users=("",), topics=("",), groups=("",), cluster=True)
+ALL: Final = AllowedPrefixes(
+    users=("",), topics=("",), groups=("",), cluster=True, user_groups=("",)
+)
 
 
 def find_allowed(spec: BrokerClusterSpec, home: str, namespace: str) -> AllowedPrefixes:
@@ -38,5 +42,6 @@ def find_allowed(spec: BrokerClusterSpec, home: str, namespace: str) -> AllowedP
                 users=tuple(one.user_prefixes),
                 topics=tuple(one.topic_prefixes),
                 groups=tuple(one.group_prefixes),
+                user_groups=tuple(one.user_group_prefixes),
             )
     return ALL if namespace == home else AllowedPrefixes()

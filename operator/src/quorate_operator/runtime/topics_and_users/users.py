@@ -95,6 +95,7 @@ class UserReconciler(DeclaredReconciler[DeclaredUser, UsersContext, UserAssessme
             watched=tuple(filter(None, self._namespaces)),
             record_owners=cluster.record_owners,
             marking_id=cluster.marking_id,
+            feature_level=cluster.feature_level,
         )
         context = await self._with_users(await self._record.read(context), cluster.leader)
         if context.users is None:

@@ -148,6 +148,7 @@ class FakeView:
     balancing = BalancerStatus("ready", "on")
     busiest = ClusterTraffic()
     levellings = 0
+    authorizer_policy = None
 
     def __init__(self) -> None:
         listener = config.Listener("plain", "0.0.0.0", 9092, "none", "b-1:9092", "b-1", 9092)

@@ -38,11 +38,17 @@ LONG_LEASE = "raft.election.timeout.ms=10000"
 class RealNode:
     """The only broker of its cluster."""
 
-    def __init__(self, folder: pathlib.Path, *overrides: str, has_tls: bool = False) -> None:
+    def __init__(
+        self, folder: pathlib.Path, *overrides: str, has_tls: bool = False, mechanism: str = ""
+    ) -> None:
         options = options_on_free_ports(1, 0)
         (planned,) = plan.nodes(options, folder)
         plan.write([planned])
         self.client_tls = _add_tls(planned.config_file) if has_tls else None
+        if mechanism:
+            sasl = f'protocol = "SASL_PLAINTEXT"\nsasl.enabled.mechanisms = "{mechanism}"'
+            text = planned.config_file.read_text()
+            planned.config_file.write_text(text.replace('authentication = "none"', sasl))
         settings = config.load(planned.config_file, {}, (KEEP_OLD_RECORDS, LONG_LEASE, *overrides))
         self.port = options.port
         self.stop = asyncio.Event()
@@ -116,10 +122,10 @@ def _add_tls(config_file: pathlib.Path) -> ssl.SSLContext:
 
 @contextlib.asynccontextmanager
 async def running(
-    folder: pathlib.Path, *overrides: str, has_tls: bool = False
+    folder: pathlib.Path, *overrides: str, has_tls: bool = False, mechanism: str = ""
 ) -> AsyncIterator[RealNode]:
     """A broker that serves; it is stopped at the end of the block."""
-    broker = RealNode(folder, *overrides, has_tls=has_tls)
+    broker = RealNode(folder, *overrides, has_tls=has_tls, mechanism=mechanism)
     async with asyncio.TaskGroup() as tasks:
         task = tasks.create_task(broker.node.run())
         try:

@@ -12,13 +12,16 @@ KINDS = {"t": ResourceType.TOPIC, "g": ResourceType.GROUP, "x": ResourceType.TRA
 
 
 def parse(text: str) -> set[Acl]:
-    """`ann:t:pay+` allows ann the topics with the prefix pay, and `!ann:g:x` denies the group x."""
+    """`ann:t:pay+` allows ann the topics with the prefix pay, and `!ann:g:x` denies the group x.
+
+    A name in capitals is a group of users.
+    """
     return {
         Acl(
             KINDS[kind],
             PatternType.PREFIXED if name.endswith("+") else PatternType.LITERAL,
             name.removesuffix("+"),
-            f"User:{user.removeprefix('!')}",
+            f"{'Group' if user.isupper() else 'User'}:{user.removeprefix('!')}",
             "*",
             Operation.READ,
             Permission.DENY if user.startswith("!") else Permission.ALLOW,
@@ -46,6 +49,8 @@ def plan(source: str, copying: str, *, foreign="", moved="", known="", **spec) -
         ("a:t:cli+ a:t:c+", {"topics": ("cl*",)}, "a:t:cli+ a:t:clicks"),
         ("a:t:* a:t:pay+ b:g:* b:x:*", {}, "a:t:* a:t:pay+ b:g:* b:x:*"),
         ("a:t:* a:t:cl+", {"exclude_topics": ("pay*",)}, "a:t:clicks a:t:cl+"),
+        ("a:t:next+ !G:t:n+", {"topics": ("next*",)}, "a:t:next+ !G:t:next+"),
+        ("G:t:clicks !a:g:x b:g:x", {"topics": ("clicks",)}, "G:t:clicks !a:g:x"),
         ("a:t:_+", {}, ""),
         ("*:t:cl+ !b:t:*", {"topics": ("cl*",)}, "*:t:cl+ !b:t:cl+ !b:t:clicks"),
         ("b:t:next+ !b:t:n+ !c:t:n+", {"topics": ("next*",)}, "b:t:next+ !b:t:next+"),

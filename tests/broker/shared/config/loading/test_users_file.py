@@ -30,7 +30,8 @@ CLEAN = "admin:a long:one\napp:pä#ss\n"
 )
 def test_every_way_to_save_it_gives_the_same_users(tmp_path: pathlib.Path, content: bytes) -> None:
     (tmp_path / "users").write_bytes(content)
-    assert read_file(tmp_path / "users") == [("admin", "a long:one"), ("app", "pä#ss")]
+    found = [(one.name, one.password) for one in read_file(tmp_path / "users")]
+    assert found == [("admin", "a long:one"), ("app", "pä#ss")]
 
 
 @pytest.mark.parametrize(
@@ -47,6 +48,9 @@ def test_every_way_to_save_it_gives_the_same_users(tmp_path: pathlib.Path, conte
         ("b\u200bob:hunter2".encode(), "line 2: the name must"),
         (b"b" * 257 + b":hunter2", "line 2: the name must"),
         ("bob:hunter2\u00a0x".encode(), "line 2: The password has characters"),
+        (b"group a = ann, hunter2", "line 2 has a member who is not a user"),
+        (b"group a = b:hunter2", "line 2 could be a group or a user"),
+        (b"group * = ann", "the user in line 1: a group's name"),
         (b"#" * 70_000, "more than 65536 characters"),
     ],
     ids=lambda value: repr(value[:24]),
@@ -66,3 +70,8 @@ def test_a_file_without_users_is_refused(tmp_path: pathlib.Path) -> None:
     (tmp_path / "users").write_text("# name:password\n")
     with pytest.raises(ValueError, match="no users"):
         read_file(tmp_path / "users")
+
+
+def test_a_user_can_be_in_several_groups(tmp_path: pathlib.Path) -> None:
+    (tmp_path / "users").write_text("group b = ann, bob\nann:1\nbob:2\neve:3\ngroup a team=ann")
+    assert [one.groups for one in read_file(tmp_path / "users")] == [("a team", "b"), ("b",), ()]

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate_broker.core.metadata import commands, records
+from quorate_broker.core.metadata import commands, records, snapshot
 from quorate_broker.core.security.acl_index import AclIndex
-from quorate_broker.core.security.acls import MAX_ACLS, Acl, problem_of
+from quorate_broker.core.security.acls import MAX_ACLS, Acl, Permission, problem_of
 from quorate_broker.shared import pacing
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -27,21 +27,28 @@ def create(known: AclIndex, command: commands.CreateAcls, feature_level: int) ->
             raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
     new = tuple(acl for acl in dict.fromkeys(command.acls) if acl not in known)
     check_count(len(known), len(new))
-    check_ranges(new, feature_level)
+    check_level(new, feature_level)
     if feature_level >= records.KAFKA_4_4:
         new += tuple(sorted(known.inactive.intersection(command.acls)))
     return ([records.AclsCreated(new)] if new else []), commands.Done()
 
 
-def check_ranges(new: Iterable[Acl], feature_level: int) -> None:
-    """Raises KafkaError for an address range that older brokers would ignore."""
+def check_level(new: Iterable[Acl], feature_level: int) -> None:
+    """Raises KafkaError for an address range or a denial that older brokers would ignore."""
     for acl in new:
-        if feature_level < records.KAFKA_4_4 and acl.has_range:
-            raise KafkaError(
-                ErrorCode.UNSUPPORTED_VERSION,
-                f"The address range {acl.host} requires feature level {records.KAFKA_4_4}, but the "
-                f"cluster is at level {feature_level}. Upgrade all brokers, and raise the level.",
-            )
+        if acl.has_range:
+            require_level(f"The address range {acl.host}", records.KAFKA_4_4, feature_level)
+        if acl.names_group and acl.permission is Permission.DENY:
+            require_level(f"A denial for {acl.principal}", records.USER_GROUPS, feature_level)
+
+
+def require_level(what: str, needed: int, feature_level: int) -> None:
+    if feature_level < needed:
+        raise KafkaError(
+            ErrorCode.UNSUPPORTED_VERSION,
+            f"{what} requires feature level {needed}, but the cluster is at level "
+            f"{feature_level}. Upgrade all brokers, and raise the level.",
+        )
 
 
 def check_count(known: int, more: int) -> None:
@@ -91,9 +98,14 @@ def add_earlier(
 
 
 def apply(
-    known: AclIndex, record: records.AclsCreated | records.AclsDeleted, feature_level: int
+    known: AclIndex,
+    record: records.AclsCreated | records.AclsDeleted | records.UserGroupsSet,
+    feature_level: int,
 ) -> None:
     """Apply a metadata record to the ACL index."""
+    if isinstance(record, records.UserGroupsSet):
+        known.set_groups(record.user, record.groups)
+        return
     for acl in record.acls:
         if isinstance(record, records.AclsCreated):
             known.add(acl, is_range_active=feature_level >= records.KAFKA_4_4)
@@ -101,10 +113,13 @@ def apply(
             known.remove(acl)
 
 
-def restore(stored: Iterable[Acl], active_ranges: Iterable[Acl]) -> pacing.Steps[AclIndex]:
+def restore(state: snapshot.State) -> pacing.Steps[AclIndex]:
     """Build the index from a snapshot."""
-    known = AclIndex(active_ranges)
-    for acl in stored:
+    known = AclIndex(state.active_ranges or ())
+    for user, groups in (state.user_groups or {}).items():
+        known.set_groups(user, groups)
+        yield
+    for acl in state.acls:
         known.add(acl, is_range_active=False)
         yield
     return known

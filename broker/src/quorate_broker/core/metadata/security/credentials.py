@@ -142,7 +142,7 @@ def alter(
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, f"the request has more than {MAX_CHANGES} changes"
         )
-    written: list[records.MetadataRecord] = []
+    written: list[records.MetadataRecord] = [] if present.decoy_key else [*command.first_groups]
     results = []
     for change in command.changes:
         paired = None

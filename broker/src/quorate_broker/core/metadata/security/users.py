@@ -1,17 +1,19 @@
-"""Changes a user's credentials, ACLs and quotas atomically.
+"""Changes a user's credentials, ACLs, quotas and groups atomically.
 
     credentials   the SCRAM credentials that are stored under the user's name
     ACLs          the ACLs of the principal User:NAME
     quotas        the quotas of the entity with this user and no client id
+    groups        the groups whose ACLs also apply to the user
 
-A change may include any of these three parts. Included parts are replaced; the others are kept.
+A change may include any of these parts. Included parts are replaced; the others are kept.
 If any part is invalid, the result for that user is an error, and nothing changes for that user.
 Unchanged values write no records, so a command may be retried.
 
-A user whose three parts are all set to empty is deleted, and its connections are closed. The
+A user is deleted if the first three parts are set to empty, and the change names no groups. The
+user then leaves all groups, its connections are closed, and its sessions in the dashboard end. The
 deletion record is written even if nothing is stored for the user, because a user who authenticates
 with a certificate or token may still have open connections. Read next: `credentials`,
-`client_quotas` and `acls`, which validate the three parts.
+`client_quotas` and `acls`, which validate these parts.
 """
 
 from __future__ import annotations
@@ -22,9 +24,10 @@ from collections.abc import Iterator
 from quorate_broker.core.metadata import commands, records
 from quorate_broker.core.metadata.commands import UserChange, UserResult
 from quorate_broker.core.metadata.image import Image
-from quorate_broker.core.metadata.security import acls, client_quotas, credentials
+from quorate_broker.core.metadata.security import acls, client_quotas, credentials, sessions
 from quorate_broker.core.quotas.quotas import Entity
-from quorate_broker.core.security.acls import WILDCARD, Acl, problem_of
+from quorate_broker.core.security import user_groups
+from quorate_broker.core.security.acls import MAX_TEXT, WILDCARD, Acl, problem_of
 from quorate_broker.core.security.verifiers import ScramMechanism
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
@@ -32,6 +35,8 @@ MAX_USERS = 1_000
 """The maximum number of users in one command."""
 MAX_MANAGED_USERS = 100_000
 MAX_MANAGER_LENGTH = 1_024
+MAX_MEMBERSHIPS = 20_000
+"""The maximum number of stored groups of all users together."""
 
 Decision = tuple[list[records.MetadataRecord], commands.Reply]
 
@@ -48,6 +53,7 @@ def alter(image: Image, command: commands.AlterUsers) -> Decision:
     batch.change_credentials(command)
     batch.change_quotas(command.users)
     batch.change_managers(command.users)
+    batch.change_groups(command.users)
     batch.change_acls(command.users)
     batch.delete_users(command.users)
     results = [batch.result(change.name) for change in command.users]
@@ -148,6 +154,23 @@ class _Batch:
             else:
                 self.written[change.name].append(records.UserManaged(change.name, manager))
 
+    def change_groups(self, users: tuple[UserChange, ...]) -> None:
+        present = self._image.acls.groups_by_user
+        count = sum(map(len, present.values()))
+        for change in users:
+            if change.groups is None and not _is_deletion(change):
+                continue
+            before, after = present.get(change.name, ()), tuple(sorted({*(change.groups or ())}))
+            more = max(0, len(after) - len(before))  # a later step may still refuse a removal
+            try:
+                _check_groups(change, self._image.feature_level, count + more if more else 0)
+            except KafkaError as error:
+                self.errors[change.name] = error
+                continue
+            count += more
+            if after != before:
+                self.written[change.name].append(records.UserGroupsSet(change.name, after))
+
     def change_acls(self, users: tuple[UserChange, ...]) -> None:
         """Changes the ACLs.
 
@@ -166,7 +189,7 @@ class _Batch:
             try:
                 _check_acls(change.name, new)
                 acls.check_count(count - len(gone), len(new))
-                acls.check_ranges(new, self._image.feature_level)
+                acls.check_level(new, self._image.feature_level)
             except KafkaError as error:
                 self.errors[change.name] = error
                 continue
@@ -183,10 +206,25 @@ class _Batch:
                     change.name, int(ScramMechanism.SHA_256), user_deleted=True
                 )
                 self.written[change.name].append(deleted)
+                self.written[change.name] += sessions.end_all(self._image.sessions, change.name)
 
 
 def _is_deletion(change: UserChange) -> bool:
-    return (change.credentials, change.acls, change.quotas) == ((), (), {})
+    return (change.credentials, change.acls, change.quotas) == ((), (), {}) and not change.groups
+
+
+def _check_groups(change: UserChange, feature_level: int, memberships: int) -> None:
+    """Raises KafkaError if the user's new groups cannot be stored."""
+    if not change.groups:
+        return
+    acls.require_level("A user with groups", records.USER_GROUPS, feature_level)
+    problem = user_groups.find_problem(change.groups)
+    if len(change.name) > MAX_TEXT:
+        problem = f"a user with groups can have a name of at most {MAX_TEXT} characters"
+    elif memberships > MAX_MEMBERSHIPS:
+        problem = f"a cluster stores at most {MAX_MEMBERSHIPS} memberships in groups: remove some"
+    if problem:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
 
 
 def _check_acls(name: str, new: tuple[Acl, ...]) -> None:
@@ -211,6 +249,9 @@ def _describe(written: list[records.MetadataRecord]) -> Iterator[str]:
                 verb = "set" if isinstance(record, records.CredentialSet) else "deleted"
                 mechanism = ScramMechanism(record.mechanism).sasl_name
                 yield f"{verb} the {mechanism} credential of {record.user!r}"
+            case records.UserGroupsSet():
+                names = ", ".join(map(repr, record.groups))
+                yield f"groups of user {record.user!r}: {names or 'none'}"
             case records.ClientQuotasChanged():
                 limits = [f"{key}={limit:.15g}" for key, limit in record.limits.items()]
                 yield f"quotas of user {record.user!r}: {', '.join(limits) or 'none'}"

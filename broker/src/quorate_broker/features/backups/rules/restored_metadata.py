@@ -112,6 +112,7 @@ def derive(old: snapshot.State, genesis: Genesis, plan: RestorePlan) -> snapshot
         topics=tuple(topics),
         deleted_topics=(),
         purged_topics=(),
+        sessions=msgspec.UNSET,  # their users may have signed out since the backup
         store_claim=records.StoreClaim(),
         next_producer_id=producer_ids.after_restore(
             old.next_producer_id + SKIPPED_PRODUCER_IDS, genesis.cluster_id

@@ -36,6 +36,8 @@ export async function read(name, params, signal) {
   return (await request(viewPath(name, params), { signal })).json();
 }
 
+export const get = async (path) => (await request(path, {})).json();
+
 export async function post(path, body) {
   const headers = { "content-type": "application/json" };
   return (await request(path, { method: "POST", headers, body: JSON.stringify(body) })).json();

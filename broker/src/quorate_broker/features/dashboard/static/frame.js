@@ -4,6 +4,7 @@ import * as api from "./api.js";
 import { h, render } from "./dom.js";
 import { sentence } from "./format.js";
 import { href } from "./route.js";
+import * as signOn from "./sign-on.js";
 import { badge, button, field, finding, submitted } from "./widgets.js";
 
 const THEME = "quorate-theme";
@@ -65,8 +66,25 @@ export function lostBroker(session) {
   });
 }
 
-export function signInForm(onSignedIn) {
+/** A tab's storage belongs to one origin, so a sign-in must begin where the provider ends it. */
+function signOnButton(address, report) {
+  const { origin } = new URL(address);
+  if (origin !== location.origin) return h("a", { href: address }, `Single sign-on at ${origin}`);
+  const begin = () => signOn.begin().catch((error) => report(error.message));
+  return button("Use single sign-on", begin, "primary");
+}
+
+export function signInForm(onSignedIn, reason) {
   const problem = h("div", { role: "alert" });
+  const report = (text) => render(problem, finding({ level: "bad", message: sentence(text) }));
+  if (reason) report(reason);
+  const hint = h("p.muted", "Use the same credentials as in a Kafka client.");
+  const offerSignOn = (address) => {
+    if (!address) return;
+    hint.before(signOnButton(address, report));
+    render(hint, "Or use the same credentials as in a Kafka client.");
+  };
+  api.get("sign-on/address").then(offerSignOn, (error) => report(error.message));
   const onsubmit = submitted(async (credentials) => {
     try {
       api.signIn(credentials);
@@ -74,15 +92,14 @@ export function signInForm(onSignedIn) {
       onSignedIn();
     } catch (error) {
       api.signOut();
-      const message = error.code === 401 ? "these credentials were not accepted" : error.message;
-      render(problem, finding({ level: "bad", message: sentence(message) }));
+      report(error.code === 401 ? "these credentials were not accepted" : error.message);
     }
   });
   return h(
     "form.card.stack.sign-in",
     { onsubmit },
     h("h1", "Sign in"),
-    h("p.muted", "Use the same credentials as in a Kafka client."),
+    hint,
     field("User", "user", { autocomplete: "username" }),
     field("Password", "password", { type: "password", autocomplete: "current-password" }),
     h(

@@ -5,6 +5,7 @@ import { h, render } from "./dom.js";
 import { sentence } from "./format.js";
 import { header, lostBroker, signInForm } from "./frame.js";
 import * as route from "./route.js";
+import * as signOn from "./sign-on.js";
 import { backups } from "./views/backups.js";
 import { balance, traffic } from "./views/balance.js";
 import { cluster } from "./views/cluster.js";
@@ -58,7 +59,7 @@ async function show() {
   const { signal } = (running = new AbortController());
   const state = { ...route.current(), data: null };
   isStreaming = false;
-  if (state.view === "sign-in") return askToSignIn();
+  if (state.view === "sign-in") return signOut();
   for (let readsSession = !session; !signal.aborted; readsSession = true) {
     try {
       if (readsSession) session = await api.read("session", {}, signal);
@@ -66,7 +67,7 @@ async function show() {
       if (!isStreaming) return;
     } catch (error) {
       if (signal.aborted) return;
-      if (error.code === 401) return askToSignIn();
+      if (error.code === 401) return askToSignIn(signOn.forget() && "your session has ended");
       showProblem(state, error);
       if (PERMANENT.includes(error.code)) return;
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
@@ -112,7 +113,20 @@ function showProblem(state, error) {
   if (session) draw(state, isLost ? "Offline" : "Connected");
 }
 
-function askToSignIn() {
+async function signOut() {
+  try {
+    const providerUrl = await signOn.end();
+    askToSignIn();
+    if (providerUrl) location.assign(providerUrl);
+  } catch (error) {
+    const message = sentence(`you are still signed in: ${error.message}`);
+    const advice = "Reload the page to try again, or close this tab.";
+    render(problemBox, finding({ level: "bad", message, advice }));
+  }
+}
+
+function askToSignIn(reason) {
+  signOn.forget();
   api.signOut();
   session = null;
   isStreaming = false;
@@ -120,9 +134,8 @@ function askToSignIn() {
   render(headerBox, header(null));
   render(problemBox);
   viewBox.className = "";
-  viewBox.replaceChildren(
-    signInForm(() => (route.current().view === "sign-in" ? location.replace("#/") : navigate())),
-  );
+  const proceed = () => (route.current().view === "sign-in" ? location.replace("#/") : navigate());
+  viewBox.replaceChildren(signInForm(proceed, reason));
   viewBox.querySelector("input").focus();
 }
 
@@ -141,4 +154,4 @@ document.addEventListener("visibilitychange", () => {
   if (isStreaming && document.hidden) running.abort();
   else if (isStreaming) show();
 });
-show();
+signOn.finish().then(show, (error) => askToSignIn(error.message));

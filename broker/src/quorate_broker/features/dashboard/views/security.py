@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate_broker.core.security.acls import AclFilter
 from quorate_broker.core.security.principal import ANONYMOUS, Operation, ResourceType
 from quorate_broker.core.wire.messages import describe_client_quotas, scram_credentials
+from quorate_broker.features.dashboard.sign_on.sessions import Sessions
 from quorate_broker.features.dashboard.user import User, check
 from quorate_broker.features.dashboard.views.listing import Json, Listing
 from quorate_broker.interfaces.web import switches
@@ -24,7 +25,7 @@ async def session(user: User, query: Listing) -> Json:
     creates_topics = context.authorizer.grants_any(client, Operation.CREATE, ResourceType.TOPIC)
     return {
         "user": None if client.principal == ANONYMOUS else client.principal.name,
-        "accepts_credentials": context.authenticator.has_users,
+        "accepts_credentials": Sessions(context).has_users,
         "broker": context.me,
         "changes_refusal": switches.find_refusal(
             context.settings, client.principal, switches.DASHBOARD_CHANGES
@@ -50,10 +51,11 @@ async def list_users(user: User, query: Listing) -> Json:
         {
             "name": one.user,
             "mechanisms": ", ".join(MECHANISMS[each.mechanism] for each in one.credential_infos),
+            "groups": ", ".join(user.context.image.acls.groups_by_user.get(one.user, ())),
         }
         async for one in paced(sorted(response.results, key=lambda one: one.user))
     ]
-    return query.select(rows, "name")
+    return query.select(rows, "name", "groups")
 
 
 async def list_acls(user: User, query: Listing) -> Json:

@@ -10,6 +10,7 @@ from typing import Any
 
 from quorate_broker.core.metadata.mirrors import MirrorSpec
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
+from quorate_broker.core.security import user_groups
 from quorate_broker.core.security.acls import Acl
 from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire import batch
@@ -323,10 +324,16 @@ class Check:
         if await self._local.retry(lambda: source_view.read_acls(self._local)) is None:
             message = "The source has ACLs, but authorization is disabled on this cluster."
             self._add("principal", principals, message)
+        groups = {one for one in principals if one.startswith(user_groups.PREFIX)}
+        message = (
+            "The members of these groups are not copied. Add them with `quorate users set-groups`, "
+            "or set sasl.oauthbearer.groups.claim.name."
+        )
+        self._add("principal", groups, message)
         users = {"*", "ANONYMOUS", *await _users(self._source), *await _users(self._local)}
         self._add(
             "principal",
-            principals - {f"User:{one}" for one in users},
+            principals - groups - {f"User:{one}" for one in users},
             "These principals have ACLs, but no SCRAM password. "
             "Give them a password, a certificate or a token for this cluster.",
         )

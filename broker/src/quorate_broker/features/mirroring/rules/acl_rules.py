@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.mirrors import Mirror, MirrorSpec
 from quorate_broker.core.metadata.topics.topic_names import SCHEMAS_TOPIC
+from quorate_broker.core.security import user_groups
 from quorate_broker.core.security.acls import (
     MAX_ACLS,
     SUBJECT_PREFIX,
@@ -135,7 +136,7 @@ def plan(scope: Scope, source: Iterable[Acl], known: set[Acl], local: Collection
     selects_all = selection.selects_topics_from(scope.spec, "")
     for acl in sorted(valid - on_topics):
         is_lock = acl.permission is Permission.DENY and acl not in known and is_among(acl, moved)
-        if (selects_all or is_among(acl, users)) and not is_lock:
+        if (selects_all or _may_concern(acl, users)) and not is_lock:
             is_whole = (acl in local and acl not in known) or _fits_groups(scope.spec, acl)
             _add(found, acl, None if is_whole else scope.groups.under(acl))
     for acl in _keep_denials(scope, found, known, local):
@@ -172,7 +173,7 @@ def _keep_denials(scope: Scope, found: Plan, known: set[Acl], local: Collection[
                     if part.resource is ResourceType.TOPIC
                     else _fits_groups(scope.spec, part)
                 )
-                if fits and is_among(denial, [grant.principal]):
+                if fits and _may_concern(denial, [grant.principal]):
                     kept.append(part)
     return kept
 
@@ -245,6 +246,15 @@ def is_among(acl: Acl, users: Collection[str]) -> bool:
     if acl.principal == WILDCARD_PRINCIPAL:
         return bool(users)
     return acl.principal in users or WILDCARD_PRINCIPAL in users
+
+
+def _may_concern(acl: Acl, users: Collection[str]) -> bool:
+    """Like `is_among`. The members of groups are unknown, so a denial counts in case of doubt."""
+    if is_among(acl, users):
+        return True
+    return acl.permission is Permission.DENY and any(
+        acl.names_group or one.startswith(user_groups.PREFIX) for one in users
+    )
 
 
 def adopt(mirror: Mirror, wanted: set[Acl], local: Collection[Acl], was_primary: bool) -> Mirror:

@@ -48,10 +48,12 @@ async def _copy(link: Link) -> list[str]:
         and one.principal not in mirror.spec.exclude_principals
     ]
     ranges = [one for one in changed.copied_acls if one.has_range]
+    user_groups = sorted({one.principal for one in changed.copied_acls if one.names_group})
     return [
         f"{text}: {one}"
         for text, acls in (
             ("this ACL's address range applies here, so check that it does at the source", ranges),
+            ("members are not copied, so check that this group has the same here", user_groups),
             ("this ACL is not copied, so create it if you need it", left_out),
             ("this ACL applies here only to the names that the mirror copies", plan.narrowed),
             ("the source has revoked this ACL, but it stays for a promoted topic", plan.kept),

@@ -63,8 +63,7 @@ class LocalCluster:
     async def send(self, node_id: int, address: str, call: Call, scope: Scope) -> Reply:
         client = access.client_of(scope)
         if node_id < FIRST_ID:
-            sender = Sender(client.principal.kind, client.principal.name, client.host)
-            return await self._ask_broker(node_id, Forwarded(sender, call))
+            return await self._ask_broker(node_id, Forwarded(Sender.of(client), call))
         if client.principal != ANONYMOUS and "authorization" not in Headers(scope=scope):
             return ABSENT  # flanking nodes do not accept client certificates
         await lazy_imports.prepare("features.proxy.consumers.http_link")

@@ -45,6 +45,29 @@ def flag(request: Request, name: str, default: bool) -> bool:
     return text.lower() in ("true", "1")
 
 
+def text(request: Request, name: str, kind: object, default: str | None = None) -> str:
+    """Return a query parameter that meets the constraints of the type `kind`."""
+    value = request.query_params.get(name, default)
+    if value is None:
+        raise HTTPException(400, f"the query parameter {name} is missing")
+    _check(name, value, kind)
+    return value
+
+
+def texts(request: Request, name: str, kind: object) -> list[str]:
+    """Like `text`, for a parameter that may be repeated."""
+    values = request.query_params.getlist(name)
+    _check(name, values, kind)
+    return values
+
+
+def _check(name: str, value: object, kind: object) -> None:
+    try:
+        msgspec.convert(value, kind)
+    except msgspec.ValidationError as error:
+        raise HTTPException(400, f"{name} is invalid: {error}") from None
+
+
 async def decode_body(request: Request, kind: Any, max_bytes: int = MAX_BODY_BYTES) -> Any:
     """Return the JSON body, decoded as the type `kind`."""
     body = await bodies.read(request, max_bytes, BODY_SECONDS)

@@ -1,8 +1,8 @@
 """Lists and changes users in batches, for tools such as the Kubernetes operator.
 
-Redpanda's Admin API has no equivalent routes. The fields `credentials`, `acls` and `quotas` each
-replace the user's previous values. If a field is omitted, its values stay unchanged. Each user is
-changed atomically and independently of the others. The response lists the failures.
+Redpanda's Admin API has no equivalent routes. The fields `credentials`, `acls`, `quotas` and
+`groups` each replace the user's previous values. If a field is omitted, its values stay unchanged.
+Each user is changed atomically and independently of the others. The response lists the failures.
 
 Passwords are never sent, only the SCRAM credentials derived from them. GET shows only a
 credential's mechanism, salt and iteration count, which are not secret. Read next:
@@ -63,6 +63,7 @@ class ShownUser(msgspec.Struct, frozen=True, omit_defaults=True):
     acls: tuple[AclOfUser, ...]
     quotas: dict[str, float]
     managed_by: str = ""
+    groups: tuple[str, ...] = ()
 
 
 class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -73,6 +74,7 @@ class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     acls: tuple[AclOfUser, ...] | None = None
     quotas: dict[str, float] | None = None
     managed_by: str | None = None
+    groups: tuple[str, ...] | None = None
 
 
 class UserChanges(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -120,12 +122,14 @@ def routes(view: View) -> list[Endpoint]:
 
     return [
         Endpoint(
-            "GET /v1/users", list_users, "List the users that have credentials, ACLs or quotas"
+            "GET /v1/users",
+            list_users,
+            "List the users that have credentials, ACLs, quotas or groups",
         ),
         Endpoint(
             "POST /v1/users",
             change,
-            "Change the credentials, ACLs and quotas of users",
+            "Change the credentials, ACLs, quotas and groups of users",
             body=UserChanges,
         ),
     ]
@@ -151,6 +155,7 @@ def _show(user: UserState) -> ShownUser:
         ),
         dict(user.quotas),
         user.managed_by,
+        user.groups,
     )
 
 
@@ -162,7 +167,9 @@ def _parse(change: Change) -> UserChange:
         credentials = tuple(to_record(change.name, one) for one in verifiers)
     if change.acls is not None:
         acls = tuple(_parse_acl(change.name, one) for one in change.acls)
-    return UserChange(change.name, credentials, acls, change.quotas, change.managed_by)
+    return UserChange(
+        change.name, credentials, acls, change.quotas, change.managed_by, change.groups
+    )
 
 
 def _parse_acl(user: str, asked: AclOfUser) -> Acl:

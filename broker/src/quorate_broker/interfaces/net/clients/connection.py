@@ -194,6 +194,7 @@ class Connection(asyncio.BufferedProtocol):
     # ------------------------------------------------------------------------------ authentication
 
     def _session_changed(self) -> None:
+        self._loan.forget_client()
         self._received.min_frame = 0 if self._session.expects_token else receive_buffer.MIN_REQUEST
         if self._session.is_open and self._authentication_deadline is not None:
             self._authentication_deadline.cancel()

@@ -205,6 +205,10 @@ class ConnectionLoan:
             self._is_due |= was_lent_producer and self._may_lend_quiet()
         return False
 
+    def forget_client(self) -> None:
+        """Lend only after the next request, because a renewed token may name other groups."""
+        self._api_key, self._is_due = -1, False
+
     def record_move(self) -> None:
         """Excuse the short loans around this moment, because a change of leaders causes them."""
         self._moved_ms = self._context.clock.monotonic_ms()

@@ -43,6 +43,7 @@ class RunRequest(msgspec.Struct, frozen=True, tag="request"):
     body: bytes
     omits_records: bool = False
     """Whether a Fetch response is needed only for its offsets."""
+    groups: frozenset[str] = frozenset()
 
 
 def encode(
@@ -50,7 +51,9 @@ def encode(
 ) -> RunRequest:
     user, key = client.principal, BY_REQUEST[type(request)].key
     body = b"".join(codec.encode(request, version))
-    return RunRequest(user.kind, user.name, client.host, key, version, body, omits_records)
+    return RunRequest(
+        user.kind, user.name, client.host, key, version, body, omits_records, client.groups
+    )
 
 
 async def serve(context: BrokerContext, body: bytes) -> bytes:
@@ -67,7 +70,7 @@ async def serve(context: BrokerContext, body: bytes) -> bytes:
 
 async def run(context: BrokerContext, asked: RunRequest, client_id: str) -> bytes:
     """Return the encoded response. Raises KafkaError."""
-    client = Client(Principal(asked.principal_name, asked.principal_kind), asked.host)
+    client = Client(Principal(asked.principal_name, asked.principal_kind), asked.host, asked.groups)
     # Metadata names only those leaders that have an address for the listener. An assigned address
     # may still be missing.
     listener = min(context.settings.listeners, key=lambda one: one.is_assigned)

@@ -226,7 +226,7 @@ class Session:
         lifetime_ms = self._lifetime_ms(identity)
         self._expires_ms = None if lifetime_ms is None else self._now_ms() + lifetime_ms
         self.identity = identity
-        self.client = Client(identity.principal, self.client.host)
+        self.client = Client(identity.principal, self.client.host, identity.groups)
         self._last_deletion = self._context.authenticator.last_deletion(identity.principal)
         self._exchange = None
         self.expects_token = False

@@ -139,8 +139,8 @@ class NodeSettings:
     bootstrap_users_location: str = string(
         "bootstrap.users.location",
         "",
-        "File with the initial users, one name:password per line. The users are created only if"
-        " the cluster has never had a user",
+        "File with the initial users, one name:password per line, and lines such as `group"
+        " payments = ann, bob`. The users are created only if the cluster has never had a user",
     )
     seeds: tuple[Seed, ...] = row(
         "seeds",

@@ -204,6 +204,12 @@ class SecuritySettings:
     sasl_oauthbearer_sub_claim_name: str = string(
         "sasl.oauthbearer.sub.claim.name", "sub", "Name of the claim that contains the user name"
     )
+    sasl_oauthbearer_groups_claim_name: str = string(
+        "sasl.oauthbearer.groups.claim.name",
+        "",
+        "Name of the claim that lists the user's groups, such as groups or realm_access.roles. ACLs"
+        " name a group as Group:NAME. If empty, the groups in tokens are ignored",
+    )
     sasl_oauthbearer_clock_skew_seconds: int = row(
         "sasl.oauthbearer.clock.skew.seconds",
         Kind.INTEGER,

@@ -237,6 +237,7 @@ def _check_broker(settings: Settings) -> Iterator[str]:
         if not all(text.partition(":")):
             yield f"super.users: each entry must be a principal such as User:admin, not {text!r}"
     yield from _check_tokens(settings)
+    yield from settings.find_sign_on_problems()
     yield from cross_problems(settings)
 
 

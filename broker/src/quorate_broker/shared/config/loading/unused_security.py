@@ -34,6 +34,7 @@ _BROKER_ONLY = (
     "bootstrap.users.location",
     "connection.failed.authentication.delay.ms",
     "connections.max.reauth.ms",
+    "dashboard.oidc.",
     "rpc.ssl.",
     "sasl.",
     "ssl.client.auth",
@@ -46,6 +47,12 @@ _RESTRICTIONS = (
         "authorizer.class.name",
         "every client has all permissions; set authorizer.class.name to "
         "org.apache.kafka.metadata.authorizer.StandardAuthorizer, or to an empty string if that is "
+        "intended",
+    ),
+    (
+        "dashboard.oidc.issuer.url",
+        "admin.authentication.required",
+        "nobody has to sign in; set admin.authentication.required to true, or to false if that is "
         "intended",
     ),
     (
@@ -155,6 +162,7 @@ def find_unused(settings: Settings) -> Iterator[str]:
         for switch, names in (
             ("authorizer.class.name", _AUTHORIZER),
             ("sasl.oauthbearer.jwks.endpoint.url", ("sasl.oauthbearer.",)),
+            ("dashboard.oidc.issuer.url", ("dashboard.oidc.",)),
         ):
             if not settings[switch]:
                 groups[f"{switch} is not set"] = _changed(settings, names)

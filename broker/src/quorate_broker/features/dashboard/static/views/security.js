@@ -31,6 +31,7 @@ export const users = view("Search users", ({ data }) =>
     [
       column("Name", "name"),
       column("Mechanisms", "mechanisms"),
+      column("Groups", "groups"),
       actions((row) => h("a", { href: href("acls", { search: `User:${row.name}` }) }, "Show ACLs")),
     ],
     data,

@@ -1,0 +1,79 @@
+"""Explains why the authorizer allows or denies an operation.
+
+The decision itself comes from `authorizer`, so an explanation cannot disagree with it.
+"""
+
+from __future__ import annotations
+
+from typing import Literal, NamedTuple
+
+from quorate_broker.core.security.acl_index import AclIndex, bit
+from quorate_broker.core.security.acls import (
+    Acl,
+    AclFilter,
+    PatternType,
+    Permission,
+    covering_names,
+)
+from quorate_broker.core.security.authorizer import ALLOWED_BY, DENIED_BY, AclAuthorizer, Policy
+from quorate_broker.core.security.principal import Client, Operation, ResourceType
+from quorate_broker.shared import pacing
+
+Reason = Literal["no_authorizer", "super_user", "denied", "allowed", "not_allowed", "no_acls"]
+Effect = Literal["decides", "overridden", "other_host", "other_group"]
+
+MESSAGES: dict[Reason, str] = {
+    "no_authorizer": "no authorizer is configured",
+    "super_user": "the principal is in super.users",
+    "denied": "an ACL denies it, and a denial overrides every other ACL",
+    "allowed": "an ACL allows it, and no ACL denies it",
+    "not_allowed": "no ACL allows it",
+    "no_acls": "the resource has no ACLs, and allow.everyone.if.no.acl.found is true",
+}
+
+
+class Access(NamedTuple):
+    """The arguments of an authorization check."""
+
+    client: Client
+    operation: Operation
+    resource: ResourceType
+    name: str
+
+
+class Explanation(NamedTuple):
+    is_allowed: bool
+    reason: Reason
+    acls: list[tuple[Effect, Acl]]
+    """The ACLs that match, and those that would match from another host or in another group."""
+
+
+def explain(policy: Policy | None, acls: AclIndex, asked: Access) -> pacing.Steps[Explanation]:
+    """`policy` is None if the broker has no authorizer."""
+    if policy is None:
+        return Explanation(True, "no_authorizer", [])
+    if str(asked.client.principal) in policy.super_users:
+        return Explanation(True, "super_user", [])
+    is_allowed = AclAuthorizer(policy, lambda: acls, lambda _: None).grants(*asked)
+    found: dict[Acl, Effect] = {}
+    for name in covering_names(asked.resource, asked.name):
+        covering = AclFilter(asked.resource, PatternType.MATCH, name)
+        for acl in (yield from acls.select_in_steps(covering)):
+            if effect := _find_effect(acls, acl, asked, is_allowed):
+                found[acl] = effect
+            yield
+    listed = [(effect, acl) for acl, effect in found.items()]
+    if "decides" in found.values():
+        return Explanation(is_allowed, "allowed" if is_allowed else "denied", listed)
+    return Explanation(is_allowed, "no_acls" if is_allowed else "not_allowed", listed)
+
+
+def _find_effect(acls: AclIndex, acl: Acl, asked: Access, is_allowed: bool) -> Effect | None:
+    allows = acl.permission is Permission.ALLOW
+    if not bit(acl.operation) & (ALLOWED_BY if allows else DENIED_BY)[asked.operation]:
+        return None
+    if acl.principal not in acls.principals_of(asked.client):
+        return "other_group" if acl.names_group else None
+    if not acls.applies_to(acl, asked.client):
+        return "other_host"
+    return "decides" if allows == is_allowed else "overridden"

@@ -1,0 +1,215 @@
+"""The dashboard as a client of an OpenID provider (OpenID Connect Core 1.0, section 3.1).
+
+Authlib builds the requests and validates the ID token's claims. The signature, the user name and
+the groups pass the same checks as in a Kafka client's token. Methods raise AuthenticationFailed if
+the user is refused, and AuthenticationUnavailable if the provider cannot be used.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import pathlib
+import secrets
+from collections.abc import Mapping
+from typing import Any, NamedTuple, TypeVar
+
+import aiohttp
+import msgspec
+from authlib.common.urls import add_params_to_uri
+from authlib.oauth2 import ClientAuth
+from authlib.oauth2.rfc6749.parameters import prepare_grant_uri, prepare_token_request
+from authlib.oauth2.rfc7636 import create_s256_code_challenge
+from authlib.oidc.core import CodeIDToken
+from joserfc.errors import JoseError
+
+from quorate_broker.core.security import oauth, user_groups
+from quorate_broker.core.security.jwks import KeySet
+from quorate_broker.core.security.sasl import (
+    AuthenticationFailed,
+    AuthenticationUnavailable,
+    Identity,
+)
+from quorate_broker.runtime.security import tokens
+from quorate_broker.shared import config
+from quorate_broker.shared.clock import Clock
+from quorate_broker.shared.config.definitions.sign_on_settings import is_protected
+from quorate_broker.shared.config.loading import text_file
+
+T = TypeVar("T")
+Claims = dict[str, Any]
+
+DISCOVERY_MS = 300_000
+"""How long a broker keeps the provider's endpoints."""
+RANDOM_BYTES = 32
+_JSON = {"Accept": "application/json"}
+
+
+class Endpoints(msgspec.Struct, frozen=True):
+    """The provider's metadata (OpenID Connect Discovery 1.0, section 3)."""
+
+    issuer: str
+    authorization_endpoint: str
+    token_endpoint: str
+    jwks_uri: str
+    userinfo_endpoint: str | None = None
+    end_session_endpoint: str | None = None
+    token_endpoint_auth_methods_supported: tuple[str, ...] = ("client_secret_basic",)
+
+
+class Issued(msgspec.Struct, frozen=True):
+    id_token: str
+    access_token: str
+
+    def __repr__(self) -> str:
+        return "Issued()"
+
+
+class Attempt(NamedTuple):
+    """Where the browser signs in, and what it must keep until it returns."""
+
+    url: str
+    state: str
+    verifier: str
+
+
+class Provider:
+    def __init__(self, settings: config.Settings, clock: Clock) -> None:
+        self._settings = settings
+        self._clock = clock
+        self._issuer = settings.dashboard_oidc_issuer_url
+        self._client_id = settings.dashboard_oidc_client_id
+        self._page = settings.dashboard_oidc_redirect_url
+        self._endpoints: Endpoints | None = None
+        self._discovered_ms = 0
+
+    async def begin(self) -> Attempt:
+        state, verifier = secrets.token_urlsafe(RANDOM_BYTES), secrets.token_urlsafe(RANDOM_BYTES)
+        url = prepare_grant_uri(
+            (await self._discover()).authorization_endpoint,
+            self._client_id,
+            "code",
+            self._page,
+            scope=[*dict.fromkeys(("openid", *self._settings.dashboard_oidc_scopes))],
+            state=state,
+            nonce=_nonce_of(verifier),
+            code_challenge=create_s256_code_challenge(verifier),
+            code_challenge_method="S256",
+        )
+        return Attempt(url, state, verifier)
+
+    async def redeem(self, code: str, verifier: str) -> tuple[Identity, str]:
+        """Return the user, and the URL (or "") at which the user signs out of the provider."""
+        endpoints = await self._discover()
+        body = prepare_token_request(
+            "authorization_code", redirect_uri=self._page, code=code, code_verifier=verifier
+        )
+        client = await asyncio.to_thread(self._read_credentials, endpoints)
+        headers = _JSON | {"Content-Type": "application/x-www-form-urlencoded"}
+        request = client.prepare("POST", endpoints.token_endpoint, headers, body)
+        issued = await self._ask(Issued, *request)
+        jwks = bytes(await self._ask(msgspec.Raw, endpoints.jwks_uri, {}))
+        claims = await asyncio.to_thread(self._validate, issued, verifier, jwks)
+        user = await self._identify(claims, issued, endpoints)
+        if not endpoints.end_session_endpoint:
+            return user, ""
+        hints = [("id_token_hint", issued.id_token), ("post_logout_redirect_uri", self._page)]
+        return user, add_params_to_uri(endpoints.end_session_endpoint, hints)
+
+    def _read_credentials(self, endpoints: Endpoints) -> ClientAuth:
+        path = self._settings.dashboard_oidc_client_secret_location
+        if not path:
+            return ClientAuth(self._client_id, None, "none")
+        try:
+            secret = text_file.read(pathlib.Path(path)).strip()
+        except text_file.UnreadableError as error:
+            raise AuthenticationUnavailable(f"the client secret in {path}: {error.text}") from None
+        has_basic = "client_secret_basic" in endpoints.token_endpoint_auth_methods_supported
+        method = "client_secret_basic" if has_basic else "client_secret_post"
+        return ClientAuth(self._client_id, secret, method)
+
+    def _validate(self, issued: Issued, verifier: str, jwks: bytes) -> Claims:
+        """Return the claims of a valid ID token (section 3.1.3.7)."""
+        now_ms, skew_s = self._clock.wall_ms(), self._settings.sasl_oauthbearer_clock_skew_seconds
+        rules = oauth.TokenRules(self._issuer, (self._client_id,), clock_skew_s=skew_s)
+        token = oauth.read_token(issued.id_token, rules, now_ms)
+        try:
+            keys = KeySet(jwks)
+        except ValueError as error:
+            raise AuthenticationUnavailable(f"the keys of {self._issuer}: {error}") from None
+        if keys.verify(token) is None:
+            raise AuthenticationFailed("the ID token is not signed with a key of the provider")
+        expected = {
+            "client_id": self._client_id,
+            "nonce": _nonce_of(verifier),
+            "access_token": issued.access_token,
+        }
+        id_token = CodeIDToken(token.claims, {"alg": token.algorithm}, params=expected)
+        try:
+            id_token.validate(now_ms // 1000, skew_s)
+        except JoseError as error:
+            raise AuthenticationFailed(f"the ID token is not valid: {error.description}") from None
+        return token.claims
+
+    async def _identify(self, claims: Claims, issued: Issued, endpoints: Endpoints) -> Identity:
+        """Many providers return the name or the groups only as UserInfo (section 5.4)."""
+        settings = self._settings
+        name = settings.dashboard_oidc_sub_claim_name
+        groups = (
+            settings.dashboard_oidc_groups_claim_name or settings.sasl_oauthbearer_groups_claim_name
+        )
+        needed = filter(None, (name, groups, "email_verified" if name == "email" else ""))
+        is_partial = any(user_groups.find_claim(claims, one) is None for one in needed)
+        if is_partial and endpoints.userinfo_endpoint:
+            headers = _JSON | {"Authorization": f"Bearer {issued.access_token}"}
+            more = await self._ask(Claims, endpoints.userinfo_endpoint, headers)
+            if more.get("sub") != claims["sub"]:
+                raise AuthenticationFailed("the provider's UserInfo describes another user")
+            claims = claims | more
+        if name == "email" and claims.get("email_verified") not in (True, "true"):
+            raise AuthenticationFailed("the provider has not verified the user's email address")
+        return oauth.identify(claims, name, groups)
+
+    async def _discover(self) -> Endpoints:
+        now_ms = self._clock.monotonic_ms()
+        if self._endpoints is not None and now_ms < self._discovered_ms + DISCOVERY_MS:
+            return self._endpoints
+        url = f"{self._issuer.rstrip('/')}/.well-known/openid-configuration"
+        found = await self._ask(Endpoints, url, _JSON)
+        if found.issuer != self._issuer:
+            raise AuthenticationUnavailable(
+                f"{url} names the issuer {found.issuer[:200]!r}: correct dashboard.oidc.issuer.url"
+            )
+        for name, value in msgspec.structs.asdict(found).items():
+            if isinstance(value, str) and not is_protected(value):
+                raise AuthenticationUnavailable(f"the {name} in {url} does not use https")
+        self._endpoints, self._discovered_ms = found, now_ms
+        return found
+
+    async def _ask(
+        self, kind: type[T], url: str, headers: Mapping[str, str], body: str | None = None
+    ) -> T:
+        authorities = self._settings.dashboard_oidc_ssl_truststore_location
+        try:
+            status, content = await tokens.ask_issuer(url, authorities, headers, body)
+            if status == 200:
+                return msgspec.json.decode(content, type=kind)
+        except (aiohttp.ClientError, OSError, ValueError, RecursionError) as error:
+            raise AuthenticationUnavailable(
+                f"{url}: {str(error) or type(error).__name__}"
+            ) from None
+        if (code := _read_error(content)) == "invalid_grant":
+            raise AuthenticationFailed("the provider's code has expired or was used: try again")
+        raise AuthenticationUnavailable(f"{url}: status {status}, error {code!r}")
+
+
+def _nonce_of(verifier: str) -> str:
+    """Bind the ID token to the tab that began the sign-in, even if the provider ignores PKCE."""
+    return create_s256_code_challenge(f"nonce.{verifier}")
+
+
+def _read_error(content: bytes) -> str:
+    """Return the code of an error response (RFC 6749, section 5.2), or ""."""
+    try:
+        return str(msgspec.json.decode(content, type=Claims).get("error", ""))[:100]
+    except (ValueError, RecursionError):
+        return ""

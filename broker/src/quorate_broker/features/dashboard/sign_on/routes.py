@@ -1,0 +1,117 @@
+"""The routes of single sign-on, which need no credentials. Read next: `provider`, `sessions`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Callable
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+from starlette.responses import JSONResponse, Response
+from starlette.routing import Route
+
+from quorate_broker.core.metadata import records
+from quorate_broker.core.metadata.state_machine import require
+from quorate_broker.core.security import audit
+from quorate_broker.core.security.principal import Client, Principal
+from quorate_broker.core.security.sasl import AuthenticationFailed, AuthenticationUnavailable
+from quorate_broker.features.dashboard.sign_on.sessions import Sessions, secret_of
+from quorate_broker.interfaces.admin.http import requests
+from quorate_broker.interfaces.web.authentication import client_of
+from quorate_broker.shared import lazy_imports
+
+if TYPE_CHECKING:
+    from quorate_broker.features.dashboard.sign_on.provider import Provider
+
+PREFIX = "/ui/api/sign-on/"
+MAX_SIGN_INS = 16
+"""The number of requests that may wait for the provider at the same time."""
+
+
+class Grant(msgspec.Struct, frozen=True):
+    """The provider's authorization code, and the PKCE verifier of the tab that asked for it."""
+
+    code: Annotated[str, msgspec.Meta(min_length=1, max_length=8_192)]
+    verifier: Annotated[str, msgspec.Meta(pattern="^[A-Za-z0-9_-]{43,128}$")]
+
+    def __repr__(self) -> str:
+        return "Grant()"
+
+
+class SignOn:
+    """`log_failure` takes the client's address and the reason."""
+
+    def __init__(
+        self, sessions: Callable[[], Sessions], log_failure: Callable[[str, object], None]
+    ) -> None:
+        self._sessions = sessions
+        self._log_failure = log_failure
+        self._slots = asyncio.Semaphore(MAX_SIGN_INS)
+        self._provider: Provider | None = None
+
+    def routes(self) -> list[Route]:
+        return [
+            Route(PREFIX + "address", self._show_address, methods=["GET"]),
+            Route(PREFIX + "begin", self._begin, methods=["POST"]),
+            Route(PREFIX + "finish", self._finish, methods=["POST"]),
+            Route(PREFIX + "end", self._end, methods=["POST"]),
+        ]
+
+    async def _show_address(self, request: Request) -> Response:
+        """Respond with the page's address for single sign-on, or "" without a provider."""
+        settings = self._sessions().context.settings
+        return JSONResponse(
+            settings.dashboard_oidc_issuer_url and settings.dashboard_oidc_redirect_url
+        )
+
+    async def _begin(self, request: Request) -> Response:
+        async with self._asking(request) as provider:
+            return JSONResponse((await provider.begin())._asdict())
+
+    async def _finish(self, request: Request) -> Response:
+        grant: Grant = await requests.decode_body(request, Grant)
+        async with self._asking(request) as provider:
+            user, sign_out_url = await provider.redeem(grant.code, grant.verifier)
+        secret = await self._sessions().open(user)
+        client = Client(user.principal, client_of(request.scope).host)
+        audit.log_change(
+            client, f"signed in to the dashboard with the groups {sorted(user.groups)}"
+        )
+        return JSONResponse({"token": secret, "sign_out_url": sign_out_url})
+
+    async def _end(self, request: Request) -> Response:
+        sessions, secret = self._sessions(), secret_of(request)
+        if secret and (session := sessions.find(secret)):
+            await sessions.end(secret)
+            client = Client(Principal(session.user), client_of(request.scope).host)
+            audit.log_change(client, "signed out of the dashboard")
+        return JSONResponse({})
+
+    @contextlib.asynccontextmanager
+    async def _asking(self, request: Request) -> AsyncIterator[Provider]:
+        """Yield the provider, and turn its errors into responses."""
+        context, host = self._sessions().context, client_of(request.scope).host
+        if not context.settings.dashboard_oidc_issuer_url:
+            raise HTTPException(404, "single sign-on is disabled: set dashboard.oidc.issuer.url")
+        require(context.image, records.DASHBOARD_SESSIONS)
+        await lazy_imports.prepare("features.dashboard.sign_on.provider")
+        from quorate_broker.features.dashboard.sign_on.provider import Provider
+
+        self._provider = self._provider or Provider(context.settings, context.clock)
+        if self._slots.locked():
+            raise HTTPException(429, f"{MAX_SIGN_INS} users are signing in right now: try again")
+        try:
+            async with self._slots:
+                yield self._provider
+        except AuthenticationFailed as failure:
+            self._log_failure(host, failure)
+            raise HTTPException(403, f"single sign-on has failed: {failure}") from None
+        except AuthenticationUnavailable as reason:
+            self._log_failure(host, reason)
+            message = (
+                f"broker {context.me} cannot use the identity provider: its log has the reason"
+            )
+            raise HTTPException(503, message) from None

@@ -1,0 +1,119 @@
+"""Explains why a principal may or may not do something. Read next: `core.security.explanation`."""
+
+from __future__ import annotations
+
+from typing import Annotated, Protocol, TypedDict, get_args
+
+import msgspec
+from starlette.requests import Request
+
+from quorate_broker.core.metadata.image import Image
+from quorate_broker.core.security import explanation, user_groups
+from quorate_broker.core.security.acls import MAX_TEXT, Acl
+from quorate_broker.core.security.authorizer import Policy
+from quorate_broker.core.security.explanation import Effect, Reason
+from quorate_broker.core.security.principal import Client, Operation, Principal, ResourceType
+from quorate_broker.interfaces.admin.http import requests
+from quorate_broker.interfaces.admin.http.openapi import Endpoint, Query
+from quorate_broker.shared import pacing
+from quorate_broker.shared.errors import still_starting
+
+MAX_SHOWN_ACLS = 100
+
+
+def _matching(pattern: str) -> object:
+    return Annotated[str, msgspec.Meta(pattern=pattern, max_length=MAX_TEXT)]
+
+
+_Text = Annotated[str, msgspec.Meta(max_length=MAX_TEXT)]
+_Groups = Annotated[list[_Text], msgspec.Meta(max_length=user_groups.MAX_GROUPS)]
+_PRINCIPAL = _matching("^(User|Group):")
+_OPERATIONS = _matching(f"^({'|'.join(Operation.__members__)})$")
+_RESOURCES = _matching(f"^({'|'.join(ResourceType.__members__)})$")
+_QUERY = (
+    Query("principal", _PRINCIPAL, "`User:NAME` or `Group:NAME`.", True),
+    Query("operation", _OPERATIONS, "An operation, such as `READ`.", True),
+    Query("resource_type", _RESOURCES, "A resource type, such as `TOPIC`.", True),
+    Query("resource_name", _Text, "The resource. The cluster's name is `kafka-cluster`.", True),
+    Query("host", _Text, "The client's address. Without it, only ACLs for all hosts match."),
+    Query("member_of", _Groups, "A group in the user's token. May be repeated."),
+)
+
+
+class RelevantAcl(TypedDict):
+    effect: Effect
+    principal: str
+    permission: str
+    operation: str
+    resource_name: str
+    pattern_type: str
+    host: str
+
+
+class ExplainedAccess(TypedDict):
+    allowed: bool
+    log_only: bool
+    reason: Reason
+    message: str
+    groups: list[str]
+    acls: list[RelevantAcl]
+
+
+class View(Protocol):
+    """What this route needs from the broker."""
+
+    @property
+    def ready(self) -> bool: ...
+
+    @property
+    def image(self) -> Image: ...
+
+    @property
+    def authorizer_policy(self) -> Policy | None:
+        """The authorizer's settings, or None without an authorizer."""
+        ...
+
+
+def routes(view: View) -> list[Endpoint]:
+    async def explain(request: Request) -> ExplainedAccess:
+        asked = _parse(request)
+        if not view.ready:  # the broker may not have all ACLs yet
+            raise still_starting()
+        policy, acls = view.authorizer_policy, view.image.acls
+        found = await pacing.finish(explanation.explain(policy, acls, asked))
+        effects = get_args(Effect)
+        ordered = sorted(found.acls, key=lambda one: effects.index(one[0]))
+        return {
+            "allowed": found.is_allowed,
+            "log_only": policy is not None and policy.logs_only,
+            "reason": found.reason,
+            "message": explanation.MESSAGES[found.reason],
+            "groups": sorted(acls.groups_of(asked.client)),
+            "acls": [_show(*one) for one in ordered[:MAX_SHOWN_ACLS]],
+        }
+
+    summary = "Explain why a principal may or may not do something"
+    return [Endpoint("GET /v1/security/access", explain, summary, query=_QUERY)]
+
+
+def _parse(request: Request) -> explanation.Access:
+    kind, _, name = requests.text(request, "principal", _PRINCIPAL).partition(":")
+    groups = frozenset(requests.texts(request, "member_of", _Groups))
+    return explanation.Access(
+        Client(Principal(name, kind), requests.text(request, "host", _Text, ""), groups),
+        Operation[requests.text(request, "operation", _OPERATIONS).strip()],
+        ResourceType[requests.text(request, "resource_type", _RESOURCES).strip()],
+        requests.text(request, "resource_name", _Text),
+    )
+
+
+def _show(effect: Effect, acl: Acl) -> RelevantAcl:
+    return {
+        "effect": effect,
+        "principal": acl.principal,
+        "permission": acl.permission.name,
+        "operation": acl.operation.name,
+        "resource_name": acl.name,
+        "pattern_type": acl.pattern.name,
+        "host": acl.host,
+    }

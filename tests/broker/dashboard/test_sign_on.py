@@ -1,0 +1,149 @@
+"""The rules of single sign-on: its settings, the provider's answers, and the sessions."""
+
+import asyncio
+import json
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+
+from quorate_broker.core.metadata import commands, records, snapshot
+from quorate_broker.core.metadata.image import Image
+from quorate_broker.core.metadata.membership.genesis import Genesis, RestorePlan
+from quorate_broker.core.metadata.security import sessions as stored
+from quorate_broker.core.security.principal import Principal
+from quorate_broker.core.security.sasl import (
+    AuthenticationFailed,
+    AuthenticationUnavailable,
+    CheckToken,
+    Identity,
+)
+from quorate_broker.features.backups.rules import restored_metadata
+from quorate_broker.features.dashboard.sign_on.provider import Provider
+from quorate_broker.features.dashboard.sign_on.sessions import Sessions
+from quorate_broker.runtime.security import tokens
+from quorate_broker.shared import config
+from quorate_broker.shared.config.loading import complete
+from quorate_broker.shared.errors import KafkaError
+from quorate_testkit.broker.fakes.stub_node import StubNode
+from quorate_testkit.broker.signing_key import ISSUER, SigningKey
+
+KEY = SigningKey()
+ANN = Identity(Principal("ann"), groups=frozenset({"payments"}))
+SETTINGS = {
+    "dashboard_oidc_issuer_url": ISSUER,
+    "dashboard_oidc_client_id": "kafka",
+    "dashboard_oidc_redirect_url": "https://kafka.test/ui/",
+    "sasl_oauthbearer_groups_claim_name": "groups",
+}
+
+
+@pytest.fixture
+def sign_in(monkeypatch):
+    async def run(key=KEY, endpoints=(), userinfo=(), **claims):
+        names = ("authorization_endpoint", "token_endpoint", "jwks_uri", "userinfo_endpoint")
+        usual = {"issuer": ISSUER} | {name: f"{ISSUER}/{name}" for name in names}
+        answers = {
+            "openid-configuration": usual | dict(endpoints),
+            "jwks_uri": KEY.jwks,
+            "userinfo_endpoint": {"sub": "ann", **dict(userinfo)},
+        }
+
+        async def ask_issuer(url, *_):
+            answer = answers.get(url.rpartition("/")[2])
+            return 200 if answer else 500, json.dumps(answer).encode()
+
+        monkeypatch.setattr(tokens, "ask_issuer", ask_issuer)
+        node = StubNode(**SETTINGS)
+        attempt = await Provider(node.settings, node.clock).begin()
+        claims.setdefault("nonce", *parse_qs(urlsplit(attempt.url).query)["nonce"])
+        answers["token_endpoint"] = {"id_token": key.sign(**claims), "access_token": "a"}
+        return (await Provider(node.settings, node.clock).redeem("code", attempt.verifier))[0]
+
+    return lambda **changes: asyncio.run(run(**changes))
+
+
+def test_the_groups_come_from_the_id_token_or_else_from_userinfo(sign_in):
+    assert sign_in(groups=["payments"]) == sign_in(userinfo={"groups": "payments"}) == ANN
+
+
+@pytest.mark.parametrize(
+    ("changes", "message"),
+    [
+        ({"key": SigningKey()}, "not signed"),
+        ({"nonce": "of another tab"}, "nonce"),
+        ({"aud": "other"}, "audience"),
+        ({"aud": ["kafka", "other"], "azp": "other"}, "azp"),
+        ({"iss": "https://other.test"}, "issuer"),
+        ({"exp": 5}, "expired"),
+        ({"sub": "quorate-operator"}, "reserved"),
+        ({"_claim_names": {"groups": "src1"}}, "left out the groups"),
+        ({"userinfo": {"sub": "bob"}}, "another user"),
+        ({"endpoints": {"issuer": "https://other.test"}}, "names the issuer"),
+        ({"endpoints": {"token_endpoint": "http://issuer.test/"}}, "does not use https"),
+        ({"endpoints": {"userinfo_endpoint": f"{ISSUER}/broken"}}, "status 500"),
+    ],
+)
+def test_a_wrong_answer_of_the_provider_signs_nobody_in(sign_in, changes, message):
+    with pytest.raises((AuthenticationFailed, AuthenticationUnavailable), match=message):
+        sign_in(**changes)
+
+
+@pytest.mark.parametrize("end", ["sign-out", "expiry", "deletion", "another provider"])
+def test_a_session_survives_a_snapshot_until_it_ends(end, monkeypatch):
+    node = StubNode(**SETTINGS)
+    sessions = Sessions(node)
+    secret = asyncio.run(sessions.open(ANN))
+    assert secret.encode() not in node.image.encode()
+    assert Image.decode(node.image.encode()).sessions == node.image.sessions
+    found = asyncio.run(sessions.check(CheckToken(secret)))
+    assert (found.principal, found.groups) == (ANN.principal, ANN.groups)
+    if end == "sign-out":
+        asyncio.run(sessions.end(secret))
+    elif end == "expiry":
+        monkeypatch.setattr(type(node.clock), "wall_ms", lambda _: found.expires_ms)
+    elif end == "deletion":
+        node.decide(commands.AlterUsers((commands.UserChange("ann", (), (), {}),)))
+    else:
+        node.settings = config.Settings(dashboard_oidc_issuer_url="https://other.test")
+    with pytest.raises(AuthenticationFailed, match="has ended"):
+        asyncio.run(sessions.check(CheckToken(secret)))
+
+
+def test_a_restored_cluster_has_the_groups_of_the_backup_but_no_sessions():
+    node = StubNode(**SETTINGS)
+    asyncio.run(Sessions(node).open(ANN))
+    node.decide(commands.AlterUsers((commands.UserChange("ann", groups=("a",)),)))
+    backup = {"backup": "b", "contents_sha256": "", "cut_ms": 0, "wall_ms": 0}
+    plan = RestorePlan(**backup, topics=(), racks=(), settings=(), has_bootstrap_users=False)
+    old, genesis = snapshot.decode(node.image.encode()), Genesis("new", node.image.members)
+    restored = Image.decode(snapshot.encode(restored_metadata.derive(old, genesis, plan)))
+    assert (restored.acls.groups_by_user, restored.sessions) == ({"ann": ("a",)}, {})
+
+
+def test_no_session_opens_while_older_brokers_could_not_read_it():
+    node = StubNode(**SETTINGS)
+    node.image.feature_level = records.DASHBOARD_SESSIONS - 1
+    with pytest.raises(KafkaError, match="needs level 13"):
+        asyncio.run(Sessions(node).open(ANN))
+
+
+def test_a_new_session_replaces_expired_ones_and_then_the_oldest(monkeypatch):
+    def open_all(names, now_ms=0):
+        for name in names.split():
+            session = records.Session(name.encode(), name[0], (), now_ms + 10)
+            node.decide(commands.OpenSession(session, now_ms))
+        return b" ".join(node.image.sessions)
+
+    monkeypatch.setattr(stored, "MAX_SESSIONS", 3)
+    monkeypatch.setattr(stored, "MAX_SESSIONS_PER_USER", 2)
+    node = StubNode()
+    assert open_all("a1 b1 b2 b3 b3") == b"a1 b2 b3"
+    assert open_all("c1") == b"b2 b3 c1"
+    assert open_all("d1", now_ms=10) == b"d1"
+
+
+def test_a_broker_does_not_start_with_incomplete_or_unprotected_settings():
+    _, problems = complete.complete(config.Settings(dashboard_oidc_issuer_url="http://id.test"))
+    found = [one for one in problems if one.setting.startswith("dashboard.oidc.")]
+    expected = ("nobody has to sign in", "uses https", "ends in /ui/", "must be given")
+    assert all(text in one.text for text, one in zip(expected, found, strict=True))
