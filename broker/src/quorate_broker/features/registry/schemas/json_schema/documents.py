@@ -16,11 +16,10 @@ from urllib.parse import urljoin
 import jsonschema_specifications
 import referencing
 import referencing.exceptions
-import regex
 from jsonschema.protocols import Validator
 
 from quorate_broker.features.registry.schemas import json_text, numbers
-from quorate_broker.features.registry.schemas.json_schema import drafts
+from quorate_broker.features.registry.schemas.json_schema import drafts, patterns
 from quorate_broker.features.registry.schemas.json_schema.subschema import Subschema
 from quorate_broker.features.registry.schemas.model import InvalidSchemaError, Schema
 
@@ -145,8 +144,8 @@ def _with_subschemas(key: str, value: Any, nested: Callable[[object, str], Subsc
 def _check_patterns(contents: dict[str, Any], path: str) -> None:
     for pattern in (contents.get("pattern", ""), *contents.get("patternProperties", ())):
         try:
-            regex.compile(pattern)
-        except regex.error as error:
+            patterns.parse(pattern)
+        except patterns.PatternError as error:
             quoted = json_text.quote(pattern)
             raise InvalidSchemaError(
                 f"the pattern {quoted} at {path} is invalid: {error}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-import sys
+import importlib
 from collections.abc import Iterator
 from fractions import Fraction
 from typing import Any
@@ -11,10 +11,10 @@ from typing import Any
 import jsonschema
 import referencing
 import referencing.jsonschema
-import regex
 from jsonschema import ValidationError
 from jsonschema.protocols import Validator
 
+from quorate_broker.features.registry.schemas.json_schema import patterns
 from quorate_broker.features.registry.schemas.model import InvalidSchemaError
 from quorate_broker.features.registry.schemas.numbers import Exact
 
@@ -89,7 +89,7 @@ def _specification(uri: str) -> referencing.Specification[Any]:
 
 
 def for_records(draft: Draft) -> Draft:
-    _use_unicode_patterns()
+    _use_own_patterns()
     extend: Any = jsonschema.validators.extend
     extended: Draft = extend(draft, {"multipleOf": _multiple_of})
     return extended
@@ -106,12 +106,20 @@ def _multiple_of(_: Validator, step: float, value: Any, __: object) -> Iterator[
 
 
 @functools.cache
-def _use_unicode_patterns() -> None:
-    """Make the library match with the module `regex`, because `re` lacks Unicode properties.
+def _use_own_patterns() -> None:
+    """Make the library match with the module `patterns` instead of `re`.
 
     The library has no setting for this. Replacing the keyword `pattern` would not be enough: three
     more keywords match property names, and a reference in another draft gets a standard validator.
     """
-    for name, module in list(sys.modules.items()):
-        if name.startswith("jsonschema.") and hasattr(module, "re"):
-            vars(module)["re"] = regex
+    for name in ("_keywords", "_legacy_keywords", "_utils"):
+        module = importlib.import_module(f"jsonschema.{name}")
+        vars(module).update(re=patterns, find_additional_properties=_find_additional)
+
+
+def _find_additional(value: dict[str, Any], schema: dict[str, Any]) -> Iterator[str]:
+    """The library would join the patterns into one, which renumbers their groups."""
+    known, matched = schema.get("properties", ()), schema.get("patternProperties", ())
+    for name in value:
+        if name not in known and not any(patterns.search(one, name) for one in matched):
+            yield name

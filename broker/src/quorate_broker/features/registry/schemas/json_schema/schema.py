@@ -7,11 +7,10 @@ from collections.abc import Iterable
 from typing import Self
 
 import msgspec
-import regex
 from referencing.exceptions import Unresolvable
 
 from quorate_broker.features.registry.schemas import json_text, numbers
-from quorate_broker.features.registry.schemas.json_schema import compatibility, drafts
+from quorate_broker.features.registry.schemas.json_schema import compatibility, drafts, patterns
 from quorate_broker.features.registry.schemas.json_schema.documents import Documents
 from quorate_broker.features.registry.schemas.model import Decoded, Form, Incompatibility, Schema
 from quorate_broker.features.registry.schemas.parsed import RecordError, Roles
@@ -61,7 +60,7 @@ class JsonSchema:
         try:
             if error := next(iter(errors), None):
                 raise RecordError(f"the record breaks its JSON schema {drafts.describe(error)}")
-        except (regex.error, Unresolvable) as failure:
+        except (patterns.PatternError, Unresolvable) as failure:
             raise RecordError(f"cannot apply the JSON schema: {failure}") from None
         return _compact(document)
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-import regex
+from quorate_broker.features.registry.schemas.json_schema import patterns
 
 KEYWORDS_BY_TYPE = {
     "string": ("minLength", "maxLength", "pattern"),
@@ -171,8 +171,8 @@ class Subschema:
     def schemas_of_property(self, name: str) -> list[Subschema]:
         if declared := self.entries("properties").get(name):
             return [declared]
-        patterns = self.entries("patternProperties").items()
-        matching = [schema for pattern, schema in patterns if regex.search(pattern, name)]
+        entries = self.entries("patternProperties").items()
+        matching = [schema for pattern, schema in entries if patterns.search(pattern, name)]
         return matching or [self.other_properties]
 
     @property
