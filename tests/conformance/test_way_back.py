@@ -20,6 +20,7 @@ from quorate_broker.interfaces.client.gateway import Gateway, Partition
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 from quorate_testkit.broker import processes
 from quorate_testkit.broker.clients.command_line import Quorate
+from quorate_testkit.broker.fakes import token_service
 from quorate_testkit.broker.kafka import apache_kafka, migration
 from quorate_testkit.broker.kafka.migration import PATIENCE_S
 from quorate_testkit.waiting import eventually
@@ -396,3 +397,46 @@ def test_leaders_are_killed_on_both_sides(jars, quorate, tmp_path, monkeypatch):
         around_writes(monkeypatch, fault)
         trip("reverse --yes")
         trip.assert_equal()
+
+
+@pytest.mark.full
+def test_both_directions_sign_in_with_tokens_and_renew_them(quorate, cluster, jars, tmp_path):
+    package = "org.apache.kafka.common.security.oauthbearer"
+    kafka = apache_kafka.ApacheKafka(tmp_path / "kafka", jars)
+    with token_service.running(tmp_path) as service, contextlib.ExitStack() as stack:
+        listener = kafka.add_tls_listener(
+            "oauth",
+            "SASL_SSL",
+            service.identity,
+            oauthbearer_sasl_jaas_config=f"{package}.OAuthBearerLoginModule required;",
+            oauthbearer_sasl_server_callback_handler_class=(
+                f"{package}.OAuthBearerValidatorCallbackHandler"
+            ),
+        )
+        kafka.settings |= service.settings | {
+            "listener.name.oauth.sasl.enabled.mechanisms": "OAUTHBEARER",
+            "connections.max.reauth.ms": 3_600_000,  # so that a session ends with its token
+            "group.initial.rebalance.delay.ms": 8_000,  # so that the way back outlasts a token
+        }
+        allowed = f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={service.keys_url}"
+        kafka.jvm_options = (*kafka.jvm_options, allowed)
+        stack.callback(kafka.kill)
+        kafka.start()
+        kafka.wait_ready()
+        trip, service.lifetime_s = Trip(quorate, kafka.bootstrap, cluster), 6
+        (tmp_path / "oauth").write_text(service.properties(listener))
+        trip.kafka.create()
+        trip(f"create --source-config oauth --topic {trip.name}")
+        trip.mirror.reach("mirroring", trip.name)
+        eventually(lambda: len(service.issued) > 7, "renewals", PATIENCE_S)
+        service.fixed_reply = 503, ""
+        eventually(lambda: "status 503" in trip("status"), "the outage", PATIENCE_S, every_s=0.5)
+        trip.kafka.write("old")
+        service.fixed_reply = None
+        migration.wait_until_equal(kafka.bootstrap, cluster.bootstrap, trip.name)
+        trip("promote --yes")
+        trip.local.interleave_transactions(1)
+        trip("reverse --source-config oauth --yes")
+        assert trip.kafka.read() == trip.local.read()
+        assert "RESULT" not in trip("compare --source-config oauth")
+        trip("delete --yes")

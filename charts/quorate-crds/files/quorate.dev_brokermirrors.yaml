@@ -112,17 +112,20 @@ spec:
                     properties:
                       type:
                         description: Authentication mechanism. One of scram-sha-512, scram-sha-256, plain,
-                          tls.
+                          tls, oauth, aws-msk-iam.
                         type: string
                         enum:
                         - scram-sha-512
                         - scram-sha-256
                         - plain
                         - tls
+                        - oauth
+                        - aws-msk-iam
                       secretName:
-                        description: Name of the Secret with the password, or with the client certificate
-                          and its key. The default keys fit the Secret of a BrokerUser or of Strimzi's
-                          KafkaUser.
+                        description: Name of the Secret with the password, the client's secret, or the
+                          client certificate and its key. The default keys fit the Secret of a BrokerUser
+                          or of Strimzi's KafkaUser. For aws-msk-iam, the Secret is optional, and has
+                          the keys `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`.
                         type: string
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -146,9 +149,121 @@ spec:
                         type: string
                         maxLength: 253
                         minLength: 1
+                      oauth:
+                        description: Client credentials for the type oauth. The brokers request and renew
+                          the tokens.
+                        type: object
+                        properties:
+                          tokenUrl:
+                            description: URL of the identity provider's token endpoint.
+                            type: string
+                            maxLength: 2048
+                            pattern: ^https?://[^@ ]+$
+                          clientId:
+                            description: ID of the client.
+                            type: string
+                            maxLength: 1024
+                            minLength: 1
+                          clientSecretKey:
+                            description: Key of the client's secret in the Secret. Defaults to clientSecret.
+                            type: string
+                            maxLength: 253
+                            minLength: 1
+                          scope:
+                            description: Scopes, separated by spaces.
+                            type: string
+                            maxLength: 1024
+                            minLength: 1
+                          audience:
+                            description: Audience to ask for.
+                            type: string
+                            maxLength: 1024
+                            minLength: 1
+                          extensions:
+                            description: SASL extensions as NAME=VALUE, such as `logicalCluster=lkc-1234`.
+                            type: array
+                            items:
+                              type: string
+                              maxLength: 1024
+                              minLength: 1
+                            maxItems: 16
+                          tls:
+                            description: CAs of the token endpoint. Defaults to those of the image.
+                            type: object
+                            properties:
+                              caSecretName:
+                                description: Name of the Secret with the CA certificates to trust, as
+                                  PEM.
+                                type: string
+                                maxLength: 253
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                              caKey:
+                                description: Key of the certificates in the Secret. Defaults to ca.crt.
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                        required:
+                        - tokenUrl
+                        - clientId
+                      aws:
+                        description: Options for the type aws-msk-iam. Without `secretName`, the brokers
+                          use the AWS identity of their pods.
+                        type: object
+                        properties:
+                          region:
+                            description: Region of the source. Defaults to the one in its host names.
+                            type: string
+                            maxLength: 1024
+                            minLength: 1
+                          roleArn:
+                            description: ARN of a role to assume.
+                            type: string
+                            maxLength: 1024
+                            minLength: 1
+                          externalId:
+                            description: External ID of that role.
+                            type: string
+                            maxLength: 1024
+                            minLength: 1
                     required:
                     - type
-                    - secretName
+                    x-kubernetes-validations:
+                    - message: 'this type of authentication needs a Secret: set secretName'
+                      rule: self.type == 'aws-msk-iam' || has(self.secretName)
+                    - message: the type oauth and the field oauth need each other
+                      rule: (self.type == 'oauth') == has(self.oauth)
+                    - message: 'aws applies only to the type aws-msk-iam: remove it'
+                      rule: self.type == 'aws-msk-iam' || !has(self.aws)
+                  schemaRegistry:
+                    description: Schema registry to copy through its REST API, instead of the topic `_schemas`.
+                    type: object
+                    properties:
+                      url:
+                        description: URL of the registry.
+                        type: string
+                        maxLength: 2048
+                        pattern: ^https?://[^@ ]+$
+                      secretName:
+                        description: Name of a Secret with the keys `username` and `password`.
+                        type: string
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      tls:
+                        description: CAs of the registry. Defaults to those of the image.
+                        type: object
+                        properties:
+                          caSecretName:
+                            description: Name of the Secret with the CA certificates to trust, as PEM.
+                            type: string
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          caKey:
+                            description: Key of the certificates in the Secret. Defaults to ca.crt.
+                            type: string
+                            maxLength: 253
+                            minLength: 1
+                    required:
+                    - url
                 required:
                 - bootstrapServers
                 x-kubernetes-validations:
@@ -200,7 +315,7 @@ spec:
                   minLength: 1
                 maxItems: 256
               schemas:
-                description: Whether to copy the schema registry's topic. Defaults to true.
+                description: Whether to copy the source's schemas. Defaults to true.
                 type: boolean
               replicas:
                 description: Replication factor of the topics that the mirror creates. Defaults to the

@@ -24,9 +24,9 @@ class Features:
         self.tiering = TieringFeature(view)
         self.balancing = BalancingFeature(view)
         self.consumer_lag = ConsumerLagFeature(view)
-        self.mirroring = MirrorFeature(view)
-        self.processors = ProcessorFeature(view)
         self.registry = RegistryFeature(view)
+        self.mirroring = MirrorFeature(view, self.registry)
+        self.processors = ProcessorFeature(view)
         self.dashboard = DashboardFeature(view, self, started_ms)
 
     def __iter__(self) -> Iterator[Feature]:

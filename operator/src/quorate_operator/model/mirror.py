@@ -21,6 +21,8 @@ Patterns = Annotated[
     list[Annotated[str, Field(min_length=1, max_length=249)]], Field(max_length=256)
 ]
 SecretName = Annotated[str, Field(max_length=253, pattern=SECRET_NAME_PATTERN)]
+Setting = Annotated[str, Field(min_length=1, max_length=1024)]
+Url = Annotated[str, Field(max_length=2048, pattern=r"^https?://[^@ ]+$")]
 Notes = Annotated[list[Annotated[str, Field(max_length=1024)]], Field(max_length=MAX_NOTES)]
 
 
@@ -36,18 +38,68 @@ class SourceTls(Model):
     )
 
 
+class SourceOAuth(Model):
+    """Client credentials for the type oauth. The brokers request and renew the tokens."""
+
+    token_url: Url = Field(description="URL of the identity provider's token endpoint.")
+    client_id: Setting = Field(description="ID of the client.")
+    client_secret_key: Name = Field(
+        default="clientSecret",
+        description="Key of the client's secret in the Secret. Defaults to clientSecret.",
+    )
+    scope: Setting | None = Field(default=None, description="Scopes, separated by spaces.")
+    audience: Setting | None = Field(default=None, description="Audience to ask for.")
+    extensions: list[Setting] = Field(
+        default=[],
+        max_length=16,
+        description="SASL extensions as NAME=VALUE, such as `logicalCluster=lkc-1234`.",
+    )
+    tls: SourceTls | None = Field(
+        default=None, description="CAs of the token endpoint. Defaults to those of the image."
+    )
+
+
+class SourceAws(Model):
+    """Options for the type aws-msk-iam. Without `secretName`, the brokers use the AWS identity of
+    their pods."""
+
+    region: Setting | None = Field(
+        default=None, description="Region of the source. Defaults to the one in its host names."
+    )
+    role_arn: Setting | None = Field(default=None, description="ARN of a role to assume.")
+    external_id: Setting | None = Field(default=None, description="External ID of that role.")
+
+
+class SourceRegistry(Model):
+    """Schema registry to copy through its REST API, instead of the topic `_schemas`."""
+
+    url: Url = Field(description="URL of the registry.")
+    secret_name: SecretName | None = Field(
+        default=None, description="Name of a Secret with the keys `username` and `password`."
+    )
+    tls: SourceTls | None = Field(
+        default=None, description="CAs of the registry. Defaults to those of the image."
+    )
+
+
 class SourceAuthentication(Model):
     """How the brokers authenticate to the source. When the Secret changes, they get the new
     credentials without a restart."""
 
-    type: Literal["scram-sha-512", "scram-sha-256", "plain", "tls"] = Field(
-        description="Authentication mechanism. One of scram-sha-512, scram-sha-256, plain, tls."
-    )
-    secret_name: SecretName = Field(
+    type: Literal["scram-sha-512", "scram-sha-256", "plain", "tls", "oauth", "aws-msk-iam"] = Field(
         description=(
-            "Name of the Secret with the password, or with the client certificate and its key. The"
-            " default keys fit the Secret of a BrokerUser or of Strimzi's KafkaUser."
+            "Authentication mechanism. One of scram-sha-512, scram-sha-256, plain, tls, oauth,"
+            " aws-msk-iam."
         )
+    )
+    secret_name: SecretName | None = Field(
+        default=None,
+        description=(
+            "Name of the Secret with the password, the client's secret, or the client certificate"
+            " and its key. The default keys fit the Secret of a BrokerUser or of Strimzi's"
+            " KafkaUser. For aws-msk-iam, the Secret is optional, and has the keys"
+            " `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`."
+        ),
     )
     username: Name | None = Field(
         default=None, description="Name of the user. Defaults to the key `username` of the Secret."
@@ -62,6 +114,25 @@ class SourceAuthentication(Model):
     private_key_key: Name = Field(
         default="user.key",
         description="Key of the certificate's private key in the Secret. Defaults to user.key.",
+    )
+    oauth: SourceOAuth | None = None
+    aws: SourceAws | None = None
+
+    model_config = ConfigDict(
+        json_schema_extra=rules(
+            rule(
+                "self.type == 'aws-msk-iam' || has(self.secretName)",
+                "this type of authentication needs a Secret: set secretName",
+            ),
+            rule(
+                "(self.type == 'oauth') == has(self.oauth)",
+                "the type oauth and the field oauth need each other",
+            ),
+            rule(
+                "self.type == 'aws-msk-iam' || !has(self.aws)",
+                "aws applies only to the type aws-msk-iam: remove it",
+            ),
+        )
     )
 
 
@@ -79,6 +150,7 @@ class Source(Model):
     )
     tls: SourceTls | None = None
     authentication: SourceAuthentication | None = None
+    schema_registry: SourceRegistry | None = None
 
     model_config = ConfigDict(
         json_schema_extra=rules(
@@ -173,7 +245,7 @@ class BrokerMirrorSpec(Model):
         default=[], description="Principals whose ACLs are not copied, such as `User:admin`."
     )
     schemas: bool = Field(
-        default=True, description="Whether to copy the schema registry's topic. Defaults to true."
+        default=True, description="Whether to copy the source's schemas. Defaults to true."
     )
     replicas: int | None = Field(
         default=None,

@@ -223,6 +223,7 @@ def test_features_are_active_available_or_not() -> None:
         "share_retries": "unavailable",
         "user_groups": "unavailable",
         "dashboard_sessions": "unavailable",
+        "hosted_mirrors": "unavailable",
         "mirrored_deletions": "unavailable",
         "topic_restore": "unavailable",
     }

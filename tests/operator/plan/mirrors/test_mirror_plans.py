@@ -2,14 +2,17 @@
 
 import msgspec
 import pytest
+import yaml
 
 from quorate_broker.core.metadata import mirrors, records
-from quorate_broker.features.mirroring.rules import selection
+from quorate_broker.features.mirroring.routes import MirrorAws, MirrorRequest
+from quorate_broker.features.mirroring.rules import actions, selection
 from quorate_operator.facts import TopicChange
 from quorate_operator.manifests import declared, secrets
 from quorate_operator.model.mirror_reports import Mirror
 from quorate_operator.plan.mirrors import desired, requests, status, topic_claims
 from quorate_operator.runtime.mirrors import MIRRORING_LEVEL
+from quorate_testbed import paths
 from quorate_testkit.operator.scene import NOW
 
 SOURCE = {"bootstrapServers": "kafka:9093"}
@@ -117,3 +120,26 @@ def test_only_a_declared_initial_role_reaches_the_brokers():
     spec = msgspec.convert({**wanted.selection, "source": wanted.source}, mirrors.MirrorSpec)
     assert spec.initial_role is mirrors.PairRole.PRIMARY
     assert status.build(resource(), report(role="standby"), 0, None, NOW).role == "Standby"
+
+
+def test_the_brokers_accept_the_examples_for_hosted_kafka():
+    files = {"clientSecret": "S", "username": "U", "password": "P", "ca.crt": "CA"}
+    files |= {"AWS_ACCESS_KEY_ID": "DUMMY", "AWS_SECRET_ACCESS_KEY": "K"}
+    secret = secrets.read({"metadata": {"name": "s", "uid": "2"}, "data": secrets.encode(files)})
+    text = (paths.REPOSITORY / "examples/mirroring/from-hosted.yaml").read_text()
+    oauth, msk = (one["spec"] for one in yaml.safe_load_all(text))
+
+    def send(spec):
+        found = desired.build(resource(**spec).spec, {"kafka": secret, "registry": secret})
+        request = msgspec.convert({**found.selection, "source": found.source}, MirrorRequest)
+        actions.check_spec("hosted", request)
+        return request.source
+
+    oauth["source"]["authentication"]["oauth"]["tls"] = {"caSecretName": "kafka"}
+    sent = send(oauth)
+    assert (sent.oauth.client_secret, sent.oauth.ca_pem, sent.ca_pem) == ("S", "CA", "")
+    assert (sent.schema_registry.username, sent.schema_registry.password) == ("U", "P")
+    assert send(oauth | {"schemas": False}).schema_registry is None
+    assert send(msk).aws == MirrorAws(role_arn="arn:aws:iam::111122223333:role/mirror")
+    msk["source"]["authentication"] = {"type": "aws-msk-iam", "secretName": "kafka"}
+    assert send(msk).aws == MirrorAws(access_key_id="DUMMY", secret_access_key="K")

@@ -1,4 +1,4 @@
-"""`quorate schemas`, which uses the registry's REST API. Read next: `schema_comparison`."""
+"""`quorate schemas`, which uses the registry's REST API. Read next: `other_registry`."""
 
 from __future__ import annotations
 

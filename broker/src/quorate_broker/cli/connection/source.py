@@ -24,10 +24,13 @@ from quorate_broker.shared.errors import KafkaError
 
 def describe(chosen: Namespace, mirror: Json | None = None) -> Source:
     """The address comes from --source, or else from the file, or else from the mirror's status."""
+    file, with_registry = chosen.source_config, getattr(chosen, "schemas", None) == "rest"
+    if with_registry and not file:
+        raise CommandError("--schemas rest needs a --source-config with schema.registry.url")
     try:
-        found = access.read(chosen.source_config) if chosen.source_config else Source("")
+        found = access.read(file, with_registry) if file else Source("")
     except ConfigError as error:
-        raise CommandError(f"{chosen.source_config}: {error}") from None
+        raise CommandError(f"{file}: {error}") from None
     known = mirror["source"]["bootstrap_servers"] if mirror else ""
     if not (servers := chosen.source or found.bootstrap_servers or known):
         raise CommandError(
@@ -60,12 +63,14 @@ class _Direct:
 @contextlib.contextmanager
 def connect(kafka: Kafka, source: Source, cluster_id: str = "") -> Iterator[Gateway]:
     """Yield a gateway for use within `kafka.run`. A `cluster_id` is checked on each connection."""
+    request_ms = int(min(RESPONSE_S, kafka.timeout_s) * 1000)
     try:
-        transport = _Direct(connecting.open_source(source, cluster_id, random.SystemRandom()))
+        transport = _Direct(
+            connecting.open_source(source, cluster_id, random.SystemRandom(), request_ms)
+        )
     except ValueError as error:
         raise CommandError(f"cannot use --source-config: {error}") from None
     local = kafka.gateway
-    request_ms = int(min(RESPONSE_S, kafka.timeout_s) * 1000)
     gateway = Gateway(transport, local.clock, request_ms=request_ms, retry_ms=local.retry_ms)
     with contextlib.closing(gateway):
         try:

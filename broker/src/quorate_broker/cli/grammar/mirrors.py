@@ -21,7 +21,10 @@ _SELECTION = (
     repeated("--exclude-principal", "NAME", "Do not copy the ACLs of a principal, such as User:x."),
     Option("--acls", "CHOICE", "Whether to copy ACLs (at first: yes).", choices=("yes", "no")),
     Option(
-        "--schemas", "CHOICE", "Whether to copy schemas (at first: yes).", choices=("yes", "no")
+        "--schemas",
+        "CHOICE",
+        "Whether to copy schemas (at first: yes). rest copies them from schema.registry.url.",
+        choices=("yes", "no", "rest"),
     ),
     Option(
         "--replicas",

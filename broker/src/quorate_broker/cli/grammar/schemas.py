@@ -32,6 +32,14 @@ _SCHEMA = (
     Option("--normalize", "", "Normalize the schema."),
 )
 _RESET = Option("--reset", "", "Remove the setting, so that the inherited value applies.")
+_OTHER = (
+    Option("other", "URL", "Address of the other registry."),
+    Option("--other-user", "NAME", "User of the other registry."),
+    Option("--other-password-file", "FILE", "File with that user's password (default: ask)."),
+    Option("--other-token-file", "FILE", "File with a bearer token for the other registry."),
+    Option("--other-cacert", "FILE", "CA certificate of the other registry."),
+    Option("--other-cert", "FILE", "Client certificate and key for the other registry."),
+)
 _LEVELS = ("backward", "forward", "full")
 
 FAMILIES = {"schemas": "Manage the schemas in the schema registry."}
@@ -103,15 +111,16 @@ COMMANDS = {
         _RESET,
         Option("--force", "", "Allow imports although subjects exist."),
     ),
+    "schemas copy": Command(
+        "quorate_broker.cli.commands.other_registry:copy",
+        "Copy another registry through its REST API, with the same ids. It can be repeated.",
+        "https://old-registry.example.com --other-user KEY",
+        *_OTHER,
+    ),
     "schemas compare": Command(
-        "quorate_broker.cli.commands.schema_comparison:compare",
+        "quorate_broker.cli.commands.other_registry:compare",
         "Compare with another registry. The command fails if anything differs or is unusable.",
         "http://old-registry.example.com:8081",
-        Option("other", "URL", "Address of the other registry."),
-        Option("--other-user", "NAME", "User of the other registry."),
-        Option("--other-password-file", "FILE", "File with that user's password (default: ask)."),
-        Option("--other-token-file", "FILE", "File with a bearer token for the other registry."),
-        Option("--other-cacert", "FILE", "CA certificate of the other registry."),
-        Option("--other-cert", "FILE", "Client certificate and key for the other registry."),
+        *_OTHER,
     ),
 }

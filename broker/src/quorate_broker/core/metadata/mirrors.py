@@ -99,6 +99,53 @@ class PairRole(enum.StrEnum):
     STANDBY = "standby"
 
 
+OAUTHBEARER, AWS_MSK_IAM = "OAUTHBEARER", "AWS_MSK_IAM"
+MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", OAUTHBEARER, AWS_MSK_IAM)
+
+
+class OAuthClient(msgspec.Struct, frozen=True):
+    """The client credentials with which brokers request tokens."""
+
+    token_url: str
+    client_id: str
+    client_secret: str
+    scope: str = ""
+    audience: str = ""
+    extensions: tuple[str, ...] = ()
+    """SASL extensions (KIP-342), each as NAME=VALUE."""
+    ca_pem: str = ""
+    """The authorities of the token endpoint, if they are not the system's."""
+
+    def __repr__(self) -> str:
+        return "OAuthClient(...)"
+
+
+class AwsIam(msgspec.Struct, frozen=True):
+    """An identity for Amazon MSK. Without an access key, a process uses its own credentials."""
+
+    region: str = ""
+    """If it is empty, the region is taken from the source's host names."""
+    role_arn: str = ""
+    external_id: str = ""
+    access_key_id: str = ""
+    secret_access_key: str = ""
+
+    def __repr__(self) -> str:
+        return "AwsIam(...)"
+
+
+class SourceRegistry(msgspec.Struct, frozen=True):
+    """A schema registry that is copied through its REST API."""
+
+    url: str
+    username: str = ""
+    password: str = ""
+    ca_pem: str = ""
+
+    def __repr__(self) -> str:
+        return "SourceRegistry(...)"
+
+
 class Source(msgspec.Struct, frozen=True):
     """How brokers connect to the source cluster."""
 
@@ -109,9 +156,12 @@ class Source(msgspec.Struct, frozen=True):
     certificate_pem: str = ""
     key_pem: str = ""
     sasl_mechanism: str = ""
-    """PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512. If empty, both SCRAM mechanisms are tried."""
+    """One of `MECHANISMS`. If empty, both SCRAM mechanisms are tried."""
     username: str = ""
     password: str = ""
+    oauth: OAuthClient | None = None
+    aws: AwsIam | None = None
+    schema_registry: SourceRegistry | None = None
 
     def __repr__(self) -> str:
         return f"Source({self.bootstrap_servers!r})"

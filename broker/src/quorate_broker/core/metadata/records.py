@@ -22,7 +22,7 @@ determines whether the leader does so immediately or on request. A cluster is fo
     level 10  the object store has an identity and an owner; topics are restored from backups
     level 11  mirrors; the features of Kafka 4.4; each cluster has its own range of producer ids
     level 12  each start of a broker is recorded; the store's markers are numbered
-    level 13  groups of users; sessions of the dashboard
+    level 13  groups of users; sessions of the dashboard; mirrors of hosted Kafka
 
 Read next: `image`.
 """
@@ -76,6 +76,8 @@ MIRRORING = 11
 """The first level at which topics can be mirrored from another cluster."""
 MIRRORED_DELETIONS = 12
 """The first level at which mirrors follow deleted groups, and topics count their `Raises`."""
+HOSTED_MIRRORS = 13
+"""The first level at which mirrors sign in with tokens, and copy schemas over REST."""
 SHARE_RETRIES = 12
 """The first level at which share groups delay retries, and deliver dead letters again."""
 RECORDED_STARTS = 12
@@ -114,6 +116,7 @@ FEATURES = {
     "share_retries": SHARE_RETRIES,
     "user_groups": USER_GROUPS,
     "dashboard_sessions": DASHBOARD_SESSIONS,
+    "hosted_mirrors": HOSTED_MIRRORS,
 }
 """The level that introduces each feature, by the feature's name in the Admin API."""
 

@@ -13,6 +13,7 @@ from quorate_broker.core.partition.partition import Partition
 from quorate_broker.features.mirroring import metrics, routes
 from quorate_broker.features.mirroring.rules.shapes import MirrorStatus
 from quorate_broker.features.mirroring.service import METHOD
+from quorate_broker.features.registry.feature import RegistryFeature
 from quorate_broker.interfaces.admin.http.openapi import Endpoint
 from quorate_broker.runtime.admin_view import NodeView
 from quorate_broker.runtime.feature import Feature, Requests, Tasks
@@ -27,8 +28,9 @@ _MODULES = "features.mirroring.service.service", "features.mirroring.rules.conne
 class MirrorFeature(Feature):
     """Holds the service, and passes events to it once it exists."""
 
-    def __init__(self, view: NodeView) -> None:
+    def __init__(self, view: NodeView, registry: RegistryFeature) -> None:
         super().__init__(view)
+        self._registry = registry
         self._service: MirrorService | None = None
         self._needed = asyncio.Event()
 
@@ -84,7 +86,11 @@ class MirrorFeature(Feature):
             broker = self.broker
             open_source = broker.resources.environment.open_source
             self._service = MirrorService(
-                broker.parts, broker.context, open_source, lambda: broker.disk_space.is_scarce
+                broker.parts,
+                broker.context,
+                open_source,
+                lambda: broker.disk_space.is_scarce,
+                lambda: self._registry.loader.backend,
             )
             self._needed.set()
         return self._service

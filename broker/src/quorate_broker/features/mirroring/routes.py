@@ -13,7 +13,15 @@ import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from quorate_broker.core.metadata.mirrors import MirrorSpec, Source
+from quorate_broker.core.metadata.mirrors import (
+    AWS_MSK_IAM,
+    OAUTHBEARER,
+    AwsIam,
+    MirrorSpec,
+    OAuthClient,
+    Source,
+    SourceRegistry,
+)
 from quorate_broker.core.security import audit
 from quorate_broker.features.mirroring.rules.shapes import (
     Action,
@@ -35,13 +43,31 @@ _ACTIONS: dict[Verb, str] = {
     "promote": "Make mirrored topics writable",
     "reverse": "Make topics read-only, so that the other cluster can take them over",
 }
+_SENT_SECRETS = {"PLAIN": "password", OAUTHBEARER: "oauth", AWS_MSK_IAM: "aws"}
+"""The field that a source could reuse after a sign-in, or whose token it could, by mechanism."""
 
 
 Fields = dict[str, Any]
 
 
+class MirrorOAuth(OAuthClient, frozen=True, forbid_unknown_fields=True):
+    """The client credentials for OAUTHBEARER. Each extension has the form NAME=VALUE."""
+
+
+class MirrorAws(AwsIam, frozen=True, forbid_unknown_fields=True):
+    """The identity for AWS_MSK_IAM. Without an access key, each broker uses its own credentials."""
+
+
+class MirrorRegistry(SourceRegistry, frozen=True, forbid_unknown_fields=True):
+    """A schema registry that is copied through its REST API."""
+
+
 class MirrorSource(Source, frozen=True, forbid_unknown_fields=True):
     """How brokers connect to the source cluster. No response contains the credentials."""
+
+    oauth: MirrorOAuth | None = None
+    aws: MirrorAws | None = None
+    schema_registry: MirrorRegistry | None = None
 
 
 class MirrorRequest(MirrorSpec, frozen=True, forbid_unknown_fields=True):
@@ -119,8 +145,7 @@ class _Handlers:
             raise HTTPException(404, f"there is no mirror {name!r}")
         stored = msgspec.to_builtins(mirror.spec)
         if isinstance(source := fields.get("source"), dict):
-            _check_password_stays(stored["source"], source)
-            fields["source"] = stored["source"] | source
+            fields["source"] = _merge_source(stored["source"], source)
         return await self._store(request, _to_spec(stored | fields))
 
     async def _store(self, request: Request, spec: MirrorSpec) -> MirrorStatus:
@@ -151,13 +176,18 @@ def _to_spec(fields: dict[str, Any]) -> MirrorSpec:
         raise HTTPException(400, f"malformed body: {error}") from None
 
 
-def _check_password_stays(stored: dict[str, Any], given: dict[str, Any]) -> None:
-    """PLAIN sends the password itself, so a new destination would learn the stored password."""
+def _merge_source(stored: Fields, given: Fields) -> Fields:
+    """A new destination must learn neither the stored password nor a token of the stored client."""
     merged = stored | given
     route = ("bootstrap_servers", "tls", "ca_pem", "sasl_mechanism")
     changed = [name for name in route if merged[name] != stored[name]]
-    if changed and merged["sasl_mechanism"] == "PLAIN" and "password" not in given:
-        raise HTTPException(400, f"with PLAIN, a change of {changed[0]} needs the password again")
+    secret = _SENT_SECRETS.get(mechanism := str(merged["sasl_mechanism"]))
+    if changed and secret and secret not in given:
+        what = secret if secret == "password" else f"credentials in {secret}"
+        raise HTTPException(
+            400, f"with {mechanism}, a change of {changed[0]} needs the {what} again"
+        )
+    return stored | {"oauth": None, "aws": None} | given if "sasl_mechanism" in changed else merged
 
 
 def _audit(request: Request, line: str, details: object) -> None:

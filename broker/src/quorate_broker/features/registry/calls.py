@@ -20,6 +20,8 @@ class Caller:
 
     client: Client = UNKNOWN
     authorization: str = field(default="", repr=False)
+    is_broker: bool = False
+    """Whether the broker acts by itself, so that no ACL applies."""
 
 
 @dataclass(frozen=True, slots=True)

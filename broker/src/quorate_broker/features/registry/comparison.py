@@ -84,7 +84,7 @@ class Comparison:
         """Compare the configurations. A difference that a subject inherits is not repeated."""
         ours, theirs = self._here.configs, self._other.configs
         found = {
-            scope: _differing(_settings_of(ours[scope]), _settings_of(theirs[scope]))
+            scope: _differing(settings_of(ours[scope]), settings_of(theirs[scope]))
             for scope in ours.keys() & theirs.keys()
         }
         has_contexts = any(subject.startswith(":.") for subject, _ in self._other.versions)
@@ -121,7 +121,7 @@ def _fields_of(version: SchemaValue) -> dict[str, Any]:
     return {**msgspec.to_builtins(version.canonical()), **own}
 
 
-def _settings_of(config: Config) -> dict[str, Any]:
+def settings_of(config: Config) -> dict[str, Any]:
     canonical = Config(
         default_metadata=contracts.merge_metadata(config.default_metadata),
         override_metadata=contracts.merge_metadata(config.override_metadata),

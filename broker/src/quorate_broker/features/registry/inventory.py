@@ -21,6 +21,7 @@ T = TypeVar("T")
 
 PARALLEL_REQUESTS = 8
 SCHEMAS_PER_PAGE = 100
+MAX_LISTED = 200_000
 
 
 @dataclass(slots=True)
@@ -56,6 +57,13 @@ async def list_scopes(client: RegistryClient) -> set[str]:
         found.update(one.get("aliases") or ())
     contexts = {*map(names.context_of, found), *await _all_pages(client, "contexts")}
     return {names.GLOBAL, names.GLOBAL_CONTEXT, *found, *(names.qualify("", x) for x in contexts)}
+
+
+async def list_ids(client: RegistryClient) -> list[tuple[object, ...]]:
+    """List all versions with few requests. The list is empty if the registry cannot do that."""
+    query = {"subjectPrefix": names.ALL_CONTEXTS, "deleted": "true", "limit": SCHEMAS_PER_PAGE}
+    listed = await _all_pages(client, "schemas", **query)
+    return [(one["subject"], one["version"], one["id"], one.get("deleted")) for one in listed]
 
 
 async def read(client: RegistryClient, scopes: Sequence[str]) -> Inventory:
@@ -99,3 +107,5 @@ async def _all_pages(client: RegistryClient, *path: object, **query: object) -> 
         if not page or page[0] in found:
             return found
         found += page
+        if len(found) > MAX_LISTED:
+            raise RegistryError(502, f"the list of {path[0]} has more than {MAX_LISTED} entries")

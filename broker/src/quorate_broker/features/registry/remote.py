@@ -1,4 +1,4 @@
-"""Sends calls to the brokers' registry over HTTP, for flanking nodes and the `quorate` command.
+"""Sends calls to a registry over HTTP, for flanking nodes, mirrors and the `quorate` command.
 
 The brokers do not trust a flanking node, so each request carries its user's Authorization header.
 """
@@ -23,6 +23,7 @@ SHORT_TIMEOUT_S = 6.0
 MIN_ATTEMPTS = 3
 """The minimum number of attempts. Even a single URL is retried, because it may be a Kubernetes
 Service that sends the next attempt to another broker."""
+MAX_RESPONSE_BYTES = 128 * 1024 * 1024
 _FORWARDED_HEADERS = ("Allow", "Retry-After", "WWW-Authenticate")
 _NOT_SENT = (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError)
 
@@ -81,7 +82,12 @@ class RemoteRegistry:
         ) as response:
             found = response.headers
             kept = {name: found[name] for name in _FORWARDED_HEADERS if name in found}
-            return Reply(response.status, await response.read(), kept)
+            body = bytearray()
+            async for chunk in response.content.iter_any():
+                body += chunk
+                if len(body) > MAX_RESPONSE_BYTES:
+                    raise OSError(f"its response has more than {MAX_RESPONSE_BYTES} bytes")
+            return Reply(response.status, bytes(body), kept)
 
 
 async def _send_once(

@@ -20,7 +20,7 @@ import msgspec
 
 from quorate_broker.core.quotas.quota_manager import QuotaManager
 from quorate_broker.core.security import audit
-from quorate_broker.core.security.principal import ANONYMOUS, Authorizer
+from quorate_broker.core.security.principal import ANONYMOUS, AllowAll, Authorizer
 from quorate_broker.core.wire.records import Record
 from quorate_broker.features.registry import audit_lines, legacy, routes
 from quorate_broker.features.registry.calls import Call, Caller, Reply
@@ -84,7 +84,8 @@ class Service:
         """Do nothing, because the service has no tasks or connections of its own."""
 
     async def _answer(self, caller: Caller, call: Call, meter: Meter) -> Reply:
-        permissions = Permissions(self._ports.authorizer, caller.client)
+        authorizer = AllowAll() if caller.is_broker else self._ports.authorizer
+        permissions = Permissions(authorizer, caller.client)
         call, is_legacy = legacy.remove_prefix(call)
         try:
             self._check_authenticated(caller)

@@ -21,6 +21,7 @@ from quorate_broker.interfaces.client import sign_in
 from quorate_broker.interfaces.client.address import Address
 from quorate_broker.interfaces.client.connection import KafkaConnection
 from quorate_broker.interfaces.client.gateway import ANY_BROKER
+from quorate_broker.interfaces.client.tokens import Tokens
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 NEXT_ADDRESS_S = 0.5
@@ -40,6 +41,10 @@ class Dialer:
     credential: Callable[[], sign_in.Credential | None] = lambda: None
     mechanism: str = ""
     """The SASL mechanism. If it is empty, it becomes the first one that the brokers accept."""
+    tokens: Tokens | None = None
+    """If it is set, it takes the place of `credential` and `mechanism`."""
+    extensions: tuple[str, ...] = ()
+    """The SASL extensions that are sent with a token, each as NAME=VALUE."""
     cluster_id: str = ""
     """If it is set, brokers of other clusters are refused with INCONSISTENT_CLUSTER_ID."""
     timeout_s: float = 5.0
@@ -50,6 +55,8 @@ class Dialer:
 
     async def open(self, address: Address) -> KafkaConnection:
         """Raises AuthenticationFailed, or KafkaError NETWORK_EXCEPTION."""
+        if self.tokens:
+            return await self.tokens.use(lambda token: self._open(address, token, sign_in.OAUTH))
         credential, failures = self.credential(), []
         if credential is None:
             return await self._open(address, None, "")
@@ -76,7 +83,9 @@ class Dialer:
                     await connection.negotiate()
                     if credential is not None:
                         nonce = self.source.randbytes(18).hex()
-                        await sign_in.sign_in(connection, credential, mechanism, nonce)
+                        await sign_in.sign_in(
+                            connection, credential, mechanism, nonce, self.extensions
+                        )
                     if self.cluster_id:
                         await self._check_cluster(connection, address)
             except TimeoutError:

@@ -8,6 +8,7 @@ password is tried again with the other mechanism. Read next: `security.scram_cli
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 
 from quorate_broker.core.security.sasl import AuthenticationFailed, CheckPassword, CheckToken
 from quorate_broker.core.security.scram_client import ScramClient
@@ -27,7 +28,11 @@ def mechanisms_for(credential: Credential) -> tuple[str, ...]:
 
 
 async def sign_in(
-    connection: KafkaConnection, credential: Credential, mechanism: str, nonce: str
+    connection: KafkaConnection,
+    credential: Credential,
+    mechanism: str,
+    nonce: str,
+    extensions: Sequence[str] = (),
 ) -> None:
     """Run a SASL exchange. Raises AuthenticationFailed, or KafkaError on a lost connection."""
     answer = await connection.ask(sasl.SaslHandshakeRequest(mechanism=mechanism))
@@ -38,7 +43,7 @@ async def sign_in(
         reason = f"the listener does not accept SASL (SaslHandshake: error {answer.error_code})"
         raise KafkaError(ErrorCode.NETWORK_EXCEPTION, reason)
     if isinstance(credential, CheckToken):
-        await _send_token(connection, credential.token)
+        await _send_token(connection, credential.token, extensions)
         return
     if mechanism == "PLAIN":  # only if the user asks for it
         await _exchange(
@@ -51,8 +56,9 @@ async def sign_in(
     exchange.check(final)
 
 
-async def _send_token(connection: KafkaConnection, token: str) -> None:
-    refusal = await _exchange(connection, f"n,,\x01auth=Bearer {token}\x01\x01".encode())
+async def _send_token(connection: KafkaConnection, token: str, extensions: Sequence[str]) -> None:
+    message = "\x01".join(("n,,", f"auth=Bearer {token}", *extensions, "\x01"))
+    refusal = await _exchange(connection, message.encode())
     if refusal:  # the client must acknowledge the server's error message (RFC 7628, 3.2.3)
         await _exchange(connection, b"\x01")
         raise AuthenticationFailed("the brokers refuse the token")

@@ -10,7 +10,7 @@ from typing import Final
 
 from quorate_operator.facts import Json
 from quorate_operator.manifests.secrets import Secret
-from quorate_operator.model.mirror import BrokerMirrorSpec, Source
+from quorate_operator.model.mirror import BrokerMirrorSpec, Source, SourceAuthentication
 from quorate_operator.plan.declared.owners import Problem
 
 SAME_NAMES: Final = {
@@ -32,37 +32,71 @@ class Desired:
 
 
 def find_references(source: Source) -> dict[str, tuple[str, str]]:
-    """Returns the Secret and the key for each field of the Admin API that comes from a Secret."""
-    found = {}
-    if source.tls and source.tls.ca_secret_name:
-        found["ca_pem"] = source.tls.ca_secret_name, source.tls.ca_key
-    if login := source.authentication:
-        if login.type == "tls":
-            keys = {"certificate_pem": login.certificate_key, "key_pem": login.private_key_key}
-        else:
-            keys = {"password": login.password_key}
-            keys |= {} if login.username else {"username": "username"}
-        found |= {field: (login.secret_name, key) for field, key in keys.items()}
+    """Returns the Secret and the key for each field of the Admin API that comes from a Secret.
+
+    A dot separates the name of a nested field from that of its parent.
+    """
+    login, registry = source.authentication, source.schema_registry
+    trusted = {
+        "ca_pem": source.tls,
+        "oauth.ca_pem": login.oauth.tls if login and login.oauth else None,
+        "schema_registry.ca_pem": registry.tls if registry else None,
+    }
+    found = {
+        field: (tls.ca_secret_name, tls.ca_key)
+        for field, tls in trusted.items()
+        if tls and tls.ca_secret_name
+    }
+    if login and login.secret_name:
+        found |= {field: (login.secret_name, key) for field, key in _find_keys(login).items()}
+    if registry and registry.secret_name:
+        for key in ("username", "password"):
+            found[f"schema_registry.{key}"] = registry.secret_name, key
     return found
+
+
+def _find_keys(login: SourceAuthentication) -> dict[str, str]:
+    if login.type == "tls":
+        return {"certificate_pem": login.certificate_key, "key_pem": login.private_key_key}
+    if login.type == "aws-msk-iam":
+        return {f"aws.{x}": f"AWS_{x.upper()}" for x in ("access_key_id", "secret_access_key")}
+    if login.oauth:
+        return {"oauth.client_secret": login.oauth.client_secret_key}
+    return {"password": login.password_key} | ({} if login.username else {"username": "username"})
+
+
+def _describe_login(login: SourceAuthentication | None) -> Json:
+    """Returns the fields of the Admin API that do not come from a Secret."""
+    if login is None or login.type == "tls":
+        return {}
+    if login.type == "aws-msk-iam":
+        aws = login.aws.model_dump(exclude_none=True) if login.aws else {}
+        return {"sasl_mechanism": "AWS_MSK_IAM", "aws": aws}
+    if login.oauth:
+        oauth = login.oauth.model_dump(exclude={"client_secret_key", "tls"}, exclude_none=True)
+        return {"sasl_mechanism": "OAUTHBEARER", "oauth": oauth}
+    return {"sasl_mechanism": login.type.upper(), "username": login.username}
 
 
 def build(spec: BrokerMirrorSpec, secrets: Mapping[str, Secret | Problem]) -> Desired | Problem:
     """`secrets` has the existing Secrets by name, or the reason why one cannot be read."""
-    login = spec.source.authentication
-    source = {"bootstrap_servers": spec.source.bootstrap_servers, "tls": bool(spec.source.tls)}
-    if login and login.type != "tls":
-        source |= {"sasl_mechanism": login.type.upper(), "username": login.username}
-    inputs: list[object] = [spec.source.written()]
-    for field, (name, key) in find_references(spec.source).items():
+    used = spec.source if spec.schemas else spec.source.model_copy(update={"schema_registry": None})
+    source: Json = {"bootstrap_servers": used.bootstrap_servers, "tls": bool(used.tls)}
+    source |= _describe_login(used.authentication)
+    inputs: list[object] = [used.written()]
+    selection = spec.model_dump(include=SAME_NAMES) | {"replication_factor": spec.replicas or -1}
+    if used.schema_registry:
+        source["schema_registry"], selection["schemas"] = {"url": used.schema_registry.url}, False
+    for path, (name, key) in find_references(used).items():
         secret = secrets.get(name)
         if isinstance(secret, Problem):
             return secret
         if secret is None or not secret.files.get(key):
             message = f"Waiting for a Secret {name} with the key {key}."
             return Problem("SecretNotFound", message, needs_user=False)
-        source[field] = secret.files[key]
+        parent, _, field = path.rpartition(".")
+        (source[parent] if parent else source)[field] = secret.files[key]
         inputs += secret.uid, secret.resource_version
-    selection = spec.model_dump(include=SAME_NAMES) | {"replication_factor": spec.replicas or -1}
     if spec.initial_role:  # older brokers refuse the field
         selection["initial_role"] = spec.initial_role.lower()
     digest = hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()[:16]

@@ -65,3 +65,38 @@ def test_no_backup_log_status_bundle_or_dump_has_the_password(tmp_path, caplog, 
         print_report(report, as_json=as_json)
     shown |= {"dump": capsys.readouterr().out, "log": caplog.text}
     assert [name for name, text in shown.items() if PASSWORD in text] == []
+
+
+def test_wrong_or_early_settings_for_a_hosted_source_are_refused_with_advice() -> None:
+    world = World()
+    target = world.add_site("target", 1, ["feature.level.known=12"])
+    url = "https://127.0.0.1:1"
+
+    def oauth(**more: object) -> dict[str, object]:
+        client = {"token_url": url, "client_id": "a", "client_secret": PASSWORD}
+        return {"sasl_mechanism": "OAUTHBEARER", "oauth": client | more}
+
+    def aws(**more: object) -> dict[str, object]:
+        keys = {"access_key_id": "DUMMY", "secret_access_key": PASSWORD}
+        return {"sasl_mechanism": "AWS_MSK_IAM", "tls": True, "aws": keys | more}
+
+    async def story() -> None:
+        for fields, advice in [
+            (oauth(), "level 13"),
+            (oauth(token_url=f"https://a:{PASSWORD}@127.0.0.1:1"), "without credentials"),
+            (oauth(token_url="file:///missing"), "https or http URL"),
+            (oauth(extensions=[f"auth={PASSWORD}"]), "NAME=VALUE"),
+            (oauth(scopes="a"), "unknown field"),
+            (oauth() | {"password": PASSWORD}, "leave them empty"),
+            (oauth() | {"sasl_mechanism": ""}, "need each other"),
+            (aws(), "AWS region"),
+            (aws() | {"tls": False}, "needs TLS"),
+            (aws(region="us-gov-east-1", role_arn="mirror"), "as an ARN"),
+            ({"schema_registry": {"url": url}}, "set schemas to false"),
+        ]:
+            body = {"source": {"bootstrap_servers": target.bootstrap, **fields}}
+            refusal = await target.request("PUT", "/v1/mirrors/hosted", body)
+            assert advice in refusal.text
+            assert PASSWORD not in refusal.text
+
+    world.run(story)

@@ -58,7 +58,7 @@ def test_half_of_a_surrogate_pair_is_one_character():
     assert patterns.search("^.$", "\ud800")
 
 
-@pytest.mark.parametrize("pattern", ["(", r"(?<a>.)\k<b>", "[b-a]", "*"])
+@pytest.mark.parametrize("pattern", ["(", r"(?<a>.)\k<b>", "[b-a]", "*", "(?a)(?u)"])
 def test_an_invalid_pattern_is_refused(pattern):
     with pytest.raises(patterns.PatternError):
         patterns.parse(pattern)

@@ -31,8 +31,14 @@ def given_fields(chosen: Namespace) -> Json:
     return {name: value for name, value in fields.items() if value not in (None, [])}
 
 
+def _describe_source(chosen: Namespace, mirror: Json | None = None) -> Json:
+    """Older brokers refuse the fields that they do not know, even if those are null."""
+    fields = msgspec.to_builtins(source.describe(chosen, mirror))
+    return {name: value for name, value in fields.items() if value is not None}
+
+
 def create(session: Session, chosen: Namespace) -> None:
-    body = {"source": msgspec.to_builtins(source.describe(chosen)), **given_fields(chosen)}
+    body = {"source": _describe_source(chosen), **given_fields(chosen)}
     if chosen.name in (one["name"] for one in status.fetch_all(session) if not one["is_deleted"]):
         raise CommandError(f"mirror {chosen.name} exists; change it with `quorate mirror alter`")
     mirror = session.admin.call("PUT", status.path(chosen.name), body)
@@ -45,11 +51,12 @@ def create(session: Session, chosen: Namespace) -> None:
 
 def alter(session: Session, chosen: Namespace) -> None:
     body = given_fields(chosen)
-    if chosen.source_config:
-        found = source.describe(chosen, status.fetch(session, chosen.name))
-        body["source"] = msgspec.to_builtins(found)
+    if chosen.source_config or chosen.schemas == "rest":
+        body["source"] = _describe_source(chosen, status.fetch(session, chosen.name))
     elif chosen.source:
         body["source"] = {"bootstrap_servers": source.describe(chosen).bootstrap_servers}
+    if chosen.schemas and status.fetch(session, chosen.name)["source"].get("schema_registry_url"):
+        body.setdefault("source", {}).setdefault("schema_registry", None)
     if not body:
         raise CommandError("give an option to change, such as --source-config or --throttle")
     mirror = session.admin.call("PATCH", status.path(chosen.name), body)

@@ -77,6 +77,8 @@ def describe(mirror: Json) -> Iterator[str]:
     source, topics = mirror["source"], mirror["topics"]
     label = "Deleted mirror" if mirror["is_deleted"] else "Mirror"
     yield f"{label} {mirror['name']} of {source['bootstrap_servers']} ({source['cluster_id']})"
+    if registry := source.get("schema_registry_url"):
+        yield f"The schemas come from {registry}."
     if role := mirror.get("role"):
         yield f"This cluster is the {role}."
     if mirror["reason"]:

@@ -22,13 +22,13 @@ from quorate_broker.core.metadata.mirrors import (
     TopicMirror,
     Writer,
 )
+from quorate_broker.features.mirroring.rules import credentials
 from quorate_broker.features.mirroring.rules.shapes import Action, Verb
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 MAX_MIRRORS = 16
 MAX_PATTERNS = 1_000
 MAX_TEXT = 1_024
-MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,252}")
 FOLLOW_KAFKA = (
     "once `quorate mirror reverse` has finished, `quorate mirror resume --written-back` copies the "
@@ -65,24 +65,19 @@ def check_spec(name: str, spec: MirrorSpec) -> None:
         raise refuse(f"replication_factor must be -1 or 1 to 32767, not {spec.replication_factor}")
     if not 0 <= (rate := spec.throttle_bytes_per_second) < 1 << 53:
         raise refuse(f"throttle_bytes_per_second must be from 0 to 2^53 - 1, not {rate}")
-    _check_source(spec.source)
+    if spec.schemas and spec.source.schema_registry:
+        raise refuse(
+            "schema_registry replaces the copy of the topic _schemas: set schemas to false"
+        )
+    try:
+        credentials.check(spec.source)
+    except ValueError as error:
+        raise refuse(str(error)) from None
 
 
 def check_patterns(field: str, patterns: tuple[str, ...]) -> None:
     if len(patterns) > MAX_PATTERNS or not all(0 < len(one) <= MAX_TEXT for one in patterns):
         raise refuse(f"{field} may have {MAX_PATTERNS} entries of 1 to {MAX_TEXT} characters")
-
-
-def _check_source(source: Source) -> None:
-    if "@" in source.bootstrap_servers:
-        raise refuse("bootstrap_servers must not contain credentials: use username and password")
-    if source.sasl_mechanism not in ("", *MECHANISMS):
-        raise refuse(f"sasl_mechanism must be one of {', '.join(MECHANISMS)}")
-    parts = source.username, source.password
-    if (source.sasl_mechanism or any(parts)) and not all(parts):
-        raise refuse("SASL needs both a username and a password")
-    if not source.tls and (source.ca_pem or source.certificate_pem or source.key_pem):
-        raise refuse("certificates are used only with TLS: set tls to true")
 
 
 def apply(verb: Verb, state: TopicMirror, action: Action, at: Occasion) -> TopicMirror | str:

@@ -2,28 +2,42 @@
 
 from __future__ import annotations
 
+import asyncio
+import functools
 import random
 import ssl
 
+from msgspec.structs import replace
+
 from quorate_broker.core.metadata.mirrors import Source
 from quorate_broker.core.security.sasl import CheckPassword
-from quorate_broker.interfaces.client import address, connection
-from quorate_broker.interfaces.client.gateway import Transport
+from quorate_broker.features.mirroring.providers import aws_iam, client_credentials
+from quorate_broker.features.mirroring.rules import credentials
+from quorate_broker.interfaces.client import address, connection, tokens
+from quorate_broker.interfaces.client.gateway import REQUEST_MS, Transport
 from quorate_broker.interfaces.client.network import Dialer, NetworkTransport
 from quorate_broker.shared.config.tls_files import TlsFiles
 from quorate_broker.shared.tcp import certificates
 
 CLIENT_ID = "quorate-mirror"
+TOKEN_SHARE = 0.8
+"""A request waits for a token only for this part of its time, so its error names the cause."""
 
 
 def open_source(
-    source: Source, cluster_id: str, nonces: random.Random, *, checks_host: bool = True
+    source: Source,
+    cluster_id: str,
+    nonces: random.Random,
+    request_ms: int = REQUEST_MS,
+    *,
+    checks_host: bool = True,
 ) -> Transport:
     """Return a transport that connects at its first request. Raises ValueError.
 
     Unless `cluster_id` is empty, requests to a broker of another cluster fail with KafkaError
     INCONSISTENT_CLUSTER_ID.
     """
+    credentials.check(source)
     context = _make_tls_context(source) if source.tls else None
     if context is not None:
         context.check_hostname = checks_host
@@ -36,7 +50,26 @@ def open_source(
         mechanism=source.sasl_mechanism,
         cluster_id=cluster_id,
     )
+    if fetch := _choose_provider(source):
+        wait_s = TOKEN_SHARE * request_ms / 1000
+        dialer.tokens = tokens.Tokens(fetch, wait_s, lambda: asyncio.get_running_loop().time())
+        dialer.extensions = source.oauth.extensions if source.oauth else ()
     return NetworkTransport(dialer)
+
+
+def _choose_provider(source: Source) -> tokens.Fetch | None:
+    if source.oauth:
+        return functools.partial(client_credentials.fetch, source.oauth, trust(source.oauth.ca_pem))
+    if source.aws:
+        aws_iam.require_library()
+        region = source.aws.region or credentials.find_region(source.bootstrap_servers)
+        return functools.partial(aws_iam.fetch, replace(source.aws, region=region))
+    return None
+
+
+def trust(ca_pem: str) -> ssl.SSLContext:
+    """Return a context for HTTPS with these authorities, or the system's. Raises ValueError."""
+    return _make_tls_context(Source("", ca_pem=ca_pem))
 
 
 def _make_tls_context(source: Source) -> ssl.SSLContext:

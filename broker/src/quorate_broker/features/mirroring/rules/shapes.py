@@ -73,6 +73,7 @@ class SourceStatus(msgspec.Struct, frozen=True):
     tls: bool
     sasl_mechanism: str
     is_quorate: bool = False
+    schema_registry_url: str = ""
 
 
 class Selection(msgspec.Struct, frozen=True):

@@ -47,6 +47,7 @@ def describe(
             source.tls,
             source.sasl_mechanism,
             mirror.is_quorate,
+            source.schema_registry.url if source.schema_registry else "",
         ),
         spec=shapes.Selection(*(getattr(spec, one) for one in shapes.Selection.__struct_fields__)),
         adds_topics=mirror.adds_topics,

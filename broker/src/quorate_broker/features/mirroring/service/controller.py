@@ -33,6 +33,7 @@ from quorate_broker.features.mirroring.service.link import (
     explain,
 )
 from quorate_broker.features.mirroring.service.promoter import Promoter
+from quorate_broker.features.mirroring.service.schemas import LocalRegistry, SchemaCopier
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 log = logging.getLogger("quorate_broker.node.mirroring.controller")
@@ -52,11 +53,12 @@ HURRY_MS = 60_000
 class MirrorController:
     """Lives while this broker leads the cluster, and the mirror's source settings stay the same."""
 
-    def __init__(self, link: Link, connect: Connect) -> None:
+    def __init__(self, link: Link, connect: Connect, registry: LocalRegistry) -> None:
         self.link = link
         self._connect = connect
         self._groups = GroupCopier(link)
-        self._promoter = Promoter(link, self._groups)
+        self._schemas = SchemaCopier(link, registry)
+        self._promoter = Promoter(link, self._groups, self._schemas)
         self._late_writers = LateWriters(link.source)
         self._reviewing = asyncio.Lock()
         self._changed = asyncio.Event()
@@ -75,6 +77,7 @@ class MirrorController:
             tasks.create_task(self._repeat(self._copy_groups, ROUND_S))
             tasks.create_task(self._repeat(self._watch_ends, ROUND_S))
             tasks.create_task(self._repeat(self._copy_settings, SETTINGS_ROUND_S))
+            tasks.create_task(self._schemas.run())
 
     async def _repeat(
         self,

@@ -13,6 +13,7 @@ from quorate_broker.features.mirroring.rules import actions, promotion, source_v
 from quorate_broker.features.mirroring.service import acls, former_records, pairing, topics
 from quorate_broker.features.mirroring.service.group_offsets import GroupCopier
 from quorate_broker.features.mirroring.service.link import Link, counterparts, state_of
+from quorate_broker.features.mirroring.service.schemas import SchemaCopier
 from quorate_broker.interfaces.client.offsets import EARLIEST
 
 STILL_WRITTEN = "producers still write to the source: stop them"
@@ -21,9 +22,10 @@ STILL_WRITTEN = "producers still write to the source: stop them"
 class Promoter:
     """Moves topics from `promoting` to `sealing`."""
 
-    def __init__(self, link: Link, groups: GroupCopier) -> None:
+    def __init__(self, link: Link, groups: GroupCopier, schemas: SchemaCopier) -> None:
         self._link = link
         self._groups = groups
+        self._schemas = schemas
         self._since_ms: dict[tuple[str, tuple[int, ...]], int] = {}
         """When each topic of the source was first seen with its current ends."""
 
@@ -65,6 +67,8 @@ class Promoter:
     async def _finish(self, together: list[Topic], ends: dict[str, tuple[int, ...]]) -> str:
         """Copy everything else for the last time, and seal the topics unless the source grew."""
         link = self._link
+        if problem := self._schemas.find_obstacle(max(self._since_ms[x] for x in ends.items())):
+            return problem
         await topics.copy_settings(link, together)
         if problem := await former_records.stop_incomplete(link, together):
             return problem

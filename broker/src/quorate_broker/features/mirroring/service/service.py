@@ -25,6 +25,7 @@ from quorate_broker.features.mirroring.service.controller import MirrorControlle
 from quorate_broker.features.mirroring.service.copier import Copier
 from quorate_broker.features.mirroring.service.link import Link, find_mirror, state_of
 from quorate_broker.features.mirroring.service.local_cluster import LocalCluster
+from quorate_broker.features.mirroring.service.schemas import LocalRegistry
 from quorate_broker.features.mirroring.service.user_requests import UserRequests
 from quorate_broker.interfaces.client.gateway import Gateway
 from quorate_broker.runtime.components import BrokerComponents
@@ -66,7 +67,9 @@ class MirrorService:
         context: NodeContext,
         open_source: OpenSource,
         is_disk_scarce: Callable[[], bool],
+        registry: LocalRegistry,
     ) -> None:
+        self._registry = registry
         self._parts = parts
         self._open_source = open_source
         self.copier = Copier(parts, open_source, self._stop_topic, is_disk_scarce)
@@ -110,7 +113,9 @@ class MirrorService:
         keys = [(one.name, one.spec.source, one.source_cluster_id) for one in mirrors]
         self._controllers = {
             key: self._controllers.get(key)
-            or MirrorController(Link(key[0], self.local, self._connect(*key[1:])), self._connect)
+            or MirrorController(
+                Link(key[0], self.local, self._connect(*key[1:])), self._connect, self._registry
+            )
             for key in keys
         }
         return list(self._controllers.values())
@@ -160,6 +165,8 @@ class MirrorService:
 
     async def put(self, name: str, spec: MirrorSpec) -> MirrorStatus:
         actions.check_spec(name, spec)
+        if spec.source.oauth or spec.source.aws or spec.source.schema_registry:
+            require(self.local.image, records.HOSTED_MIRRORS)
         return await self._ask_leader(messages.Put(name, spec), MirrorStatus)
 
     async def act(self, name: str, verb: Verb, action: Action) -> MirrorStatus:

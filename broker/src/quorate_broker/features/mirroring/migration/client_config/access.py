@@ -5,16 +5,20 @@ Settings that do not concern the connection, such as `group.id`, are ignored.
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 from collections.abc import Callable
 
 from quorate_broker.core.metadata.mirrors import Source
-from quorate_broker.features.mirroring.migration.client_config import ConfigError, properties
+from quorate_broker.features.mirroring.migration.client_config import (
+    ConfigError,
+    logins,
+    properties,
+)
 
 MAX_FILE_BYTES = 1 << 20
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 _AUTHORITIES = (
     *("ssl.truststore.certificates", "ssl.truststore.location"),
     *("ssl.ca.pem", "ssl.ca.location"),
@@ -24,12 +28,11 @@ _CERTIFICATES = (
     *("ssl.certificate.pem", "ssl.certificate.location"),
 )
 _KEYS = ("ssl.keystore.key", "ssl.keystore.location", "ssl.key.pem", "ssl.key.location")
-_LITERAL = ("sasl.username", "sasl.password")
-"""Only librdkafka has these settings, and its files have no escapes."""
-_PLACEHOLDER = re.compile(r"\$\{[\w.-]+(:[^}]*)?\}|\{\{ *\w+ *\}\}")
+
+ReadNamed = Callable[[str], bytes]
 
 
-def read(path: str) -> Source:
+def read(path: str, with_registry: bool = False) -> Source:
     """Read a file, or standard input for "-". Raises ConfigError.
 
     A file that the settings name is looked up as written, and then beside the configuration.
@@ -40,7 +43,7 @@ def read(path: str) -> Source:
         beside = os.path.join(os.path.dirname(path), name)
         return _read_file(name if os.path.exists(name) else beside)
 
-    return interpret(properties.parse(_read_file(path)), read_named)
+    return interpret(properties.parse(_read_file(path)), read_named, with_registry)
 
 
 def _read_file(path: str) -> bytes:
@@ -54,71 +57,60 @@ def _read_file(path: str) -> bytes:
     return data
 
 
-def interpret(raw: dict[str, str], read_named: Callable[[str], bytes]) -> Source:
+def interpret(raw: dict[str, str], read_named: ReadNamed, with_registry: bool = False) -> Source:
     """Convert the result of `properties.parse`. Raises ConfigError."""
     settings = {name: _clean(name, value) for name, value in raw.items() if value}
     servers = settings.get("bootstrap.servers") or settings.get("metadata.broker.list", "")
     if re.search(r"[=@\"'#]", servers):
         raise ConfigError("bootstrap.servers must contain only HOST:PORT pairs and commas")
-    has_security = any(re.search(r"\b(ssl|sasl|security)\.", one.lower()) for one in settings)
+    has_security = any(
+        re.search(r"(?<!registry\.)\b(ssl|sasl|security)\.", one.lower()) for one in settings
+    )
     protocol = settings.get("security.protocol", "" if has_security or not servers else "PLAINTEXT")
     if (protocol := protocol.upper()) not in PROTOCOLS:
         raise ConfigError(f"set security.protocol to one of {', '.join(PROTOCOLS)}")
     uses_tls = protocol.endswith("SSL")
-    return Source(
+    load = functools.partial(_load, _AUTHORITIES, read_named)
+    source = Source(
         ",".join(re.findall(r"[^,\s]+", re.sub(r"\w+://", "", servers))),
         uses_tls,
         *(_read_tls(settings, read_named) if uses_tls else ("", "", "")),
-        *(_read_login(settings) if protocol.startswith("SASL") else ("", "", "")),
+        schema_registry=logins.read_registry(settings, load) if with_registry else None,
     )
+    return logins.add_login(source, settings, load) if protocol.startswith("SASL") else source
 
 
 def _clean(name: str, value: str) -> str:
     """Remove escapes, and quotes around a value. Quotes may be part of a password, though."""
     if not name.endswith("password") and value[0] == value[-1] and value[0] in "\"'":
         value = value[1:-1]
-    return value if name in _LITERAL else properties.unescape(value)
+    return value if name in logins.LITERAL else properties.unescape(value)
 
 
-def _read_login(settings: dict[str, str]) -> tuple[str, str, str]:
-    mechanism = (settings.get("sasl.mechanism") or settings.get("sasl.mechanisms", "")).upper()
-    if mechanism not in MECHANISMS:
-        raise ConfigError(
-            f"set sasl.mechanism to one of {', '.join(MECHANISMS)}. "
-            "A mirror cannot use Kerberos, OAuth or AWS IAM"
-        )
-    user, password = (settings.get(name, "") for name in _LITERAL)
-    if "sasl.jaas.config" in settings:
-        options = properties.parse_jaas(settings["sasl.jaas.config"])
-        user, password = options["username"], options["password"]
-    if not user or not password:
-        raise ConfigError("set sasl.jaas.config, or sasl.username and sasl.password")
-    if _PLACEHOLDER.fullmatch(user) or _PLACEHOLDER.fullmatch(password):
-        raise ConfigError("the user name or the password is a placeholder: write its value")
-    return mechanism, user, password
+def _read_tls(settings: logins.Settings, read_named: ReadNamed) -> tuple[str, str, str]:
+    certificate, key = (_load(one, read_named, settings) for one in (_CERTIFICATES, _KEYS))
+    if bool(certificate) != bool(key):
+        raise ConfigError("a client certificate needs both its chain and its private key")
+    return _load(_AUTHORITIES, read_named, settings), certificate, key
 
 
-def _read_tls(settings: dict[str, str], read_named: Callable[[str], bytes]) -> tuple[str, str, str]:
+def _load(names: tuple[str, ...], read_named: ReadNamed, settings: logins.Settings) -> str:
+    """Return the PEM text that the first of these settings contains or names."""
+    name = next((one for one in names if one in settings), None)
+    if name is None or settings[name] == "probe":  # librdkafka's word for the system's CAs
+        return ""
     from quorate_broker.features.mirroring.migration.client_config import (
         key_stores,  # slow to import
     )
 
-    def load(names: tuple[str, ...], store: str, is_key: bool = False) -> str:
-        name = next((one for one in names if one in settings), None)
-        if name is None or settings[name] == "probe":  # librdkafka's word for the system's CAs
-            return ""
-        value, password = settings[name], settings.get(f"ssl.{store}.password", "")
-        key_password = settings.get("ssl.key.password", password) if is_key else None
-        try:
-            data = read_named(value) if name.endswith(".location") else value.encode()
-            found = key_stores.load(data, password, key_password)
-        except ConfigError as error:
-            raise ConfigError(f"{name}: {error}") from None
-        if not (text := found.key if is_key else found.certificates):
-            raise ConfigError(f"{name} contains no {'private key' if is_key else 'certificate'}")
-        return text
-
-    certificate, key = load(_CERTIFICATES, "keystore"), load(_KEYS, "keystore", is_key=True)
-    if bool(certificate) != bool(key):
-        raise ConfigError("a client certificate needs both its chain and its private key")
-    return load(_AUTHORITIES, "truststore"), certificate, key
+    store, is_key = "truststore" if names is _AUTHORITIES else "keystore", names is _KEYS
+    value, password = settings[name], settings.get(f"ssl.{store}.password", "")
+    key_password = settings.get("ssl.key.password", password) if is_key else None
+    try:
+        data = read_named(value) if name.endswith(".location") else value.encode()
+        found = key_stores.load(data, password, key_password)
+    except ConfigError as error:
+        raise ConfigError(f"{name}: {error}") from None
+    if not (text := found.key if is_key else found.certificates):
+        raise ConfigError(f"{name} contains no {'private key' if is_key else 'certificate'}")
+    return text

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from quorate_broker.features.mirroring.migration.client_config import ConfigError
 
@@ -54,15 +54,16 @@ def unescape(value: str) -> str:
     return _ESCAPE.sub(replace, value).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
-def parse_jaas(value: str) -> dict[str, str]:
+def parse_jaas(value: str, needed: Sequence[str]) -> dict[str, str]:
     """Return the options of a login module. Raises ConfigError."""
     login, options = _LOGIN.match(value), {}
     at = login.end() if login else 0
     while found := _OPTION.match(value, at):
         options[found[1]], at = unescape(found[2] or found[3] or found[4] or ""), found.end()
-    if not login or value[at:].strip() not in ("", ";") or {"username", "password"} - {*options}:
+    if not login or value[at:].strip() not in ("", ";") or {*needed} - {*options}:
+        form = " ".join(f'{name}="…"' for name in needed or ["NAME"])
         raise ConfigError(
-            'sasl.jaas.config must have the form MODULE required username="…" password="…"; with '
+            f"sasl.jaas.config must have the form MODULE required {form}; with "
             "straight quotes. If it has several lines, end all but the last with a backslash"
         )
     return options

@@ -37,10 +37,11 @@ def parse(pattern: str) -> Search:
     if _OTHER_DIALECT.search(pattern.replace("\\\\", "")):
         lenient.reverse()
     errors = []
-    for dialect in (functools.partial(_parse_ecma, flags="u"), *lenient):
+    strict: Callable[[str], Search] = functools.partial(_parse_ecma, flags="u")
+    for dialect in (strict, *lenient):
         try:
             return dialect(pattern)
-        except (regress.RegressError, regex.error) as error:
+        except (regress.RegressError, regex.error, ValueError, RecursionError) as error:
             errors.append(str(error))
     raise PatternError(errors[0])
 

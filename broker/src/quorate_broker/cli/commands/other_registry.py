@@ -1,8 +1,9 @@
-"""`quorate schemas compare`. The other registry never gets the credentials of this cluster."""
+"""`quorate schemas copy` and `compare`. The other registry never gets this cluster's password."""
 
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import urllib.parse
 from argparse import Namespace
 from collections.abc import Iterator
@@ -12,13 +13,33 @@ from quorate_broker.cli.commands.schemas import with_registry
 from quorate_broker.cli.connection import registry, target
 from quorate_broker.cli.connection.profile import Profile
 from quorate_broker.cli.output import CommandError
-from quorate_broker.features.registry import inventory, names
+from quorate_broker.features.registry import copying, inventory, names
 from quorate_broker.features.registry.calls import Caller
 from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.comparison import Comparison
 from quorate_broker.features.registry.errors import RegistryError
+from quorate_broker.features.registry.rate_limits import Patient
 from quorate_broker.features.registry.schemas.worker import WorkerEngine
 from quorate_broker.shared.text import counted
+
+
+@with_registry
+async def copy(client: RegistryClient, chosen: Namespace) -> None:
+    other_client = _connect_other(chosen)
+    with _naming_other(chosen.other):
+        scopes = sorted(await inventory.list_scopes(other_client))
+        plan = copying.Copy(client, await inventory.read(other_client, scopes))
+    done = await plan.run()
+    summary = (
+        f"Copied {counted(done.imported, 'version')}, {counted(done.deleted, 'deletion')} and "
+        f"{counted(done.configured, 'configuration')}."
+    )
+    lines = [summary, *(f"Problem: {one}" for one in done.problems)]
+    output.show(chosen, dataclasses.asdict(done), lines)
+    if done.problems:
+        raise CommandError(f"the copy has {counted(len(done.problems), 'problem')}")
+    if await copying.is_importing(client):
+        output.note(f"This registry accepts no new schemas yet: {copying.ADVICE}.")
 
 
 @with_registry
@@ -58,7 +79,7 @@ def _connect_other(chosen: Namespace) -> RegistryClient:
     found = target.registry_target(profile, login)
     path = urllib.parse.urlsplit("//" + url.split(",")[0].rpartition("://")[2]).path.rstrip("/")
     backend = registry.Registry(found, urllib.parse.quote(path, safe="/%"), "check the URL")
-    return RegistryClient(backend, Caller())
+    return RegistryClient(Patient(backend), Caller())
 
 
 @contextlib.contextmanager
