@@ -289,4 +289,4 @@ def _check_epoch(group: ShareGroup, member: ShareMember, command: ShareHeartbeat
 
 
 def _not_found(group_id: str) -> KafkaError:
-    return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no share group {group_id!r}")
+    return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} not found.")

@@ -33,6 +33,7 @@ from quorate_broker.interfaces.kafka.security.permissions import require_on_clus
 from quorate_broker.interfaces.kafka.topics import lookup
 from quorate_broker.shared import pacing
 from quorate_broker.shared.config import SETTINGS, Scope, topic_settings
+from quorate_broker.shared.config.loading.load import OTHER_NAMES
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _TIMEOUT_MS = 10_000
@@ -307,7 +308,8 @@ def _change_loggers(
 
 
 def _is_read_only(name: str) -> bool:
-    return name in SETTINGS and SETTINGS[name].scope is Scope.NODE
+    row = SETTINGS.get(OTHER_NAMES.get(name, name))
+    return row is not None and row.scope is Scope.NODE
 
 
 def _is_brokers_list(name: str) -> bool:
