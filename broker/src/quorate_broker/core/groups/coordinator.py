@@ -300,10 +300,7 @@ class Coordinator:
     def _heartbeat_consumer(
         self, result: OutcomeBuilder, ticket: int, command: ConsumerHeartbeat
     ) -> None:
-        if command.group_id in self.share.groups:
-            raise KafkaError(
-                ErrorCode.GROUP_ID_NOT_FOUND, f"group {command.group_id!r} is not a consumer group"
-            )
+        self._refuse_share_group(command.group_id)
         if command.epoch == JOIN_EPOCH and not command.member_id:
             new_id = self._new_member_id(command.client_id)
             command = dataclasses.replace(command, member_id=new_id)
@@ -316,6 +313,11 @@ class Coordinator:
         self.consumer.handle(result, ticket, command)
         if former is not None:
             self.classic.delete(result, command.group_id)
+
+    def _refuse_share_group(self, group_id: str) -> None:
+        if group_id in self.share.groups:
+            message = f"Group {group_id} is not a consumer group."
+            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, message)
 
     def _upgrade(
         self,
@@ -396,6 +398,7 @@ class Coordinator:
                 readers = mirrored_offsets.list_readers(command, self.offsets)
                 result.answer(ticket, (self.partition_index, readers))
             case DescribeConsumerGroup():
+                self._refuse_share_group(command.group_id)
                 self.consumer.handle(result, ticket, command)
             case (
                 DescribeShareGroup()

@@ -71,7 +71,7 @@ def test_a_change_may_only_be_validated(logger: logging.Logger) -> None:
     [
         (SET, "no.such.logger", "INFO", ErrorCode.INVALID_CONFIG),
         (SET, NAME, "LOUD", ErrorCode.INVALID_CONFIG),
-        (APPEND, NAME, "INFO", ErrorCode.INVALID_CONFIG),
+        (APPEND, NAME, "INFO", ErrorCode.INVALID_REQUEST),
         (DELETE, "root", None, ErrorCode.INVALID_REQUEST),
     ],
 )

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from quorate_broker.core.groups.share.group import ShareGroup
 from quorate_broker.core.metadata import records
 from quorate_broker.core.security.principal import Client, Operation, ResourceType
 from quorate_broker.core.wire import codec
@@ -107,6 +108,13 @@ def test_a_member_joins_is_shown_and_leaves(node: Node, version: int) -> None:
     assert (listed.group_type, listed.group_state) == ("consumer", "Stable")
     left = node.heartbeat(version, member_epoch=-1, topic_partitions=None)
     assert (left.error_code, left.member_epoch, left.assignment) == (0, -1, None)
+
+
+def test_the_description_of_a_share_group_says_that_it_is_no_consumer_group(node: Node) -> None:
+    node.bench.coordinator.share.groups["s"] = ShareGroup("s")
+    request = consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=["s"])
+    (group,) = node.ask(DESCRIBE, request).groups
+    assert group.error_message == "Group s is not a consumer group."
 
 
 def test_an_old_client_gets_a_member_id(node: Node) -> None:

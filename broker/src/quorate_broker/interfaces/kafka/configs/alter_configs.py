@@ -147,7 +147,7 @@ async def _alter(
                 subscriptions[at] = _subscription_change(context, asked.resource_name, wanted)
             elif asked.resource_type == config_entries.Resource.BROKER_LOGGER:
                 number = _check_broker(context, call, asked)
-                wanted = edit(asked.configs, lambda name: False)
+                wanted = edit(asked.configs, lambda name: True)  # `_change_loggers` refuses lists
                 _change_loggers(context, call, number, wanted, request.validate_only)
             else:
                 _check_topic(context, call, asked)
@@ -300,6 +300,8 @@ def _change_loggers(
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, "Log levels are changed by IncrementalAlterConfigs only."
         )
+    if edit.append or edit.subtract:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "A log level can only be set or deleted.")
     broker_loggers.check(edit.put, edit.drop)
     if not validate_only:
         broker_loggers.change(edit.put, edit.drop)
