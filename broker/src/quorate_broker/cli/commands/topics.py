@@ -147,14 +147,7 @@ def read_settings(kafka: Kafka, name: str, everything: bool) -> list[Json] | Non
 
 def create(session: Session, chosen: Namespace) -> None:
     name = chosen.topic
-    topic = create_topics.CreatableTopic(
-        name=name,
-        num_partitions=chosen.partitions or -1,
-        replication_factor=chosen.replicas or -1,
-        configs=[
-            create_topics.CreatableTopicConfig(name=key, value=value) for key, value in chosen.set
-        ],
-    )
+    topic = create_topics.new_topic(name, chosen.partitions, chosen.replicas, chosen.set)
     accepted = ErrorCode.TOPIC_ALREADY_EXISTS if chosen.if_not_exists else ErrorCode.NONE
     (made,) = session.kafka.call(
         f"create topic {name!r}",

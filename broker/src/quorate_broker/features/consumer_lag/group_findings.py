@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from quorate_broker.core.groups.departures import Departure, Reason
 from quorate_broker.core.groups.group_report import MemberReport
 from quorate_broker.interfaces.admin.view import GroupExplanation, PartitionLag
+from quorate_broker.shared.text import counted
 
 STUCK_AFTER_MS = 30_000
 """A partition counts as stuck once its unread records have waited this long without progress."""
@@ -93,23 +94,16 @@ def _member(one: MemberReport) -> str:
     return _name(one.client_id, one.client_host, one.instance_id)
 
 
-def _count(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
-
-
-# --- the whole group
-
-
 def _summarize(found: GroupExplanation) -> Finding:
     report = found.report
     name = plain(report.group_id)
     total = sum(map(lag, found.partitions))
-    head = f"Group {name} is {report.state}, with {_count(len(report.members), 'member')}"
+    head = f"Group {name} is {report.state}, with {counted(len(report.members), 'member')}"
     kind = "stands-still" if _find_stuck(found) else "behind"
     untouched = _find_uncommitted(found)
     if untouched and total == sum(map(lag, untouched)):
         kind = "committed-nothing"
-        head += f". It has committed nothing in {_count(len(untouched), 'partition')}"
+        head += f". It has committed nothing in {counted(len(untouched), 'partition')}"
         if not total:
             return Finding(kind, f"{head}.")
     if not total:
@@ -117,7 +111,7 @@ def _summarize(found: GroupExplanation) -> Finding:
     times = [one.first_unread_ms for one in found.partitions if one.first_unread_ms >= 0]
     age = f"; the oldest is {span(found.now_ms - min(times))} old" if times else ""
     verb = "is" if total == 1 else "are"
-    return Finding(kind, f"{head}. {_count(total, 'record')} {verb} unread{age}.")
+    return Finding(kind, f"{head}. {counted(total, 'record')} {verb} unread{age}.")
 
 
 def _members(found: GroupExplanation) -> Iterator[Finding]:
@@ -142,7 +136,8 @@ def _members(found: GroupExplanation) -> Iterator[Finding]:
         if one.is_away:
             yield Finding(
                 "member-away",
-                f"{_member(one)} has stopped, but keeps {_count(len(one.partitions), 'partition')} "
+                f"{_member(one)} has stopped, but keeps "
+                f"{counted(len(one.partitions), 'partition')} "
                 "because it is a static member.",
                 "Start it again. Otherwise its partitions are reassigned after "
                 f"{span(one.session_timeout_ms)} (group.consumer.session.timeout.ms).",
@@ -194,7 +189,7 @@ def _explain_stuck(found: GroupExplanation) -> Iterator[Finding]:
         where = f"{plain(one.topic)}-{one.partition}"
         head = (
             f"{where} has been stuck at offset {one.offset} for "
-            f"{span(found.now_ms - stuck_since_ms(one))}, with {_count(lag(one), 'record')} "
+            f"{span(found.now_ms - stuck_since_ms(one))}, with {counted(lag(one), 'record')} "
             "unread"
         )
         owner = owners.get((one.topic, one.partition))
@@ -205,7 +200,7 @@ def _explain_stuck(found: GroupExplanation) -> Iterator[Finding]:
             yield explained
             break
     if len(stuck) > MAX_LISTED_PARTITIONS:
-        more = _count(len(stuck) - MAX_LISTED_PARTITIONS, "more partition")
+        more = counted(len(stuck) - MAX_LISTED_PARTITIONS, "more partition")
         yield Finding("more-partitions", f"{more} got stuck more recently.")
 
 
@@ -223,7 +218,7 @@ def _explain_uncommitted(found: GroupExplanation) -> Iterator[Finding]:
     owned.sort(key=lambda one: -one[0])
     names = ", ".join(name for _, name in owned[:MAX_LISTED_PARTITIONS])
     if (more := len(owned) - MAX_LISTED_PARTITIONS) > 0:
-        names += f" and {_count(more, 'more partition')}"
+        names += f" and {counted(more, 'more partition')}"
     yield Finding(
         "partitions-without-commit",
         f"The group has never committed an offset in {names}, so the lag includes all records "
@@ -307,7 +302,7 @@ def _losses(found: GroupExplanation) -> Iterator[Finding]:
         if one.is_known and 0 <= one.offset < one.start_offset:
             yield Finding(
                 "records-lost",
-                f"Retention has deleted {_count(one.start_offset - one.offset, 'record')} of "
+                f"Retention has deleted {counted(one.start_offset - one.offset, 'record')} of "
                 f"{where} before the group read them (offsets {one.offset} to "
                 f"{one.start_offset - 1}).",
                 "The group continues according to its auto.offset.reset. Raise retention.ms of "
@@ -418,7 +413,7 @@ def _explain_missing_information(found: GroupExplanation) -> Iterator[Finding]:
         names = ", ".join(f"{plain(one.topic)}-{one.partition}" for one in unknown[:3])
         yield Finding(
             "partitions-unavailable",
-            f"{_count(len(unknown), 'partition')} cannot be read now, because no leader responds: "
+            f"{counted(len(unknown), 'partition')} cannot be read now, because no leader responds: "
             f"{names}{', …' if len(unknown) > 3 else ''}.",
             "Check the cluster with kubectl quorate status.",
         )

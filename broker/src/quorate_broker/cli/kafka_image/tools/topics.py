@@ -69,11 +69,8 @@ def _list(kafka: Connection, chosen: Namespace) -> list[str]:
 
 
 def _create(kafka: Connection, chosen: Namespace) -> list[str]:
-    topic = create_topics.CreatableTopic(
-        name=chosen.topic,
-        num_partitions=chosen.partitions or -1,
-        replication_factor=chosen.replication_factor or -1,
-        configs=[create_topics.CreatableTopicConfig(name=k, value=v) for k, v in chosen.config],
+    topic = create_topics.new_topic(
+        chosen.topic, chosen.partitions, chosen.replication_factor, chosen.config
     )
     accepted = ErrorCode.TOPIC_ALREADY_EXISTS if chosen.if_not_exists else ErrorCode.NONE
     (made,) = kafka.call(

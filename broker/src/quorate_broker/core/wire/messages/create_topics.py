@@ -7,7 +7,7 @@ topic's configuration to the response, and version 7 adds the topic id.
 from __future__ import annotations
 
 import uuid
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from quorate_broker.core.wire.schema import array, field, message, struct
 
@@ -67,3 +67,14 @@ class CreatableTopicResult:
 class CreateTopicsResponse:
     throttle_time_ms: int = field("int32", "2+")
     topics: Sequence[CreatableTopicResult] = array(CreatableTopicResult)
+
+
+def new_topic(
+    name: str, count: int | None, factor: int | None, settings: Iterable[tuple[str, str]] = ()
+) -> CreatableTopic:
+    """A missing partition count or replication factor stands for the broker's default."""
+    configs = [CreatableTopicConfig(name=key, value=value) for key, value in settings]
+    count, factor = -1 if count is None else count, -1 if factor is None else factor
+    return CreatableTopic(
+        name=name, num_partitions=count, replication_factor=factor, configs=configs
+    )

@@ -66,14 +66,8 @@ class Restoration:
 
 
 async def create(user: User, asked: NewTopic) -> Plan:
-    topic = create_topics.CreatableTopic(
-        name=asked.name,
-        num_partitions=asked.partitions,
-        replication_factor=asked.replicas,
-        configs=[
-            create_topics.CreatableTopicConfig(name=name, value=value)
-            for name, value in asked.settings.items()
-        ],
+    topic = create_topics.new_topic(
+        asked.name, asked.partitions, asked.replicas, asked.settings.items()
     )
 
     async def send(validate_only: bool) -> create_topics.CreatableTopicResult:

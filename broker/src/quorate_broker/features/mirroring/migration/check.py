@@ -218,9 +218,7 @@ class Check:
 
     async def _check_replicas(self) -> None:
         """Learn the replication factor that a new topic would get."""
-        topic = create_topics.CreatableTopic(
-            name=_TRIAL_TOPIC, num_partitions=1, replication_factor=self._spec.replication_factor
-        )
+        topic = create_topics.new_topic(_TRIAL_TOPIC, 1, self._spec.replication_factor)
         request = create_topics.CreateTopicsRequest(topics=[topic], validate_only=True)
         (found,) = (await lookups.call(self._local, request, "", lambda _: ())).topics
         if found.error_code in DENIED:
