@@ -59,6 +59,9 @@ class Podman:
             "CONTAINERS_STORAGE_CONF": str(folder / "storage.conf"),
             "DOCKER_HOST": f"unix://{folder}/socket",
             "PATH": f"{folder}:{debian.SEARCH_PATH}",
+            # Inside a container, Testcontainers would look for the ports at a gateway.
+            "TESTCONTAINERS_HOST_OVERRIDE": "127.0.0.1",
+            "TESTCONTAINERS_CONNECTION_MODE": "docker_host",
             # Both features would pull an image.
             "TESTCONTAINERS_RYUK_DISABLED": "true",
             "TESTCONTAINERS_CHECKS_DISABLE": "true",

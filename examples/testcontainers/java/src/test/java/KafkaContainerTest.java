@@ -1,5 +1,6 @@
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -37,14 +38,14 @@ class KafkaContainerTest {
     void replacesTheImageOfConfluentWithZooKeeper() throws Exception {
         try (var kafka = new org.testcontainers.containers.KafkaContainer(CONFLUENT)) {
             kafka.setPortBindings(List.of("127.0.0.1::9093", "127.0.0.1::2181"));
-            kafka.start();
+            kafka.withStartupTimeout(Duration.ofMinutes(3)).start();
             writeOrder(kafka.getBootstrapServers());
         }
     }
 
     static void start(GenericContainer<?> kafka, int port) {
         kafka.setPortBindings(List.of("127.0.0.1::" + port)); // a free port, for this machine only
-        kafka.start();
+        kafka.withStartupTimeout(Duration.ofMinutes(3)).start();
     }
 
     static void writeOrder(String brokers) throws Exception {
