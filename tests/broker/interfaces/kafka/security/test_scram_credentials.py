@@ -63,6 +63,11 @@ def test_each_user_is_changed_once_in_a_request() -> None:
     assert describe(node, "ann", "ann") == {"ann": ErrorCode.DUPLICATE_RESOURCE}
 
 
+def test_an_empty_name_is_unacceptable_even_if_it_is_repeated() -> None:
+    found = alter(StubNode(), deletions=[delete(""), delete("")])
+    assert found == {"": (ErrorCode.UNACCEPTABLE_CREDENTIAL, "Username must not be empty")}
+
+
 def test_other_users_are_changed_beside_one_that_is_refused() -> None:
     found = alter(StubNode(), deletions=[delete("bob"), delete("eve", 7)], upsertions=[ANN])
     codes = {name: code for name, (code, _) in found.items()}

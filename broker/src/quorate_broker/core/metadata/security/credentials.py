@@ -174,17 +174,25 @@ def _find_paired(present: Credentials, change: records.CredentialRecord) -> Scra
     return mechanism.other if paired == {mechanism, mechanism.other} else None
 
 
+_EMPTY_NAME = "Username must not be empty"
+
+
+def _check_deletion(present: Credentials, mechanism: ScramMechanism, user: str) -> None:
+    if not user:
+        raise KafkaError(ErrorCode.UNACCEPTABLE_CREDENTIAL, _EMPTY_NAME)
+    if present.find(mechanism, user) is None:
+        raise KafkaError(
+            ErrorCode.RESOURCE_NOT_FOUND, "Attempt to delete a user credential that does not exist"
+        )
+
+
 def _check(present: Credentials, change: records.CredentialRecord, more: int) -> None:
     """Raises KafkaError for an invalid change, with Kafka's own message if there is one."""
     if change.mechanism not in [*ScramMechanism]:
         raise KafkaError(ErrorCode.UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism")
     mechanism = ScramMechanism(change.mechanism)
     if isinstance(change, records.CredentialDeleted):
-        if present.find(mechanism, change.user) is None:
-            raise KafkaError(
-                ErrorCode.RESOURCE_NOT_FOUND,
-                "Attempt to delete a user credential that does not exist",
-            )
+        _check_deletion(present, mechanism, change.user)
         return
     problem = find_problem(change.user)
     if change.iterations < verifiers.MIN_ITERATIONS:
@@ -205,7 +213,7 @@ def _check(present: Credentials, change: records.CredentialRecord, more: int) ->
 def find_problem(user: str) -> str:
     """Why a user name is invalid; empty if it is valid."""
     if not user:
-        return "Username must not be empty"
+        return _EMPTY_NAME
     if len(user) > verifiers.MAX_NAME:
         return f"Username must have at most {verifiers.MAX_NAME} characters"
     try:

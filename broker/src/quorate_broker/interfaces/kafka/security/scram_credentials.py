@@ -64,7 +64,7 @@ class Alter:
     ) -> wire.AlterUserScramCredentialsResponse:
         if not is_allowed_on_cluster(context, call, Operation.ALTER):
             return Alter.failed(call, request, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
-        twice = [name for name, count in _count_users(request).items() if count > 1]
+        twice = [name for name, count in _count_users(request).items() if count > 1 and name]
         refused = dict.fromkeys(twice, (ErrorCode.DUPLICATE_RESOURCE, _DUPLICATE_MESSAGE))
         asked: list[_Asked] = [*request.deletions, *request.upsertions]
         changes: dict[str, records.CredentialRecord] = {}
