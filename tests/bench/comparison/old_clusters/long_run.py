@@ -57,6 +57,7 @@ def _list_settings(kept_s: int) -> list[str]:
         f"topic.delete.retention.ms={1000 * kept_s}",
         f"offsets.retention.minutes={kept_s // 60}",
         "transaction.remove.expired.transaction.cleanup.interval.ms=30000",
+        f"log.cache.bytes={1 << 20}",
         "offsets.retention.check.interval.ms=30000",
         "log.retention.check.interval.ms=30000",
     ]
@@ -111,9 +112,10 @@ def _consume(servers: dict[str, str | int], name: str) -> None:
 CASE = CostCase(
     "A long run",
     f"""Every {CYCLE_S} s, new clients create a topic of {PARTITIONS} partitions on three brokers of
-    Quorate. {PRODUCERS} producers with new transactional ids each abort or commit a transaction,
+    Quorate. Each of {PRODUCERS} new transactional producers aborts or commits a transaction,
     which also writes to a permanent topic. A new group then reads the new topic, which is deleted.
     Unused producers, transactional ids, groups, records and deleted topics expire after five
-    minutes instead of days. The figures are the sum of all brokers.""",
+    minutes instead of days. The cache of the logs has 1 MiB, because this load would need hours to
+    fill the default 32 MiB. The figures are the sum of all brokers.""",
     measure,
 )
