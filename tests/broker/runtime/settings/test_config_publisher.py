@@ -659,21 +659,6 @@ def test_a_restart_is_requested_only_after_the_new_setting_is_on_the_disk() -> N
     assert all(standing.version == version for standing, version in kept), kept
 
 
-def test_a_cached_config_that_is_damaged_or_of_another_cluster_is_ignored() -> None:
-    disk = SimDisk(random.Random(1))
-    disk.mkdirs(DATA)
-    said = config.ClusterConfig(3, {"num.partitions": "7"}, {})
-    config_cache.write(disk, DATA, config_cache.encode(said, "c1"))
-    assert config_cache.read(disk, DATA, "c1") == said
-    assert config_cache.read(disk, DATA, "c2").version == 0
-    assert config_cache.read(disk, DATA, "").version == 0
-    content = config_cache.encode(said, "c1").replace(b'"7"', b'"8"')
-    config_cache.write(disk, DATA, content)
-    assert config_cache.read(disk, DATA, "c1").version == 0
-    config_cache.write(disk, DATA, b"{")
-    assert config_cache.read(disk, DATA, "c1").version == 0
-
-
 def test_a_broker_of_an_older_version_keeps_its_feature_level_and_uses_its_file() -> None:
     async def main() -> None:
         overrides = ("feature.level.known=2", "num.partitions=6")

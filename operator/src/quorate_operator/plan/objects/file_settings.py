@@ -29,7 +29,8 @@ _CONFIG: Final = pydantic.TypeAdapter[dict[str, str]](Config)
 
 def choose(context: ReconcileContext) -> dict[str, str]:
     """Returns the settings for the files. A refused setting keeps its previous value, if any."""
-    accepted, found = _find_accepted(context), {}
+    accepted = _find_accepted(context)
+    found: dict[str, str] = {}
     for name, text in context.spec.config.items():
         if find_field(name):
             found |= _read_from_file(context, name)
