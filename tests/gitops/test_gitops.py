@@ -391,6 +391,9 @@ def test_values_in_the_examples_are_taken_by_the_charts():
                 chosen = paths.REPOSITORY / chart
                 result = charts.template(chosen, "--values=-", stdin=yaml.safe_dump(values))
                 assert result.returncode == 0, result.stderr
+                if chosen == charts.OPERATOR:
+                    assert "registry.example.com/quorate-operator:" in result.stdout
+                    assert "registry.example.com/quorate-broker" in result.stdout
                 found.append(chosen.name)
     assert sorted(set(found)) == ["quorate-cluster", "quorate-operator"]
 
@@ -418,6 +421,7 @@ def test_releases_that_flux_makes_have_the_names_of_the_guides():
         name = spec.get("releaseName") or f"{spec['targetNamespace']}-{one['metadata']['name']}"
         chart = spec["chart"]["spec"]["chart"]
         assert f"helm upgrade {name} {chart} --install" in installed
+        assert spec["storageNamespace"] == spec["targetNamespace"]
 
 
 def test_the_overlay_names_another_registry():

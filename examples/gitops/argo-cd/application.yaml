@@ -32,6 +32,10 @@ spec:
     repoURL: https://git.example.com/streaming/quorate.git
     targetRevision: main
     path: charts/quorate-operator
+    helm:
+      valuesObject:
+        image: {repository: registry.example.com/quorate-operator}
+        brokerImage: {repository: registry.example.com/quorate-broker}
   destination:
     server: https://kubernetes.default.svc
     namespace: quorate-system

@@ -1,6 +1,6 @@
 # Flux installs the CRDs and then the operator. It never deletes the CRDs.
 #
-# The release names are those of docs/guides/install.md. With Flux's default names, such as
+# The names and the namespace of the releases are those of docs/guides/install.md. With Flux's default names, such as
 # quorate-system-quorate-operator, an existing installation would get a second operator.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
@@ -21,6 +21,7 @@ spec:
   interval: 10m
   releaseName: quorate-crds
   targetNamespace: quorate-system
+  storageNamespace: quorate-system
   install: {createNamespace: true}
   chart:
     spec:
@@ -36,6 +37,7 @@ spec:
   interval: 10m
   releaseName: quorate-operator
   targetNamespace: quorate-system
+  storageNamespace: quorate-system
   dependsOn:
     - name: quorate-crds
   chart:
@@ -44,3 +46,5 @@ spec:
       sourceRef: {kind: GitRepository, name: quorate}
   values:
     replicas: 2
+    image: {repository: registry.example.com/quorate-operator}
+    brokerImage: {repository: registry.example.com/quorate-broker}
