@@ -198,8 +198,13 @@ def test_records_that_go_before_a_slow_group_has_read_them_are_caught(
     async def find_nothing(*_: object) -> dict[tuple[str, int], int]:
         return {}
 
+    calm = {"nodes": 1, "pause": 0, "partition": 0, "one_way": 0, "compacted": False}
+    filling = dataclasses.replace(options.of_seed(69), **calm)
+    assert filling.short_disk, "choose a seed that fills the disk"
+    monkeypatch.setattr(options, "draw", lambda *_: filling)
+    assert WHOLE.run(0, None).error == ""
     monkeypatch.setattr(read_offsets, "find", find_nothing)
-    assert is_caught("unread, and keeps", 69)
+    assert is_caught("unread, and keeps", 0)
 
 
 @pytest.mark.quick
