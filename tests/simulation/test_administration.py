@@ -27,6 +27,7 @@ from quorate_testkit.broker.simulation.batch import Batch, Outcome, run_twice
 
 SEEDS = 300
 NOT_DRAWN = {
+    "schemas copy": "needs a second registry",
     "transactions describe": "it reads a part of what `transactions list` reads",
     "transactions abort": "the applications do not expect to be fenced",
     "groups redrive": "needs a share group: test_share_retries.py",
