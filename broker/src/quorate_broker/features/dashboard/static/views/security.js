@@ -1,7 +1,7 @@
 // Users, ACLs and quotas.
 
 import { h } from "../dom.js";
-import { bytes, capital, number } from "../format.js";
+import { capital, number } from "../format.js";
 import { href } from "../route.js";
 import { actions, column, pagedTable, searchBox } from "../table.js";
 import { badge, finding, heading, tabs } from "../widgets.js";
@@ -13,7 +13,7 @@ const NOT_ENFORCED = {
 
 const kafkaName = (constant) => constant.toLowerCase().split("_").map(capital).join("");
 const quotaValue = ({ quota, value }) =>
-  quota.endsWith("byte_rate") ? `${bytes(value)}/s` : number(value);
+  quota.endsWith("byte_rate") ? `${number(value)} B/s` : number(value);
 
 const view = (searchLabel, body) => ({
   section: "Security",
