@@ -1,6 +1,7 @@
 """When a broker collects its reference cycles, and how many objects it visits for that."""
 
 import gc
+import sys
 import weakref
 
 import pytest
@@ -77,6 +78,25 @@ def test_an_idle_broker_does_not_list_its_old_objects(monkeypatch):
     for now_ms in range(0, MEASURE_EVERY_MS, 500):
         collector.review(10, now_ms)
     assert 0 < sum(listed) < len(old)
+
+
+def test_no_other_thread_can_run_while_the_objects_are_listed():
+    """Threads switch between instructions. A tuple with a second reference cannot be completed."""
+    collector, counts, before = Collector(), set(), sys.gettrace()
+
+    def count_references(frame, *_):
+        frame.f_trace_opcodes = True
+        counts.add(sys.getrefcount(unfinished))
+        return count_references
+
+    for now_ms in (0, 500):
+        unfinished = [[] for _ in range(UNFROZEN_OBJECTS)]
+        sys.settrace(count_references)
+        try:
+            collector.review(10, now_ms)
+        finally:
+            sys.settrace(before)
+    assert counts == {2}
 
 
 @pytest.mark.parametrize(

@@ -83,14 +83,14 @@ class Collector:
             gc.collect(1)
 
     def _has_many_unfrozen(self) -> bool:
-        self._most_unfrozen += len(gc.get_objects(0)) + len(gc.get_objects(1))
+        self._most_unfrozen += _count_objects(0, 1)
         if self._most_unfrozen >= UNFROZEN_OBJECTS:
-            self._most_unfrozen = len(gc.get_objects())
+            self._most_unfrozen = _count_objects(0, 1, 2)
         return self._most_unfrozen >= UNFROZEN_OBJECTS
 
     def _collect_unfrozen(self) -> None:
         gc.collect()
-        self._most_unfrozen = len(gc.get_objects())
+        self._most_unfrozen = _count_objects(0, 1, 2)
         if self._most_unfrozen >= UNFROZEN_OBJECTS // 2:
             gc.freeze()
             self._most_frozen += self._most_unfrozen
@@ -117,3 +117,12 @@ class Collector:
         if self._most_frozen > limit:
             self._most_frozen = gc.get_freeze_count()
         return self._most_frozen > limit
+
+
+def _count_objects(*generations: int) -> int:
+    """Creates and frees each list within one call of `sum`, so that no other thread runs meanwhile.
+
+    A list also refers to the tuple that another thread is building. That thread would fail with a
+    SystemError, because Python resizes only a tuple that has a single reference.
+    """
+    return sum(map(len, map(gc.get_objects, generations)))
