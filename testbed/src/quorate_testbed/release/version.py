@@ -22,7 +22,7 @@ _EXAMPLE = (
 )
 COPIES = {
     "*/pyproject.toml": (r'^version = "',),
-    "uv.lock": (r'^name = "quorate[\w-]*"\nversion = "',),
+    "uv.lock": (r'^name = "(?:pytest-)?quorate[\w-]*"\nversion = "',),
     "charts/*/Chart.yaml": (r"^version: ", r'^appVersion: "'),
     "README.md": _EXAMPLE,
     "docs/guides/*.md": _EXAMPLE,
