@@ -554,6 +554,7 @@ ROWS: dict[str, Callable[[Running], Awaitable[None]]] = {
     "errors.deadletterqueue.auto.create.topics.enable": looked_up("true"),
     "errors.deadletterqueue.topic.name.prefix": looked_up("failed."),
     "group.share.linger.ms": looked_up("5"),
+    "group.share.max.share.sessions": looked_up("5"),
     "group.share.partition.max.record.locks": looked_up("200"),
     "offsets.retention.minutes": of_groups("offsets_retention_ms", "5", 300_000),
     "transaction.state.log.num.partitions": transactions_topic,

@@ -69,6 +69,7 @@ READ_AT_USE = frozenset(
         "fetch.max.bytes",
         "group.share.delivery.count.limit",
         "group.share.linger.ms",
+        "group.share.max.share.sessions",
         "group.share.partition.max.record.locks",
         "group.share.record.lock.duration.ms",
         "leader.replication.throttled.rate",

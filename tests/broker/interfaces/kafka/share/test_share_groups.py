@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -531,10 +532,8 @@ def test_an_acknowledgement_waits_for_another_coordinator(
     run(scenario)
 
 
-def test_a_session_that_nobody_uses_goes_for_a_new_one(
-    node: Node, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(sessions, "MAX_SESSIONS", 2)
+def test_a_session_that_nobody_uses_goes_for_a_new_one(node: Node) -> None:
+    node.settings = dataclasses.replace(node.settings, group_share_max_share_sessions=2)
 
     async def scenario() -> None:
         one, other = await begin(node, b"0")

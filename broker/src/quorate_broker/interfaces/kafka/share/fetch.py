@@ -74,7 +74,9 @@ def _find_session(
     if epoch == FIRST:
         if any(one.acknowledgement_batches for topic in request.topics for one in topic.partitions):
             raise KafkaError(ErrorCode.INVALID_REQUEST, "a new session cannot acknowledge records")
-        session = sessions.begin(group_id, member_id, call.connection, context.clock.monotonic_ms())
+        now_ms = context.clock.monotonic_ms()
+        limit = context.settings.group_share_max_share_sessions
+        session = sessions.begin(group_id, member_id, call.connection, now_ms, limit)
     else:
         session = sessions.find(group_id, member_id, epoch, context.clock.monotonic_ms())
     if epoch != FINAL:

@@ -34,8 +34,6 @@ if TYPE_CHECKING:
     from quorate_broker.interfaces.kafka.share.shared_partition import ShareStateContext
 
 FIRST, FINAL = 0, -1
-MAX_SESSIONS = 2_000
-"""The equivalent of Kafka's `group.share.max.share.sessions`."""
 IDLE_MS = 300_000
 """The idle time after which a session may be evicted to make room for a new session. This removes
 sessions that their clients did not close. If the client of an evicted session is still running, it
@@ -122,7 +120,9 @@ class ShareSessions:
         session.epoch = 1 if epoch == _LAST else epoch + 1
         return session
 
-    def begin(self, group_id: str, member_id: str, connection: int, now_ms: int) -> Session:
+    def begin(
+        self, group_id: str, member_id: str, connection: int, now_ms: int, max_sessions: int
+    ) -> Session:
         """Create a session to replace the member's old session. Acquired records stay acquired.
 
         Raises KafkaError.
@@ -131,12 +131,13 @@ class ShareSessions:
         if old is not None:
             old.has_ended = True
             old.idle.clear()
-        if len(self._sessions) >= MAX_SESSIONS:
+        if len(self._sessions) >= max_sessions:
             oldest = min(self._sessions.values(), key=attrgetter("used_ms"))
             if oldest.used_ms > now_ms - IDLE_MS:
                 raise KafkaError(
                     ErrorCode.SHARE_SESSION_LIMIT_REACHED,
-                    f"the broker has reached its limit of {MAX_SESSIONS} share sessions",
+                    f"the broker has reached its limit of {max_sessions} share sessions; close "
+                    "unused consumers, or raise group.share.max.share.sessions",
                 )
             self.end(oldest)
         session = Session(group_id, member_id, connection, now_ms)

@@ -5,7 +5,7 @@ Read next: `settings`.
 
 from __future__ import annotations
 
-from quorate_broker.shared.config.definitions.rows import row, section, shared, string
+from quorate_broker.shared.config.definitions.rows import broker, row, section, shared, string
 from quorate_broker.shared.config.setting import Kind, Scope
 
 
@@ -18,7 +18,7 @@ class ShareGroupSettings:
         45_000,
         "Time without a heartbeat after which a member of a share group is removed",
         unit="ms",
-        minimum=1_000,
+        minimum=500,
         maximum=3_600_000,
     )
     group_share_heartbeat_interval_ms: int = shared(
@@ -34,6 +34,14 @@ class ShareGroupSettings:
         200,
         "Maximum number of members of a share group",
         maximum=1_000,
+    )
+    group_share_max_share_sessions: int = broker(
+        "group.share.max.share.sessions",
+        Kind.INTEGER,
+        2_000,
+        "Maximum number of share sessions on a broker. A member of a share group has one on each"
+        " broker that it fetches from",
+        minimum=1,
     )
     group_share_record_lock_duration_ms: int = shared(
         "group.share.record.lock.duration.ms",
