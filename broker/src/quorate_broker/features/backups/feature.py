@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from prometheus_client.core import Metric
 
-from quorate_broker.features.backups import expiring, metrics, routes, store_routes
+from quorate_broker.features.backups import metrics, restored_retention, routes, store_routes
 from quorate_broker.features.backups.routes import RetentionHold
 from quorate_broker.features.backups.service import METHOD, RESTORE_METHOD
 from quorate_broker.features.backups.service.last_backup import LastBackup
@@ -58,7 +58,7 @@ class BackupFeature(Feature):
         return () if report is None else metrics.collect(report)
 
     def report_retention_hold(self) -> RetentionHold:
-        return expiring.report(self._joined.parts if self._joined else None)
+        return restored_retention.report(self._joined.parts if self._joined else None)
 
     def require_backups(self) -> BackupService:
         self.require_serving()

@@ -1,1 +1,4 @@
-"""Plans backups and reports restores. Read next: `requests`, `schedule`, `recovery`, `review`."""
+"""Schedules backups, chooses the old backups to delete, and reports restores.
+
+Read next: `requests`, `schedule`, `recovery`, `review`.
+"""

@@ -19,7 +19,7 @@ import msgspec
 from quorate_broker.core.metadata.image import Topic
 from quorate_broker.core.metadata.records import TopicSource
 from quorate_broker.core.partition.replica_state import NO_LEADER
-from quorate_broker.features.backups import expiring
+from quorate_broker.features.backups import restored_retention
 from quorate_broker.features.backups.rules import (
     formats,
     leases,
@@ -72,7 +72,7 @@ class TopicBuilder:
             return messages.TopicProgress(free_bytes=free - free // KEPT_FREE_DIVISOR)
         return messages.TopicProgress(
             restored_bytes=sum(self._restored.get(topic.id, {}).values()),
-            expiring_records=expiring.count_expiring(parts, topic)["records"],
+            expiring_records=restored_retention.count_expiring(parts, topic)["records"],
             is_building=self._building == topic.id,
             error=self._errors.get(topic.id, ""),
         )
