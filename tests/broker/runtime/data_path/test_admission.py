@@ -9,11 +9,13 @@ from crc32c import crc32c
 from quorate_broker.core.metadata.topics.append_rules import PRODUCER, AppendRules
 from quorate_broker.core.partition import admission
 from quorate_broker.core.partition.append_times import MAX_RAISE_MS
+from quorate_broker.core.partition.loan_spec import Offer
 from quorate_broker.core.wire import batch, frames
 from quorate_broker.core.wire.apis import APIS, ApiKey
 from quorate_broker.core.wire.compression import Codec
 from quorate_broker.core.wire.messages import produce
 from quorate_broker.interfaces.kafka.grants import Grant, WritableTopic
+from quorate_testkit.broker.clients.kafka_client import some_batch
 from quorate_testkit.broker.harnesses.lent_replica import LentReplica
 from quorate_testkit.broker.simulation.lending import TOPIC, TOPIC_ID, encode_produce
 
@@ -168,3 +170,17 @@ def test_a_batch_that_another_thread_has_overtaken_gets_that_threads_append_time
     assert second[16:] == first[16:]
     _, response = frames.decode_response(ApiKey.PRODUCE, 9, memoryview(frame)[4:])
     assert response.responses[0].partition_responses[0].log_append_time_ms == NOW_MS + 5
+
+
+def test_an_append_time_does_not_go_backwards_in_a_new_segment():
+    lent, rules = LentReplica(NOW_MS + 5), dataclasses.replace(RULES, log_append_time=True)
+    offer = Offer(lent.simulation, lambda _: None, TOPIC_ID.bytes, 0, True, False)
+    lent.replica.roll()
+    unraised = some_batch(timestamp_ms=NOW_MS)  # like the marker of a transaction
+    lent.replica.propose(unraised, batch.parse_header(unraised))
+    for _ in range(2):
+        lent.sync()
+        lent.replica.lend(offer._replace(stamps_times=True))
+        admitted = admission.admit(make_batch(random.Random(1), Codec.NONE), rules, NOW_MS)
+        assert lent.replica.propose(*admitted).append_time_ms == NOW_MS + 5
+    assert lent.replica.state.loan is not None

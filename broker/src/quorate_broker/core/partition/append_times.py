@@ -7,11 +7,19 @@ to a lent log. Next: `replica`.
 
 from __future__ import annotations
 
+from quorate_broker.core.log.lending import LogEnd
 from quorate_broker.core.wire import batch
 
 MAX_RAISE_MS = 60_000
 """A timestamp that is further ahead came from a wrong clock. Following it would give all later
 records a wrong time too, and would suspend their retention."""
+
+
+def is_hidden(newest_ms: int, end: LogEnd) -> bool:
+    """Whether Python must append the next batch, because the extension cannot see the log's newest
+    timestamp. The extension knows only the active segment."""
+    ahead_ms = newest_ms - end.max_timestamp
+    return ahead_ms > 0 and (end.max_timestamp < 0 or ahead_ms <= MAX_RAISE_MS)
 
 
 def raise_to(

@@ -26,7 +26,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate_broker.core.log.log import Log, LogSettings
-from quorate_broker.core.partition import loan_spec
+from quorate_broker.core.partition import append_times, loan_spec
 from quorate_broker.core.partition.backoff import Backoff
 from quorate_broker.core.partition.derived_state import DerivedState
 from quorate_broker.core.partition.loan_spec import Offer
@@ -187,6 +187,8 @@ class Lender:
         if log_end is None or self._derived.transactions.is_ahead_of(log_end.last_index):
             return None
         if self._derived.has_run_after(self._raft.commit_index):
+            return None
+        if offer.stamps_times and append_times.is_hidden(self._log.recent_max_timestamp, log_end):
             return None
         raft = self._raft.offer_loan(offer.has_link)
         if raft is None:

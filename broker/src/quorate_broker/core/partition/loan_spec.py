@@ -62,6 +62,8 @@ class Offer(NamedTuple):
     the client's connection."""
     error_codes: Mapping[ErrorCode, ErrorCode] = {}
     """Replacements for the partition's error codes, if its clients are not producers."""
+    stamps_times: bool = False
+    """Whether the replica leads a partition with LogAppendTime."""
 
     def has_link(self, peer: Peer) -> bool:
         return self.find_link(peer) is not None

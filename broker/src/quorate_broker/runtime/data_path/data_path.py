@@ -180,6 +180,13 @@ class DataPath:
             return
         self._drop_recalled(partition)
         self._start_group_commit()
+        topic = self._parts.controller.image.topics_by_id.get(spec.topic_id)
+        stamps_times = (
+            partition.is_leader
+            and topic is not None
+            and not spec.is_internal
+            and topic.effective_config(self._parts.settings).message_timestamp_type != "CreateTime"
+        )
         offer = loan_spec.Offer(
             self._path,
             functools.partial(self._lend_link, partition.is_leader),
@@ -190,6 +197,7 @@ class DataPath:
             journal=self._journal if self._group_commit.is_started else None,
             find_leader=functools.partial(self.clients.find_leader, spec.topic_id, spec.index),
             error_codes=GROUP_ERRORS if spec.is_internal else {},
+            stamps_times=stamps_times,
         )
         if (loan := replica.lend(offer)) is not None:
             self._partitions[loan.id], self._loan_ids[partition] = partition, loan.id
