@@ -105,9 +105,7 @@ class ClassicMembers:
             classic=ClassicProtocol(command.session_timeout_ms, command.protocols),
         )
         change = Change(before, member, replaced)
-        member = self._membership.advance(
-            result, group, change, subscription.owned, lambda topic: True
-        )
+        member = self._membership.advance(result, group, change, subscription.owned, may_see=None)
         reply = JoinGroupReply(
             member_id=member_id,
             generation=member.epoch,
@@ -154,7 +152,6 @@ class ClassicMembers:
     ) -> ErrorCode:
         """Remove one member. Administrators can remove members of either protocol."""
         member_id, instance_id, client_reason = leaving
-        reason = classify(client_reason) if member_id else Reason.REMOVED
         if instance_id is not None:
             if instance_id not in group.static:
                 return ErrorCode.UNKNOWN_MEMBER_ID
@@ -165,6 +162,8 @@ class ClassicMembers:
         is_known = member is not None and self._membership.has_session(group, member_id)
         if member is None or not is_known:
             return ErrorCode.UNKNOWN_MEMBER_ID
+        may_be_own_request = leaving.member_id and member.classic is not None
+        reason = classify(client_reason) if may_be_own_request else Reason.REMOVED
         self._membership.remove(result, group, member, reason, client_reason)
         return ErrorCode.NONE
 

@@ -17,6 +17,8 @@ from quorate_broker.core.groups.consumer import record_values
 from quorate_broker.core.groups.consumer.member import Interest, Member, Partition
 from quorate_broker.core.wire.messages import consumer_group_records as wire
 
+NEVER_MS = -(1 << 62)
+
 
 @dataclass(frozen=True, slots=True)
 class ResolvedRegex:
@@ -74,13 +76,13 @@ class ConsumerGroup:
         self.owners: dict[Partition, str] = {}
         """Partition -> the member that owns it or has not revoked it yet."""
         self.regexes: dict[str, ResolvedRegex] = {}
-        self.assigned_ms = -(1 << 62)
+        self.assigned_ms = NEVER_MS
         """The monotonic time at which the target assignment was last computed."""
-        self.changed_ms = -(1 << 62)
+        self.changed_ms = NEVER_MS
         """The monotonic time at which the group epoch last increased."""
         self.checked_version = -1
         """The cluster's `topics_version` at the time when `metadata_hash` was last checked."""
-        self.regexes_checked_ms = -(1 << 62)
+        self.regexes_checked_ms = NEVER_MS
         """The monotonic time at which the regular expressions were last matched."""
         self.regexes_version = -1
         """The cluster's `topics_version` when the regular expressions were last matched."""

@@ -85,6 +85,9 @@ class ConsumerGroups:
         return self._membership.settings
 
     def configure(self, settings: GroupSettings) -> None:
+        if settings.consumer.assignors != self._settings.consumer.assignors:
+            for group in self.groups.values():
+                group.checked_version = -1
         self._membership.settings = settings
 
     def replay(self, key: Any, value: Any) -> None:
@@ -301,7 +304,6 @@ def _find_or_create_member(
         epoch=JOIN_EPOCH,
         previous_epoch=JOIN_EPOCH,
         classic=None,
-        assignor=None,
     )
     return member, former.member_id
 
@@ -343,6 +345,8 @@ def _update(member: Member, command: ConsumerHeartbeat) -> Member:
         for name in ("instance_id", "rack_id", "topics", "regex", "assignor")
         if (value := getattr(command, name)) is not None
     }
+    if command.epoch == JOIN_EPOCH:  # a client that joins omits only what it does not have
+        changes = {"rack_id": None, "topics": frozenset(), "regex": "", "assignor": None} | changes
     if command.rebalance_timeout_ms != -1:
         changes["rebalance_timeout_ms"] = command.rebalance_timeout_ms
     changes |= {"client_id": command.client_id, "client_host": command.client_host}

@@ -12,7 +12,7 @@ from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 
 from quorate_broker.core.groups.consumer import record_values
-from quorate_broker.core.groups.consumer.group import ConsumerGroup, topics_of
+from quorate_broker.core.groups.consumer.group import NEVER_MS, ConsumerGroup, topics_of
 from quorate_broker.core.groups.consumer.member import (
     STATIC_LEAVE_EPOCH,
     Member,
@@ -77,12 +77,12 @@ class Membership:
         group: ConsumerGroup,
         change: Change,
         owned: AbstractSet[Partition] | None,
-        may_see: Callable[[str], bool],
+        may_see: Callable[[str], bool] | None,
     ) -> Member:
         """Write the records of the change, and return the member with its next assignment.
 
         `owned` has the partitions that the member currently consumes, or is None if it did not
-        report them. `may_see` returns whether the client may describe a topic.
+        report them. `may_see` returns whether the client may describe a topic, if that is known.
         """
         before, member, replaced = change
         if (
@@ -119,7 +119,7 @@ class Membership:
         result: OutcomeBuilder,
         group: ConsumerGroup,
         change: Change,
-        may_see: Callable[[str], bool],
+        may_see: Callable[[str], bool] | None,
     ) -> Target:
         """Write the subscription and the resulting group changes; return the member's target."""
         before, member, replaced = change
@@ -152,8 +152,7 @@ class Membership:
         )
         regexes = planner.resolve_regexes(may_see)
         changed = (before.topics, before.regex) != (member.topics, member.regex)
-        stored = group.members.get(replaced or member_id, before)
-        if not changed and stored.assignor != member.assignor:
+        if not changed and before.assignor != member.assignor:
             previous = preferred_assignor(group.members.values(), assignors)
             changed = preferred_assignor(members.values(), assignors) != previous
         epoch = planner.update_epoch(regexes, changed)
@@ -197,10 +196,14 @@ class Membership:
                 record_values.regular_expression(group.group_id, member.regex, None)
             )
         group.changed_ms = result.now_ms
-        metadata_hash = hash_topics(self.cluster, topics_of(staying, group.regexes))
+        topics = topics_of(staying, group.regexes)
+        metadata_hash = hash_topics(self.cluster, topics, self.settings.consumer.assignors)
         result.records.append(
             record_values.group_epoch(group.group_id, group.epoch + 1, metadata_hash)
         )
+        if not staying:  # as in a new group, the next member gets its partitions at once
+            result.records.append(record_values.target_epoch(group.group_id, group.epoch + 1, 0))
+            group.assigned_ms = NEVER_MS
 
     def report_departure(
         self,

@@ -40,9 +40,15 @@ def preferred_assignor(members: Iterable[Member], assignors: Sequence[str]) -> s
     return min(votes, key=lambda name: (-votes[name], str(name)), default=None) or assignors[0]
 
 
-def hash_topics(cluster: ClusterTopics, names: Iterable[str]) -> int:
-    """A hash that changes when one of these topics is created, deleted or gets more partitions."""
+def hash_topics(cluster: ClusterTopics, names: Iterable[str], assignors: Sequence[str] = ()) -> int:
+    """A hash that changes when one of these topics is created, deleted or gets more partitions.
+
+    It also changes with the permitted `assignors`, so that even a new coordinator notices a change
+    of that setting. The default list adds nothing to the hash.
+    """
     digest = hashlib.blake2b(digest_size=8)
+    if list(assignors) != list(ASSIGNORS):
+        digest.update(",".join(assignors).encode())
     for name in sorted(names):
         topic = cluster.topics.get(name)
         if topic is not None:
@@ -68,14 +74,19 @@ class Planner:
     interval_ms: int
     """The minimum time between two target assignments."""
 
-    def resolve_regexes(self, may_see: Callable[[str], bool]) -> dict[str, ResolvedRegex]:
-        """Find the topics that new regular expressions match. Refresh older results when due."""
+    def resolve_regexes(self, may_see: Callable[[str], bool] | None) -> dict[str, ResolvedRegex]:
+        """Find the topics that new regular expressions match. Refresh older results when due.
+
+        Without `may_see`, the client's permissions are unknown, so no expression is evaluated.
+        """
         group, now_ms = self.group, self.result.now_ms
         used = {regex for _, regex in self.interests if regex}
         found = {regex: kept for regex, kept in group.regexes.items() if regex in used}
         for regex in sorted(group.regexes.keys() - used):
             record = record_values.regular_expression(group.group_id, regex, None)
             self.result.records.append(record)
+        if may_see is None:
+            return found
         is_due = now_ms >= group.regexes_checked_ms + REGEX_INTERVAL_MS
         topics_changed = group.regexes_version != self.cluster.topics_version
         is_old = now_ms >= group.regexes_checked_ms + REGEX_REFRESH_MS
@@ -104,12 +115,12 @@ class Planner:
         `changed` is True if the member's subscription or the group's assignor has changed.
         """
         group = self.group
-        must_compare = changed or group.checked_version != self.cluster.topics_version
-        if not must_compare and regexes == group.regexes:
+        changed = changed or regexes != group.regexes
+        if not changed and group.checked_version == self.cluster.topics_version:
             return group.epoch
         group.checked_version = self.cluster.topics_version
         topics = topics_of(self.interests, regexes)
-        metadata_hash = hash_topics(self.cluster, topics)
+        metadata_hash = hash_topics(self.cluster, topics, self.assignors)
         if not changed and metadata_hash == group.metadata_hash and group.epoch:
             return group.epoch
         # As in Kafka, a new group keeps its first epoch until it subscribes to a topic.
@@ -124,14 +135,19 @@ class Planner:
         """Returns one member's target assignment. In a new epoch, all targets are recomputed.
 
         The previous target stays in effect until the assignment interval has passed, so that one
-        computation covers many members that join together.
+        computation covers many members that join together. Meanwhile, a member only loses the
+        topics to which it no longer subscribes.
         """
         group, now_ms = self.group, self.result.now_ms
         is_early = bool(group.target_epoch) and now_ms < group.assigned_ms + self.interval_ms
-        if epoch == group.target_epoch or is_early:
-            return Target(group.target_epoch, self.previous.get(member_id, frozenset()))
+        topics, previous = self.cluster.topics, self.previous.get(member_id, frozenset())
+        if epoch == group.target_epoch:
+            return Target(epoch, previous)
+        if is_early:
+            names = topics_of((self.members[member_id].interest,), regexes)
+            wanted = {topics[name].id for name in names if name in topics}
+            return Target(group.target_epoch, {one for one in previous if one[0] in wanted})
         group.assigned_ms = now_ms
-        topics = self.cluster.topics
         by_interest = {
             one: frozenset(topics[name].id for name in topics_of((one,), regexes) if name in topics)
             for one in self.interests
