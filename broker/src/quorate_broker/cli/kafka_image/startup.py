@@ -2,7 +2,8 @@
 
 Kafka reads its settings and its PLAIN users at each start, whereas Quorate stores both in the
 cluster's metadata. A file beside the data therefore records what the variables said last time, and
-the broker applies the difference before it serves clients. Read next: `translation.plan`.
+the broker applies the difference before it serves clients, as far as `changes` allows. Read next:
+`translation.plan`.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate_broker.cli.kafka_image import entry, files
+from quorate_broker.cli.kafka_image import changes, entry, files
 from quorate_broker.cli.kafka_image.translation import plan, properties
 from quorate_broker.core.log.batched_sync import replace_file
 from quorate_broker.core.log.disk import OsDisk
@@ -106,26 +107,42 @@ class Startup:
         await self._save(Applied(self._applied.settings, self._applied.users | self._wanted.users))
         while True:
             try:
-                await self._apply(broker)
+                settings = await self._apply_settings(broker)
+                await self._apply_users(broker)
                 break
             except KafkaError as error:
                 if not error.code.retriable:
                     raise OSError(f"cannot apply the KAFKA_… variables: {error.message}") from None
                 log.warning("Waiting to apply the KAFKA_… variables: %s", error)
                 await asyncio.sleep(RETRY_S)
-        await self._save(self._wanted)
+        await self._save(Applied(settings, self._wanted.users))
 
-    async def _apply(self, broker: Broker) -> None:
-        before, wanted = self._applied, self._wanted
-        stored = broker.parts.controller.image.settings.get(0, {})
-        put = dict(wanted.settings.items() - before.settings.items() - stored.items())
-        drop = tuple(before.settings.keys() - wanted.settings.keys())
+    async def _apply_settings(self, broker: Broker) -> dict[str, str]:
+        """Return the settings to record for the next start."""
+        image = broker.parts.controller.image
+        found = changes.decide(
+            self._applied.settings,
+            self._wanted.settings,
+            image.settings.get(0, {}),
+            is_alone=max(len(self._plan.settings.seeds), len(image.members)) == 1,
+        )
+        put, drop = found.put, tuple(found.drop)
         if put or drop:
             reply = await broker.context.controller(commands.ChangeSettings(put=put, drop=drop))
             if problems := "; ".join(map(": ".join, reply.problems.items())):
                 raise KafkaError(ErrorCode.INVALID_CONFIG, problems)
             log.info("The variables have changed these settings: %s", ", ".join([*put, *drop]))
-        for name in before.users - wanted.users:
+        for warning in found.warnings:
+            log.warning("%s", warning)
+        return found.remembered
+
+    async def _apply_users(self, broker: Broker) -> None:
+        for name in self._applied.users - self._wanted.users:
+            log.warning(
+                "Deleting the user %s on all brokers, since this container no longer lists it. "
+                "A container that still lists the user creates it again at its next start",
+                name,
+            )
             await broker.users.delete(AUTHOR, name)
         for name, password in self._plan.users.items():
             if not await broker.users.has(name, password, None):
