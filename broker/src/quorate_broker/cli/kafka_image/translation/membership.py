@@ -14,6 +14,7 @@ from quorate_broker.shared.config.network import SEED
 
 LOOPBACK = "127.0.0.1"
 _VOTERS = "controller.quorum.voters"
+_QUORUM = "controller.quorum.bootstrap.servers"
 _FACTORS = ("offsets.topic.replication.factor", "default.replication.factor")
 _PORT = config.Settings().rpc_port
 
@@ -36,7 +37,8 @@ def translate(
         _refuse_unknown_brokers(given, own)
         voters = {own: config.Address(LOOPBACK, _PORT)}
         notes.append(
-            f"This broker is a cluster by itself, since {given.origin(_VOTERS)} is not set"
+            f"This broker is a cluster by itself, since {given.origin(_VOTERS)} is not set. "
+            "If there are other brokers, list all of them in that variable"
         )
     if own not in voters:
         raise given.refuse(_VOTERS, f"add this broker, whose id is {own}")
@@ -78,16 +80,21 @@ def _read_voters(given: Properties) -> dict[int, config.Address]:
 def _refuse_unknown_brokers(given: Properties, own: int) -> None:
     """Brokers that would meet in ZooKeeper must not become separate clusters unnoticed."""
     has_replicas = any(given.values.get(name, "") not in ("", "1", "-1") for name in _FACTORS)
-    if (
-        own > 1
-        or has_replicas
-        or "," in given.values.get("controller.quorum.bootstrap.servers", "")
-    ):
+    if own > 1 or has_replicas or "," in given.values.get(_QUORUM, ""):
         raise given.refuse(
             _VOTERS,
             "this broker seems to be one of several, and Quorate cannot find the others through "
             "ZooKeeper or a dynamic quorum. List all brokers in this variable, even a single one, "
             f"such as 1@kafka1:{_PORT},2@kafka2:{_PORT},3@kafka3:{_PORT}",
+        )
+    # Ids are unique, so at most one of the brokers that share a meeting place passes this check.
+    place = given.values.get("zookeeper.connect") or given.values.get(_QUORUM)
+    is_shared = place and place.partition(":")[0] not in ("localhost", LOOPBACK)
+    if is_shared and given.take("node.id", "broker.id") != "1":
+        raise given.refuse(
+            "node.id" if "node.id" in given.values else "broker.id",
+            "set it to 1 if this is the only broker. Quorate cannot find other brokers through "
+            f"{place}, so several brokers must be listed in {given.origin(_VOTERS)}",
         )
 
 
