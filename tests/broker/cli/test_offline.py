@@ -156,3 +156,7 @@ def test_a_listener_is_chosen_by_the_credentials() -> None:
     assert broker_cluster.choose_listener(listeners, "out", "scram")["name"] == "out"
     with pytest.raises(output.CommandError, match="in takes --broker-user or --user"):
         broker_cluster.choose_listener(listeners, "", "none")
+
+
+def test_a_small_size_does_not_look_like_zero():
+    assert [*map(output.size, (0, 40, 1023, 1024))] == ["0 B", "40 B", "1023 B", "1.0 KiB"]

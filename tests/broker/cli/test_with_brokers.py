@@ -364,7 +364,7 @@ def test_the_balancer_and_the_traffic_are_shown(quorate) -> None:
     eventually(lambda: "invoices" in quorate("topics traffic --limit 1000"), "the measurement")
     printed = [quorate(line.removeprefix("quorate")) for line in pages.commands("balancing")]
     assert "LEADER" in printed[-1]
-    eventually(lambda: quorate("balancer").count("iB/s") == 3, "the load of three brokers")
+    eventually(lambda: quorate("balancer").count("B/s") == 3, "the load of three brokers")
     assert quorate.json("explain")["balancer"]["mode"] == "on"
 
 

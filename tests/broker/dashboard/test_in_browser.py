@@ -296,7 +296,7 @@ def test_the_busiest_topics_and_the_single_points_of_failure_are_shown(
     expect(page.get_by_role("region", name="Brokers").get_by_role("row")).to_have_count(4)
     check_accessibility(page)
     visit(page, "topic", name="fragile")
-    size, rate = re.compile(r"^[1-9][.\d]+ [KM]iB$"), re.compile("iB/s")
+    size, rate = re.compile(r"^[1-9][.\d]+ ([KM]i)?B$"), re.compile("B/s")
     expect(page.locator(".figures dd")).to_have_text([size, rate, rate, "7 days"])
     hidden = api(cluster, "views/topic?name=orders", auth=READER).json()
     assert (hidden["size"], hidden["rates"], hidden["retention"]) == (None, None, None)

@@ -30,6 +30,8 @@ class CommandError(Exception):
 
 def size(count: float) -> str:
     """Format a number of bytes."""
+    if count < 1024:
+        return f"{count:.0f} B"
     for unit in ("KiB", "MiB", "GiB"):
         count /= 1024
         if count < 1024:

@@ -16,8 +16,9 @@ export const schemaType = orDash((type) => SCHEMA_TYPES[type] ?? type);
 
 /** Formats a size as the `quorate` command does (`cli/output.py`). */
 export const bytes = orDash((value) => {
+  if (value < 1024) return `${value.toFixed(0)} B`;
   const units = ["KiB", "MiB", "GiB", "TiB"];
-  const power = Math.min(Math.floor(Math.log2(Math.max(value, 1024)) / 10), units.length);
+  const power = Math.min(Math.floor(Math.log2(value) / 10), units.length);
   return `${(value / 1024 ** power).toFixed(1)} ${units[power - 1]}`;
 });
 
