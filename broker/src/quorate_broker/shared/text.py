@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import uuid
 from collections.abc import Callable
 
 
@@ -15,6 +17,11 @@ def escape(text: str, quote: Callable[[str], str] = repr) -> str:
         return text
     escapes = {ord(one): quote(one)[1:-1] for one in set(text) if not one.isprintable()}
     return text.translate(escapes)
+
+
+def format_uuid(value: uuid.UUID) -> str:
+    """Return an id as Kafka prints it. Dead letters store this form."""
+    return base64.urlsafe_b64encode(value.bytes).decode().rstrip("=")
 
 
 def counted(number: int, noun: str) -> str:

@@ -25,7 +25,12 @@ from quorate_broker.core.wire.messages.metadata import (
 )
 from quorate_broker.interfaces.client import connection, sign_in
 from quorate_broker.interfaces.client.connection import KafkaConnection
-from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, is_temporary, to_code
+from quorate_broker.interfaces.client.gateway import (
+    ANY_BROKER,
+    Gateway,
+    is_temporary,
+    raise_first,
+)
 from quorate_broker.interfaces.client.network import Dialer, NetworkTransport
 from quorate_broker.shared import pacing
 from quorate_broker.shared.clock import SystemClock
@@ -60,15 +65,9 @@ _ADVICE = {
 def check(what: str, *results: Any) -> None:
     """Raise an error if one of these parts of a response has an error code."""
     try:
-        _raise_first(results)
+        raise_first(results)
     except KafkaError as error:
         raise _explain(what, error) from None
-
-
-def _raise_first(results: Iterable[Any]) -> None:
-    for result in results:
-        if result.error_code:
-            raise KafkaError(to_code(result.error_code), getattr(result, "error_message", ""))
 
 
 def _explain(what: str, error: KafkaError) -> CommandError:
@@ -165,7 +164,7 @@ class Kafka:
         async def attempt() -> Any:
             node_id = await self.gateway.coordinator(group) if group else ANY_BROKER
             response = await self.gateway.ask(node_id, request, version)
-            _raise_first(results(response))
+            raise_first(results(response))
             return response
 
         return self.run(what, lambda: self.gateway.retry(attempt))

@@ -40,6 +40,9 @@ in order."""
 T = TypeVar("T")
 
 ZERO_UUID = uuid.UUID(int=0)
+METADATA_LOG = "__cluster_metadata"
+"""Kafka's name for the metadata log. Tools and log messages use this name, so no topic may have
+it."""
 
 FIXED = {
     "bool": "?",

@@ -116,6 +116,13 @@ def check(number: int, subject: str) -> None:
     raise KafkaError(code, f"the request for {subject} failed with {code.name}")
 
 
+def raise_first(results: Iterable[Any]) -> None:
+    """Raise the first error in these parts of a response, with the broker's message."""
+    for result in results:
+        if result.error_code:
+            raise KafkaError(to_code(result.error_code), getattr(result, "error_message", ""))
+
+
 def is_temporary(error: KafkaError) -> bool:
     is_retriable = error.code.retriable or error.code is ErrorCode.BROKER_NOT_AVAILABLE
     return is_retriable and not isinstance(error, NotFound)

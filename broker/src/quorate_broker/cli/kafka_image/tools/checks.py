@@ -10,6 +10,7 @@ from quorate_broker.cli.kafka_image.tools import connection
 from quorate_broker.core.wire.apis import ApiKey
 from quorate_broker.core.wire.messages import describe_quorum as quorum
 from quorate_broker.core.wire.messages.api_versions import ApiVersionsRequest
+from quorate_broker.core.wire.schema import METADATA_LOG
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 _API_NAMES = {key.value: key.name.title().replace("_", "") for key in ApiKey}
@@ -50,7 +51,7 @@ def describe_quorum(parser: ArgumentParser, words: Sequence[str]) -> Iterator[st
     parser.add_argument("--status", action="store_true", required=True)
     connection.add_options(parser)
     partitions = [quorum.PartitionRequest(partition_index=0)]
-    topic = quorum.TopicRequest(topic_name="__cluster_metadata", partitions=partitions)
+    topic = quorum.TopicRequest(topic_name=METADATA_LOG, partitions=partitions)
     with connection.connect(parser.parse_args(words)) as kafka:
         response = kafka.call(
             quorum.DescribeQuorumRequest(topics=[topic]),

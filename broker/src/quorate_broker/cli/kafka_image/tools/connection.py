@@ -18,7 +18,7 @@ from quorate_broker.core.security.sasl import AuthenticationFailed
 from quorate_broker.core.wire.messages.metadata import MetadataResponse
 from quorate_broker.features.mirroring.migration.client_config import access, properties
 from quorate_broker.features.mirroring.rules import connecting
-from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, to_code
+from quorate_broker.interfaces.client.gateway import ANY_BROKER, Gateway, raise_first
 from quorate_broker.shared.clock import SystemClock
 from quorate_broker.shared.errors import KafkaError
 from quorate_broker.shared.tcp.certificates import read_file
@@ -57,9 +57,7 @@ class Connection:
 
         async def attempt() -> Any:
             response = await self.gateway.ask(node_id, request, version)
-            for one in results(response):
-                if one.error_code:
-                    raise KafkaError(to_code(one.error_code), getattr(one, "error_message", ""))
+            raise_first(results(response))
             return response
 
         return self.retry(attempt)

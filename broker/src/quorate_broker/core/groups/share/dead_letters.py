@@ -6,13 +6,13 @@ original record. Next: `runtime.coordinators.dead_letters`, which appends them.
 
 from __future__ import annotations
 
-import base64
 import uuid
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from quorate_broker.core.groups.share.deliveries import OffsetRange, State
 from quorate_broker.core.wire import batch, records
+from quorate_broker.shared.text import format_uuid
 
 MAX_LETTERS = 1_000
 """The maximum number of dead letters in one batch."""
@@ -51,8 +51,8 @@ class Origin(NamedTuple):
 
 
 def encode_topic_id(topic_id: uuid.UUID) -> bytes:
-    """Return the id as Kafka's tools print it."""
-    return base64.urlsafe_b64encode(topic_id.bytes).rstrip(b"=")
+    """Return the value of TOPIC_ID_HEADER."""
+    return format_uuid(topic_id).encode()
 
 
 def find_origin(headers: records.Headers) -> Origin | None:

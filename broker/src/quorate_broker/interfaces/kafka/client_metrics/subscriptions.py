@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import uuid
 import zlib
 from collections.abc import Mapping
@@ -10,6 +9,7 @@ from dataclasses import dataclass
 
 from quorate_broker.interfaces.kafka.client_metrics import settings
 from quorate_broker.interfaces.kafka.client_metrics.settings import MATCH, METRICS
+from quorate_broker.shared.text import format_uuid
 
 Stored = Mapping[str, Mapping[str, str]]
 """The settings of each subscription, by its name."""
@@ -30,7 +30,7 @@ class Client:
     @property
     def instance_text(self) -> str:
         """The instance id in the format that Kafka clients use (URL-safe Base64)."""
-        return base64.urlsafe_b64encode(self.instance_id.bytes).rstrip(b"=").decode()
+        return format_uuid(self.instance_id)
 
     @property
     def attributes(self) -> Mapping[str, str]:

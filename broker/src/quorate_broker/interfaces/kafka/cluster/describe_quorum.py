@@ -14,11 +14,11 @@ from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.membership.quorum_status import QuorumStatus, ReplicaStatus
 from quorate_broker.core.security.principal import Operation
 from quorate_broker.core.wire.messages import describe_quorum as messages
+from quorate_broker.core.wire.schema import METADATA_LOG
 from quorate_broker.interfaces.kafka.cluster.context import StorageContext
 from quorate_broker.interfaces.kafka.context import Call
 from quorate_broker.interfaces.kafka.failures import top_level
 from quorate_broker.interfaces.kafka.security.permissions import is_allowed_on_cluster
-from quorate_broker.interfaces.kafka.topics.topic_names import METADATA_LOG
 from quorate_broker.shared.errors import ErrorCode, KafkaError
 
 LISTENER = "CONTROLLER"

@@ -20,6 +20,7 @@ from quorate_broker.core.metadata.topics.topic_names import Collisions
 from quorate_broker.core.metadata.topics.topics import check_total
 from quorate_broker.core.security.principal import Operation, ResourceType
 from quorate_broker.core.wire.messages import create_topics
+from quorate_broker.core.wire.schema import METADATA_LOG
 from quorate_broker.interfaces.kafka import metadata_commands
 from quorate_broker.interfaces.kafka.audited import Audited
 from quorate_broker.interfaces.kafka.configs import config_entries
@@ -105,7 +106,7 @@ def _validate(context: TopicContext, call: Call, topic: create_topics.CreatableT
     """Validate a topic and convert it for the cluster leader. Raises KafkaError."""
     if not lookup.may_create(context, call, topic.name):
         raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-    if topic.name == topic_names.METADATA_LOG:
+    if topic.name == METADATA_LOG:
         message = f"Creation of internal topic {topic.name} is prohibited."
         raise KafkaError(ErrorCode.INVALID_REQUEST, message)
     problem = topic_names.find_name_problem(topic.name)

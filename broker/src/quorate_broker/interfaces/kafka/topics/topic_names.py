@@ -15,16 +15,13 @@ NO_ID = schema.ZERO_UUID
 """Kafka's value for "no topic id"."""
 
 INTERNAL_TOPICS = frozenset({placement.TOPIC, records.TOPIC})
-METADATA_LOG = "__cluster_metadata"
-"""Kafka's name for the metadata log. Tools and log messages use this name, so no topic may have
-it."""
 
 
 def find_name_problem(name: str) -> str | None:
     """Kafka's error message for an invalid topic name; None for a valid one."""
     if not name:
         return "Topic name is invalid: the empty string is not allowed"
-    if name in (".", "..", METADATA_LOG):
+    if name in (".", "..", schema.METADATA_LOG):
         return f"Topic name is invalid: '{name}' is not allowed"
     if len(name) > MAX_NAME:
         return (
