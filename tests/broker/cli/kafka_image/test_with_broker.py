@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shlex
 import subprocess
 
 import pytest
@@ -53,7 +54,7 @@ class Container:
             "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"
             f'sasl.jaas.config={PLAIN} username="{user}" password="{password}";'
         )
-        name, *words = line.split()
+        name, *words = shlex.split(line)
         words += ["--bootstrap-server", f"127.0.0.1:{self.port}", "--command-config", str(file)]
         actual, printed = tools.run(name, words), "".join(self._captured.readouterr())
         assert actual == code, printed + self.log.read_text()
@@ -70,7 +71,7 @@ def test_health_checks_and_init_scripts_work(container):
     tool, probe = container.tool, ["-zw1", "127.0.0.1", str(container.port)]
     with container.running(KAFKA_HEAP_OPTS="-Xmx1g"):
         create = "kafka-topics --create --topic a.b --replication-factor 1"
-        assert tool(f"{create} --config cleanup.policy=compact") == "Created topic a.b.\n"
+        assert tool(f"{create} --config 'cleanup.policy = compact'") == "Created topic a.b.\n"
         assert "already exists" in tool(create, 1)
         assert tool(f"{create} --if-not-exists") == ""
         tool("kafka-topics --alter --topic a.b --partitions 2")
@@ -78,9 +79,13 @@ def test_health_checks_and_init_scripts_work(container):
         assert (
             "PartitionCount: 2\tReplicationFactor: 1\tConfigs: cleanup.policy=compact" in described
         )
+        healthy = "kafka-topics --describe --under-replicated-partitions --unavailable-partitions"
+        eventually(lambda: tool(healthy) == "", "leaders")
         assert "does not exist" in tool("kafka-topics --delete --topic a", 1)
         assert tool("kafka-topics --list --exclude-internal") == "a.b\n"
-        tool("kafka-topics --delete --topic a.b")
+        tool("kafka-topics --create --topic __consumer_offsets --if-not-exists")
+        tool("kafka-topics --delete --topic .*")
+        assert tool("kafka-topics --list") == "__consumer_offsets\n"
         assert tool("kafka-topics --describe --topic a.b --if-exists") == ""
         assert "(id: 1 rack: null) -> (\n\tProduce(0): 0 to" in tool("kafka-broker-api-versions")
         cluster_id = tool("kafka-cluster cluster-id").split()[-1]
@@ -96,7 +101,7 @@ def test_health_checks_and_init_scripts_work(container):
 def test_changed_variables_apply_to_the_existing_data(container):
     tool = container.tool
     first = {"KAFKA_NUM_PARTITIONS": "2", "KAFKA_DEFAULT_REPLICATION_FACTOR": "3"}
-    with container.running("user_ann=old user_bob=two", **first):
+    with container.running("user_ann=old user_bob=two", KAFKA_LOG_RETENTION_MS="-1", **first):
         tool("kafka-topics --create --topic old", 1, "bob:two")
         tool("kafka-topics --create --topic old --replication-factor 1", 0, "ann:old")
     with container.running(KAFKA_NUM_PARTITIONS="3"):
@@ -105,6 +110,7 @@ def test_changed_variables_apply_to_the_existing_data(container):
         tool("kafka-topics --create --topic new")
         assert "PartitionCount: 2" in tool("kafka-topics --describe --topic old")
         assert "PartitionCount: 3" in tool("kafka-topics --describe --topic new")
+    assert "The cluster keeps log.retention.ms=-1" in container.log.read_text()
 
 
 def test_a_volume_with_the_data_of_kafka_stays_untouched(container):

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import base64
 import re
 from argparse import ArgumentParser, Namespace
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from quorate_broker.cli import values
 from quorate_broker.cli.kafka_image.tools import connection
@@ -17,11 +16,19 @@ from quorate_broker.core.wire.messages import (
     delete_topics,
     describe_configs,
 )
-from quorate_broker.core.wire.messages.metadata import MetadataResponseTopic
+from quorate_broker.core.wire.messages.metadata import (
+    MetadataResponsePartition,
+    MetadataResponseTopic,
+)
 from quorate_broker.interfaces.client import configs
 from quorate_broker.shared.errors import ErrorCode
+from quorate_broker.shared.text import format_uuid
 
 TIMEOUT_MS = 20_000
+_FILTERS: dict[str, Callable[[MetadataResponsePartition], bool]] = {
+    "--under-replicated-partitions": lambda one: len(one.isr_nodes) < len(one.replica_nodes),
+    "--unavailable-partitions": lambda one: one.leader_id < 0,
+}
 
 
 def run(parser: ArgumentParser, words: Sequence[str]) -> Iterator[str]:
@@ -32,10 +39,14 @@ def run(parser: ArgumentParser, words: Sequence[str]) -> Iterator[str]:
     parser.add_argument("--topic", action="append", default=[])
     parser.add_argument("--partitions", type=values.number(1))
     parser.add_argument("--replication-factor", type=values.number(1, 32_767))
-    parser.add_argument("--config", action="append", default=[], type=values.pair)
+    parser.add_argument("--config", action="append", default=[], type=_parse_setting)
     for name in ("--if-exists", "--if-not-exists", "--exclude-internal"):
         parser.add_argument(name, action="store_true")
+    for name, test in _FILTERS.items():
+        parser.add_argument(name, dest="filters", action="append_const", const=test)
     chosen = parser.parse_args(words)
+    if chosen.filters and chosen.action is not _describe:
+        parser.error(f"{' and '.join(_FILTERS)} need --describe")
     if len(chosen.topic) > 1 or not (any(chosen.topic) or chosen.action in (_list, _describe)):
         parser.error("give --topic once")
     chosen.topic = "".join(chosen.topic)
@@ -45,6 +56,11 @@ def run(parser: ArgumentParser, words: Sequence[str]) -> Iterator[str]:
         parser.error("--alter needs --partitions")
     with connection.connect(chosen) as kafka:
         yield from chosen.action(kafka, chosen)
+
+
+def _parse_setting(text: str) -> tuple[str, str]:
+    name, value = values.pair(text)
+    return name.strip(), value.strip()
 
 
 def _select(kafka: Connection, chosen: Namespace) -> dict[str, MetadataResponseTopic]:
@@ -58,6 +74,10 @@ def _select(kafka: Connection, chosen: Namespace) -> dict[str, MetadataResponseT
         for name in sorted(every)
         if not chosen.topic or pattern.fullmatch(name)
         if not (chosen.exclude_internal and every[name].is_internal)
+        # A wide pattern must not delete the offsets of all groups.
+        if chosen.action in (_list, _describe)
+        or name == chosen.topic
+        or not every[name].is_internal
     }
     if chosen.topic and not (found or chosen.if_exists or chosen.action is _list):
         raise CommandError(f"Topic '{chosen.topic}' does not exist as expected")
@@ -83,22 +103,29 @@ def _create(kafka: Connection, chosen: Namespace) -> list[str]:
 
 def _describe(kafka: Connection, chosen: Namespace) -> Iterator[str]:
     for name, topic in _select(kafka, chosen).items():
-        request = describe_configs.ask_for(describe_configs.TOPIC, name)
-        (result,) = kafka.call(request, lambda response: response.results, 4).results
-        settings = ",".join(map("=".join, configs.parse(result).overrides.items()))
-        topic_id = base64.urlsafe_b64encode(topic.topic_id.bytes).decode().rstrip("=")
-        factor = min((len(one.replica_nodes) for one in topic.partitions), default=0)
-        yield (
-            f"Topic: {name}\tTopicId: {topic_id}\tPartitionCount: {len(topic.partitions)}"
-            f"\tReplicationFactor: {factor}\tConfigs: {settings}"
-        )
+        if not chosen.filters:
+            yield _summarize(kafka, name, topic)
         for one in sorted(topic.partitions, key=lambda each: each.partition_index):
+            if chosen.filters and not any(test(one) for test in chosen.filters):
+                continue
             yield (
                 f"\tTopic: {name}\tPartition: {one.partition_index}"
                 f"\tLeader: {one.leader_id if one.leader_id >= 0 else 'none'}"
                 f"\tReplicas: {','.join(map(str, one.replica_nodes))}"
                 f"\tIsr: {','.join(map(str, one.isr_nodes))}"
             )
+
+
+def _summarize(kafka: Connection, name: str, topic: MetadataResponseTopic) -> str:
+    request = describe_configs.ask_for(describe_configs.TOPIC, name)
+    (result,) = kafka.call(request, lambda response: response.results, 4).results
+    settings = ",".join(map("=".join, configs.parse(result).overrides.items()))
+    topic_id = format_uuid(topic.topic_id)
+    factor = min((len(one.replica_nodes) for one in topic.partitions), default=0)
+    return (
+        f"Topic: {name}\tTopicId: {topic_id}\tPartitionCount: {len(topic.partitions)}"
+        f"\tReplicationFactor: {factor}\tConfigs: {settings}"
+    )
 
 
 def _alter(kafka: Connection, chosen: Namespace) -> list[str]:
