@@ -6,7 +6,11 @@ import httpx
 import pytest
 
 from quorate_broker.core.metadata.mirrors import AwsIam, OAuthClient, SourceRegistry
-from quorate_broker.features.mirroring.migration.client_config import access, properties
+from quorate_broker.features.mirroring.migration.client_config import (
+    ConfigError,
+    access,
+    properties,
+)
 from quorate_broker.features.mirroring.rules import credentials
 from quorate_testbed import pages
 from quorate_testkit.broker import processes
@@ -56,6 +60,8 @@ def test_the_registry_is_read_only_on_request():
     assert read(JAVA + REGISTRY).schema_registry is None
     expected = SourceRegistry("https://registry.example.com", "KEY", "SECRET")
     assert read(JAVA + REGISTRY, True).schema_registry == expected
+    with pytest.raises(ConfigError, match="is a placeholder"):
+        read(JAVA + REGISTRY.replace("KEY:SECRET", "${env:USER_INFO}"), True)
 
 
 @pytest.fixture

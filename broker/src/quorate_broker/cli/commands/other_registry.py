@@ -17,7 +17,7 @@ from quorate_broker.features.registry import copying, inventory, names
 from quorate_broker.features.registry.calls import Caller
 from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.comparison import Comparison
-from quorate_broker.features.registry.errors import RegistryError
+from quorate_broker.features.registry.errors import RegistryError, received_status
 from quorate_broker.features.registry.rate_limits import Patient
 from quorate_broker.features.registry.schemas.worker import WorkerEngine
 from quorate_broker.shared.text import counted
@@ -87,7 +87,7 @@ def _naming_other(url: str) -> Iterator[None]:
     try:
         yield
     except RegistryError as error:
-        advice = "; use --other-user or --other-token-file" if error.status == 401 else ""
+        advice = "; use --other-user or --other-token-file" if received_status(error) == 401 else ""
         raise CommandError(f"cannot read the registry at {url}: {error.message}{advice}") from None
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         raise CommandError(f"the registry at {url} sent an unexpected response: {error}") from None

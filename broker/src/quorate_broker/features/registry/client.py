@@ -44,8 +44,7 @@ class RegistryClient:
             if reply.status != 200:
                 raise RegistryError(found["error_code"], found["message"])
         except (ValueError, KeyError, TypeError):
-            problem = f"the response with the status {reply.status} is not from a schema registry"
-            raise RegistryError(502, problem) from None
+            raise errors.ForeignResponse(reply.status) from None
         return found
 
     async def get(self, *path: object, **query: object) -> Any:

@@ -49,6 +49,8 @@ class Copy:
         self._client, self._other = client, other
         self._ordered = _order(other.versions)
         self._outcome = Outcome()
+        self.unfinished: set[str] = set()
+        """After `run`, the subjects and contexts that the outcome's problems concern."""
 
     async def run(self) -> Outcome:
         """Raises RegistryError if this registry fails."""
@@ -61,17 +63,17 @@ class Copy:
             return outcome
         active = {one for one in present if not ours[one].deleted}
         for subject, number in missing:
-            with self._noting_refusal(f"version {number} of {subject}"):
+            with self._noting_refusal(subject, f"version {number} of {subject}"):
                 body = msgspec.to_builtins(theirs[subject, number]) | {"version": number}
                 await client.post("subjects", subject, "versions", body=body)
                 active.add((subject, number))
                 outcome.imported += 1
         for subject, number in (x for x in reversed(ordered) if x in active and theirs[x].deleted):
-            with self._noting_refusal(f"the deletion of version {number} of {subject}"):
+            with self._noting_refusal(subject, f"the deletion of version {number} of {subject}"):
                 await client.request("DELETE", "subjects", subject, "versions", number)
                 outcome.deleted += 1
         for scope in sorted(self._other.configs, key=_specificity):
-            with self._noting_refusal(f"the configuration of {scope or 'the registry'}"):
+            with self._noting_refusal(scope, f"the configuration of {scope or 'the registry'}"):
                 await self._configure(scope)
         return outcome
 
@@ -82,6 +84,7 @@ class Copy:
         if not missing:
             return False
         if await self._client.get("subjects", deleted="true", limit=1):
+            self.unfinished.update(self._other.configs, (x for x, _ in self._other.versions))
             self._outcome.problems.append(
                 f"this registry lacks {counted(missing, 'version')}, but is already in use. To "
                 "import the ids that are free, run `quorate schemas mode --set import --force`"
@@ -112,12 +115,13 @@ class Copy:
             self._outcome.configured += 1
 
     @contextlib.contextmanager
-    def _noting_refusal(self, what: str) -> Iterator[None]:
+    def _noting_refusal(self, scope: str, what: str) -> Iterator[None]:
         try:
             yield
         except RegistryError as error:
             if error.status not in (400, 404, 409, 413, 422):
                 raise
+            self.unfinished.add(scope)
             self._outcome.problems.append(f"cannot copy {what}: {error.message}")
 
 

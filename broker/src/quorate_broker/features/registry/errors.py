@@ -46,6 +46,19 @@ class RegistryError(Exception):
         return int(str(self.code)[:3])
 
 
+class ForeignResponse(RegistryError):
+    """A response without the API's form, as a proxy or a web framework sends it."""
+
+    def __init__(self, received_status: int) -> None:
+        problem = f"the response with the status {received_status} is not from a schema registry"
+        super().__init__(502, problem)
+        self.received_status = received_status
+
+
+def received_status(error: RegistryError) -> int:
+    return error.received_status if isinstance(error, ForeignResponse) else error.status
+
+
 def no_route() -> RegistryError:
     return RegistryError(404, "HTTP 404 Not Found")
 

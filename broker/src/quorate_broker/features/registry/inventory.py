@@ -12,15 +12,18 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from quorate_broker.features.registry import names
+from quorate_broker.features.registry import errors, names
 from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.errors import RegistryError
 from quorate_broker.features.registry.records import Config, SchemaValue
 
 T = TypeVar("T")
+Ids = set[tuple[str, int, int, bool]]
+"""The subject, number and id of each version, and whether it is soft-deleted."""
 
 PARALLEL_REQUESTS = 8
-SCHEMAS_PER_PAGE = 100
+SCHEMAS_PER_PAGE = (1_000, 100, 10)
+"""If a registry refuses a page as too large, the next size is tried."""
 MAX_LISTED = 200_000
 
 
@@ -52,18 +55,17 @@ async def list_scopes(client: RegistryClient) -> set[str]:
     found = set(await client.get("subjects", deleted="true"))
     everywhere = {"subjectPrefix": names.ALL_CONTEXTS}
     found.update(await _all_pages(client, "subjects", deleted="true", **everywhere))
-    latest = {"aliases": "true", "latestOnly": "true", "limit": SCHEMAS_PER_PAGE}
-    for one in await _all_pages(client, "schemas", **latest, **everywhere):
+    for one in await _list_schemas(client, aliases="true", latestOnly="true"):
         found.update(one.get("aliases") or ())
-    contexts = {*map(names.context_of, found), *await _all_pages(client, "contexts")}
+    contexts = set(map(names.context_of, found))
+    contexts.update(await _if_offered(_all_pages(client, "contexts")) or ())
     return {names.GLOBAL, names.GLOBAL_CONTEXT, *found, *(names.qualify("", x) for x in contexts)}
 
 
-async def list_ids(client: RegistryClient) -> list[tuple[object, ...]]:
+async def list_ids(client: RegistryClient) -> Ids:
     """List all versions with few requests. The list is empty if the registry cannot do that."""
-    query = {"subjectPrefix": names.ALL_CONTEXTS, "deleted": "true", "limit": SCHEMAS_PER_PAGE}
-    listed = await _all_pages(client, "schemas", **query)
-    return [(one["subject"], one["version"], one["id"], one.get("deleted")) for one in listed]
+    listed = await _list_schemas(client, deleted="true")
+    return {(one["subject"], one["version"], one["id"], bool(one.get("deleted"))) for one in listed}
 
 
 async def read(client: RegistryClient, scopes: Sequence[str]) -> Inventory:
@@ -74,14 +76,13 @@ async def read(client: RegistryClient, scopes: Sequence[str]) -> Inventory:
         path = [scope] if scope else []
         if config := await get_optional(client, "config", *path, defaultToGlobal="true"):
             found.configs[scope] = msgspec.convert(config, Config)
-        if mode := await get_optional(client, "mode", *path):
+        if mode := await _if_offered(client.get("mode", *path)):
             found.modes[scope] = mode["mode"]
         if not names.is_subject(scope) or found.configs.get(scope, Config()).alias:
             return
-        versions = "subjects", scope, "versions"
-        active = set(await _all_pages(client, *versions))
-        for number in await _all_pages(client, *versions, deleted="true"):
-            fields = await client.get(*versions, number, deleted="true")
+        active = set(await _list_versions(client, scope))
+        for number in await _list_versions(client, scope, deleted="true"):
+            fields = await client.get("subjects", scope, "versions", number, deleted="true")
             fields["deleted"] = number not in active
             found.versions[scope, number] = msgspec.convert(fields, SchemaValue)
 
@@ -99,13 +100,57 @@ async def get_optional(client: RegistryClient, *path: object, **query: object) -
         return None
 
 
+async def _if_offered(request: Awaitable[T]) -> T | None:
+    """Return None if the registry lacks the route. Each product says that in its own form."""
+    try:
+        return await request
+    except RegistryError as error:
+        if errors.received_status(error) not in (404, 405, 501):
+            raise
+        return None
+
+
+async def _list_versions(client: RegistryClient, subject: str, **query: object) -> list[int]:
+    try:
+        return await _all_pages(client, "subjects", subject, "versions", **query)
+    except RegistryError as error:
+        if error.status == 404 and error.code != 404:  # a plain 404 means an unknown path
+            return []
+        error.message = f"cannot list the versions of {subject}: {error.message}"
+        raise
+
+
+async def _list_schemas(client: RegistryClient, **query: object) -> list[Any]:
+    async def in_pages_of(limit: int) -> list[Any]:
+        more = {"subjectPrefix": names.ALL_CONTEXTS, "limit": limit}
+        return await _if_offered(_all_pages(client, "schemas", **more, **query)) or []
+
+    for limit in SCHEMAS_PER_PAGE[:-1]:
+        try:
+            return await in_pages_of(limit)
+        except RegistryError as error:
+            if errors.received_status(error) not in (400, 413, 422):
+                raise
+    return await in_pages_of(SCHEMAS_PER_PAGE[-1])
+
+
 async def _all_pages(client: RegistryClient, *path: object, **query: object) -> list[Any]:
-    """Read a list to its end. A registry may shorten lists, or may not know `offset` at all."""
+    """Read a list to its end. A registry may shorten lists, or may not know `offset` at all.
+
+    If the list grows meanwhile, some entries appear twice.
+    """
     found: list[Any] = []
+    previous = None
     while True:
-        page = await get_optional(client, *path, offset=len(found), **query)
-        if not page or page[0] in found:
+        try:
+            page = await client.get(*path, offset=len(found), **query)
+        except RegistryError as error:
+            if found and error.status == 404:
+                return found
+            raise
+        if not page or page[0] == previous:
             return found
         found += page
+        previous = page[0]
         if len(found) > MAX_LISTED:
             raise RegistryError(502, f"the list of {path[0]} has more than {MAX_LISTED} entries")

@@ -1,4 +1,7 @@
-"""Repeats the calls that a registry refuses because of a rate limit, as hosted registries do."""
+"""Repeats the calls that a registry refuses because of a rate limit, as hosted registries do.
+
+A read is also repeated if a gateway fails, because one failure would end a copy of many requests.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +10,7 @@ import asyncio
 from quorate_broker.features.registry.calls import Backend, Call, Caller, Reply
 
 PAUSES_S = (0.5, 1, 2, 4, 8, 16, 32)
+GATEWAY_RETRIES = 3
 
 
 class Patient:
@@ -16,8 +20,10 @@ class Patient:
         self._inner = inner
 
     async def answer(self, caller: Caller, call: Call) -> Reply:
-        for pause_s in PAUSES_S:
-            if (reply := await self._inner.answer(caller, call)).status != 429:
+        for retries, pause_s in enumerate(PAUSES_S):
+            reply = await self._inner.answer(caller, call)
+            is_lost_read = call.method == "GET" and reply.status in (502, 503, 504)
+            if reply.status != 429 and not (is_lost_read and retries < GATEWAY_RETRIES):
                 return reply
             await asyncio.sleep(pause_s)
         return await self._inner.answer(caller, call)

@@ -1,7 +1,7 @@
 """Makes this cluster's registry follow a registry whose topic cannot be read.
 
-A whole copy takes several requests for each subject, so most rounds compare only the lists of ids.
-Read next: `registry.copying`.
+A whole copy takes several requests for each subject, so most rounds compare the lists of ids, and
+copy only the subjects that have changed. Read next: `registry.copying`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from quorate_broker.core.metadata.mirrors import SourceRegistry, State
 from quorate_broker.core.security.principal import Client, Principal
 from quorate_broker.features.mirroring.rules import connecting
 from quorate_broker.features.mirroring.service.link import Link
-from quorate_broker.features.registry import copying, inventory
+from quorate_broker.features.registry import copying, errors, inventory, names
 from quorate_broker.features.registry.calls import Backend, Caller
 from quorate_broker.features.registry.client import RegistryClient
 from quorate_broker.features.registry.errors import RegistryError
@@ -31,6 +31,7 @@ ROUND_S = 30.0
 WHOLE_COPY_MS = 600_000
 """The lists of ids do not show a changed configuration."""
 _BROKER = Caller(Client(Principal(connecting.CLIENT_ID)), is_broker=True)
+"""No ACL applies: whoever may create a mirror has Alter on the cluster, and can change all ACLs."""
 
 LocalRegistry = Callable[[], Backend]
 """Raises RegistryError if this broker's registry is disabled."""
@@ -47,7 +48,10 @@ class SchemaCopier:
         self._problems: list[str] = []
         self._read_ms: int | None = None
         """When the last finished round began."""
-        self._copied_ids: object = None
+        self._ours: inventory.Ids = set()
+        self._theirs: inventory.Ids = set()
+        self._unfinished: set[str] = set()
+        """What the last copy could not copy. The two lists are from that copy, too."""
         self._whole_copy_due_ms = 0
 
     def find_obstacle(self, quiet_since_ms: int) -> str:
@@ -91,24 +95,39 @@ class SchemaCopier:
         return is_importing or link.mirror.adds_topics or bool(link.copying_topics())
 
     async def _follow(self, here: RegistryClient, source: SourceRegistry) -> list[str]:
+        ours = await inventory.list_ids(here)
         tls = await asyncio.to_thread(connecting.trust, source.ca_pem)
         basic = base64.b64encode(f"{source.username}:{source.password}".encode()).decode()
         backend = Patient(RemoteRegistry([source.url], lambda: tls))
         other = RegistryClient(backend, Caller(authorization=source.username and f"Basic {basic}"))
-        ours = await inventory.list_ids(here)
         try:
             theirs = await inventory.list_ids(other)
-            is_due = self._clock.monotonic_ms() >= self._whole_copy_due_ms
-            if theirs and (ours, theirs) == self._copied_ids and not is_due:
+            is_whole = not theirs or self._clock.monotonic_ms() >= self._whole_copy_due_ms
+            scopes = await inventory.list_scopes(other) if is_whole else self._changed(ours, theirs)
+            if not scopes:
                 return []
-            found = await inventory.read(other, sorted(await inventory.list_scopes(other)))
+            found = await inventory.read(other, sorted(scopes))
         except RegistryError as error:
-            is_refusal = error.status in (401, 403)  # its message may repeat the credentials
+            is_refusal = errors.received_status(error) in (401, 403)  # it may repeat a secret
             why = "it refuses the credentials" if is_refusal else error.message[:500]
             return [f"cannot read the registry at {source.url}: {why}"]
         finally:
             await backend.close()
-        problems = (await copying.Copy(here, found).run()).problems
-        self._copied_ids = None if problems else (await inventory.list_ids(here), theirs)
-        self._whole_copy_due_ms = self._clock.monotonic_ms() + WHOLE_COPY_MS
+        copy = copying.Copy(here, found)
+        problems = (await copy.run()).problems
+        listed = {one[:2] for one in theirs if is_whole or one[0] in scopes}
+        for subject, number in sorted(listed - found.versions.keys()):  # a server may lag behind
+            problems.append(f"the source lists version {number} of {subject}, but did not send it")
+            copy.unfinished.add(subject)
+        # Another subject may have changed here during the copy, which the next round must notice.
+        copied = {one for one in await inventory.list_ids(here) if one[0] in scopes}
+        self._ours = copied | {one for one in ours if one[0] not in scopes}
+        self._theirs, self._unfinished = theirs, copy.unfinished
+        if is_whole:
+            self._whole_copy_due_ms = self._clock.monotonic_ms() + WHOLE_COPY_MS
         return problems
+
+    def _changed(self, ours: inventory.Ids, theirs: inventory.Ids) -> set[str]:
+        """Return the subjects to copy again, and the scopes whose configurations they inherit."""
+        subjects = {one[0] for one in (ours ^ self._ours) | (theirs ^ self._theirs)}
+        return {scope for one in subjects | self._unfinished for scope in names.scopes(one)}

@@ -69,7 +69,7 @@ def read_registry(settings: Settings, load: LoadAuthorities) -> SourceRegistry:
     own = _within(settings, "schema.registry.")
     if not (url := _first(settings, "schema.registry.url").split(",")[0].strip()):
         raise ConfigError("set schema.registry.url, to copy schemas over REST")
-    user, _, password = {**settings, **own}.get("basic.auth.user.info", "").partition(":")
+    user, _, password = _first({**settings, **own}, "basic.auth.user.info").partition(":")
     return SourceRegistry(url, user, _check_value("basic.auth.user.info", password), load(own))
 
 

@@ -1,0 +1,125 @@
+"""The rounds in which a mirror follows a registry that is another product."""
+
+import json
+from unittest import mock
+
+import pytest
+
+from quorate_broker.core.metadata.mirrors import SourceRegistry
+from quorate_broker.features.mirroring.service import schemas
+from quorate_broker.features.registry.calls import Reply
+from quorate_testkit.broker.harnesses.registry import avro, run
+
+SOURCE = SourceRegistry("http://registry.test")
+
+
+class Hosted:
+    """Each subject has one version, and each page two entries. `intercept` may answer a call."""
+
+    def __init__(self):
+        self.ids = {name: number for number, name in enumerate("bcdef", 1)}
+        self.asked, self.intercept = set(), lambda path, query: None
+
+    async def answer(self, caller, call):
+        query = dict(call.query)
+        if reply := self.intercept(call.path, query):
+            return reply
+        match call.path:
+            case ("subjects",):
+                found = sorted(self.ids)
+            case ("schemas",):
+                found = [*map(self._describe, sorted(self.ids))]
+            case ("subjects", subject, "versions", *number) if subject in self.ids:
+                self.asked.add(subject)
+                found = self._describe(subject) if number else [1]
+            case _:
+                return Reply(404, b'{"error_code": 40401, "message": "no such subject"}')
+        if isinstance(found, list):
+            found = found[int(query.get("offset", 0)) :][:2]
+        return Reply(200, json.dumps(found).encode())
+
+    async def close(self):
+        pass
+
+    def _describe(self, subject):
+        return {"subject": subject, "version": 1, "id": self.ids[subject], "schema": avro(subject)}
+
+
+@pytest.fixture
+def hosted(monkeypatch):
+    made = Hosted()
+    monkeypatch.setattr(schemas, "RemoteRegistry", lambda *_: made)
+    monkeypatch.setattr(schemas.connecting, "trust", lambda _: None)
+    return made
+
+
+def follow(here, hosted):
+    """Return a function that runs a round, and returns the subjects it read and its problems."""
+    link = mock.MagicMock()
+    copier = schemas.SchemaCopier(link, lambda: here.broker.features.registry.loader.backend)
+
+    async def one_round(now_ms=0):
+        link.local.parts.clock.monotonic_ms.return_value = now_ms
+        hosted.asked.clear()
+        problems = await copier._try(SOURCE)
+        return "".join(sorted(hosted.asked)), problems
+
+    return one_round
+
+
+def test_a_round_reads_only_the_subjects_that_changed_or_failed(hosted):
+    async def test(here):
+        one_round = follow(here, hosted)
+        assert await one_round() == ("bcdef", [])
+        assert await one_round() == ("", [])
+        await here.purge("c")
+        await here.register("own", '"int"', id=7)
+        hosted.ids |= {"a": 6, "g": 7}
+        assert await one_round() == ("acg", [mock.ANY])
+        assert await one_round() == ("g", [mock.ANY])
+        await here.purge("own")
+        assert await one_round(schemas.WHOLE_COPY_MS - 1) == ("g", [])
+        assert await here.get("/subjects") == sorted(hosted.ids)
+        assert await one_round(schemas.WHOLE_COPY_MS) == ("abcdefg", [])
+
+    run(test)
+
+
+@pytest.mark.parametrize("quirk", ["fewer routes", "small pages", "growing list", "bad gateway"])
+def test_one_round_copies_all_subjects(hosted, quirk):
+    failures = [Reply(502, b"<html>")]
+
+    def intercept(path, query):
+        if quirk == "fewer routes" and path[0] in ("schemas", "contexts", "mode"):
+            return Reply(404, b'{"message": "Not found", "code": 404}')
+        if quirk == "small pages" and int(query.get("limit", 0)) > 10:
+            return Reply(422, b'{"error_code": 422, "message": "too large"}')
+        if quirk == "growing list" and (path, query.get("offset")) == (("subjects",), "2"):
+            hosted.ids["a"] = 6
+        return failures.pop() if quirk == "bad gateway" and failures else None
+
+    async def test(here):
+        assert await follow(here, hosted)() == ("bcdef", [])
+        assert await here.get("/subjects") == [*"bcdef"]
+
+    hosted.intercept = intercept
+    run(test)
+
+
+@pytest.mark.parametrize(
+    ("reply", "message"),
+    [
+        (Reply(404, b'{"error_code": 404, "message": "no route"}'), "the versions of c: no route"),
+        (Reply(404, b"<html>"), "the versions of c: the response with the status 404"),
+        (Reply(200, b"[]"), "lists version 1 of c, but did not send it"),
+        (Reply(401, b"<html>"), "refuses the credentials"),
+    ],
+)
+def test_a_subject_that_cannot_be_read_is_reported(hosted, reply, message):
+    async def test(here):
+        one_round = follow(here, hosted)
+        for _ in range(2):
+            assert [message in one for one in (await one_round())[1]] == [True]
+
+    hosted.intercept = lambda path, _: reply if path[:2] == ("subjects", "c") else None
+    run(test)
