@@ -15,6 +15,7 @@ import pytest
 from starlette.applications import Starlette
 
 from quorate_broker.core.raft.messages import Peer
+from quorate_broker.core.security import oauth
 from quorate_broker.interfaces.net.peers import acceptor
 from quorate_broker.interfaces.net.peers.mesh import Mesh
 from quorate_broker.interfaces.net.tls_ports import make_https
@@ -123,4 +124,27 @@ def test_a_header_has_at_most_64_kib() -> None:
                 assert (await reader.readline()).split()[1] == status
                 writer.close()
 
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize(("size", "status"), [(oauth.MAX_TOKEN, b"404"), (50 * 1024, b"400")])
+def test_a_header_that_arrives_in_pieces_has_room_for_the_longest_token(
+    size: int, status: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    receive = http_connection.HttpConnection.data_received
+
+    def in_pieces(self: http_connection.HttpConnection, data: bytes) -> None:
+        for start in range(0, len(data), 1_400):
+            if not self.transport.is_closing():
+                receive(self, data[start : start + 1_400])
+
+    async def run() -> None:
+        async with asyncio.timeout(PATIENCE_SECONDS), http_port() as number:
+            reader, writer = await asyncio.open_connection(HOST, number)
+            head = b"GET / HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer %b\r\n\r\n"
+            with contextlib.closing(writer):
+                writer.write(head % (b"x" * size))
+                assert status in await reader.readline()
+
+    monkeypatch.setattr(http_connection.HttpConnection, "data_received", in_pieces)
     asyncio.run(run())

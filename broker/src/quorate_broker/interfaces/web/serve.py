@@ -20,12 +20,15 @@ from starlette.applications import Starlette
 from starlette.responses import PlainTextResponse
 from starlette.types import Message, Receive, Scope, Send
 
+from quorate_broker.core.security import oauth
 from quorate_broker.interfaces.web.http_connection import HttpConnection
 from quorate_broker.shared.tcp import listening
 from quorate_broker.shared.tcp.optional_tls import OptionalTls
 from quorate_broker.shared.tcp.tls import HANDSHAKE_TIMEOUT_S, TlsServer
 
 MAX_CONCURRENT_REQUESTS = 1_000
+MAX_HEAD_BYTES = oauth.MAX_TOKEN + 16 * 1024
+"""A request's line and headers have room for the longest token."""
 KEEP_ALIVE_SECONDS = 60
 FINISH_SECONDS = 5
 BACKLOG = 512
@@ -56,6 +59,7 @@ class HttpServer:
                 access_log=False,
                 server_header=False,
                 proxy_headers=False,
+                h11_max_incomplete_event_size=MAX_HEAD_BYTES,
                 backlog=BACKLOG,
                 limit_concurrency=MAX_CONCURRENT_REQUESTS,
                 timeout_keep_alive=KEEP_ALIVE_SECONDS,
