@@ -29,6 +29,7 @@ from quorate_testkit.broker.signing_key import ISSUER, SigningKey
 
 KEY = SigningKey()
 ANN = Identity(Principal("ann"), groups=frozenset({"payments"}))
+EMAIL = {"name": "email", "email": "ann"}
 SETTINGS = {
     "dashboard_oidc_issuer_url": ISSUER,
     "dashboard_oidc_client_id": "kafka",
@@ -38,8 +39,8 @@ SETTINGS = {
 
 
 @pytest.fixture
-def sign_in(monkeypatch):
-    async def run(key=KEY, endpoints=(), userinfo=(), **claims):
+def redeem(monkeypatch):
+    async def run(key=KEY, endpoints=(), userinfo=(), name="sub", secret=("", ""), **claims):
         names = ("authorization_endpoint", "token_endpoint", "jwks_uri", "userinfo_endpoint")
         usual = {"issuer": ISSUER} | {name: f"{ISSUER}/{name}" for name in names}
         answers = {
@@ -48,18 +49,57 @@ def sign_in(monkeypatch):
             "userinfo_endpoint": {"sub": "ann", **dict(userinfo)},
         }
 
-        async def ask_issuer(url, *_):
+        async def ask_issuer(url, authorities, headers, body):
+            if body and secret[1] not in body:
+                return 400, b'{"error": "invalid_client"}'
             answer = answers.get(url.rpartition("/")[2])
             return 200 if answer else 500, json.dumps(answer).encode()
 
         monkeypatch.setattr(tokens, "ask_issuer", ask_issuer)
-        node = StubNode(**SETTINGS)
+        node = StubNode(
+            **SETTINGS,
+            dashboard_oidc_sub_claim_name=name,
+            dashboard_oidc_client_secret_location=str(secret[0]),
+        )
         attempt = await Provider(node.settings, node.clock).begin()
         claims.setdefault("nonce", *parse_qs(urlsplit(attempt.url).query)["nonce"])
         answers["token_endpoint"] = {"id_token": key.sign(**claims), "access_token": "a"}
-        return (await Provider(node.settings, node.clock).redeem("code", attempt.verifier))[0]
+        return await Provider(node.settings, node.clock).redeem("code", attempt.verifier)
 
     return lambda **changes: asyncio.run(run(**changes))
+
+
+@pytest.fixture
+def sign_in(redeem):
+    return lambda **changes: redeem(**changes)[0]
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"name": "email", "email": "ann", "xms_edov": True},
+        {"name": "email", "email": "ann", "userinfo": {"email_verified": True}},
+        {"name": "login", "userinfo": {"login": "ann", "groups": None}},
+        {"name": "account.login", "account": {"login": "ann"}},
+    ],
+)
+def test_each_form_of_the_claims_names_the_user_and_keeps_her_groups(sign_in, changes):
+    assert sign_in(groups=["payments"], **changes) == ANN
+
+
+def test_the_secret_goes_into_the_body_if_the_provider_refuses_the_header(sign_in, tmp_path):
+    (file := tmp_path / "secret").write_text("right\n")
+    assert sign_in(secret=(file, "client_secret=right")).principal == ANN.principal
+    with pytest.raises(AuthenticationUnavailable, match="refuses the client 'kafka': check"):
+        sign_in(secret=(file, "client_secret=other"))
+
+
+@pytest.mark.parametrize("count", [1, 200])
+def test_the_logout_url_fits_into_a_request_line(redeem, count):
+    groups = [f"{number:036}" for number in range(count)]
+    _, url = redeem(groups=groups, endpoints={"end_session_endpoint": f"{ISSUER}/end"})
+    assert len(url) < 8_000
+    assert ("client_id=kafka" in url, "id_token_hint=" in url) == (True, count == 1)
 
 
 def test_the_groups_come_from_the_id_token_or_else_from_userinfo(sign_in):
@@ -77,6 +117,10 @@ def test_the_groups_come_from_the_id_token_or_else_from_userinfo(sign_in):
         ({"exp": 5}, "expired"),
         ({"sub": "quorate-operator"}, "reserved"),
         ({"_claim_names": {"groups": "src1"}}, "left out the groups"),
+        ({"name": "email"}, "no claim 'email': add its scope"),
+        (EMAIL, "not verified"),
+        (EMAIL | {"email_verified": False, "xms_edov": True}, "not verified"),
+        (EMAIL | {"email_verified": True, "userinfo": {"email": "bob"}}, "not verified"),
         ({"userinfo": {"sub": "bob"}}, "another user"),
         ({"endpoints": {"issuer": "https://other.test"}}, "names the issuer"),
         ({"endpoints": {"token_endpoint": "http://issuer.test/"}}, "does not use https"),

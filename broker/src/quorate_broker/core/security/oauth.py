@@ -130,9 +130,9 @@ def read_token(text: str, rules: TokenRules, now_ms: int) -> UnverifiedToken:
 
 def identify(claims: dict[str, Any], name_claim: str, groups_claim: str) -> Identity:
     """Return the user and the groups that the claims name. Raises AuthenticationFailed."""
-    name = claims.get(name_claim)
+    name = user_groups.find_claim(claims, name_claim)
     if not isinstance(name, str) or not 1 <= len(name) <= MAX_NAME:
-        raise _refused(f"its claim {name_claim!r} is not a valid user name")
+        raise _refused(f"its claim {name_claim!r} is not a valid user name: it is {_show(name)}")
     if name in RESERVED_NAMES:
         raise _refused(f"the name {name!r} is reserved")
     try:

@@ -8,6 +8,7 @@ the user is refused, and AuthenticationUnavailable if the provider cannot be use
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import pathlib
 import secrets
 from collections.abc import Mapping
@@ -41,6 +42,8 @@ Claims = dict[str, Any]
 DISCOVERY_MS = 300_000
 """How long a broker keeps the provider's endpoints."""
 RANDOM_BYTES = 32
+MAX_HINT = 7_000
+"""The longest ID token in a logout URL. Many web servers refuse a request line above 8 KiB."""
 _JSON = {"Accept": "application/json"}
 
 
@@ -70,6 +73,10 @@ class Attempt(NamedTuple):
     url: str
     state: str
     verifier: str
+
+
+class _ClientRefused(AuthenticationUnavailable):
+    """The provider does not accept the dashboard's credentials, or how they were sent."""
 
 
 class Provider:
@@ -103,29 +110,40 @@ class Provider:
         body = prepare_token_request(
             "authorization_code", redirect_uri=self._page, code=code, code_verifier=verifier
         )
-        client = await asyncio.to_thread(self._read_credentials, endpoints)
-        headers = _JSON | {"Content-Type": "application/x-www-form-urlencoded"}
-        request = client.prepare("POST", endpoints.token_endpoint, headers, body)
-        issued = await self._ask(Issued, *request)
+        issued = await self._request_tokens(endpoints, body)
         jwks = bytes(await self._ask(msgspec.Raw, endpoints.jwks_uri, {}))
         claims = await asyncio.to_thread(self._validate, issued, verifier, jwks)
         user = await self._identify(claims, issued, endpoints)
         if not endpoints.end_session_endpoint:
             return user, ""
-        hints = [("id_token_hint", issued.id_token), ("post_logout_redirect_uri", self._page)]
+        hints = [("client_id", self._client_id), ("post_logout_redirect_uri", self._page)]
+        if len(issued.id_token) <= MAX_HINT:
+            hints.append(("id_token_hint", issued.id_token))
         return user, add_params_to_uri(endpoints.end_session_endpoint, hints)
 
-    def _read_credentials(self, endpoints: Endpoints) -> ClientAuth:
+    async def _request_tokens(self, endpoints: Endpoints, body: str) -> Issued:
+        """A provider lists the methods of all its clients, and may allow this client only one."""
+        for client in await asyncio.to_thread(self._read_credentials, endpoints):
+            headers = _JSON | {"Content-Type": "application/x-www-form-urlencoded"}
+            request = client.prepare("POST", endpoints.token_endpoint, headers, body)
+            with contextlib.suppress(_ClientRefused):
+                return await self._ask(Issued, *request)
+        raise AuthenticationUnavailable(
+            f"{endpoints.token_endpoint} refuses the client {self._client_id!r}: check "
+            "dashboard.oidc.client.id and the file in dashboard.oidc.client.secret.location"
+        )
+
+    def _read_credentials(self, endpoints: Endpoints) -> list[ClientAuth]:
         path = self._settings.dashboard_oidc_client_secret_location
         if not path:
-            return ClientAuth(self._client_id, None, "none")
+            return [ClientAuth(self._client_id, None, "none")]
         try:
             secret = text_file.read(pathlib.Path(path)).strip()
         except text_file.UnreadableError as error:
             raise AuthenticationUnavailable(f"the client secret in {path}: {error.text}") from None
         has_basic = "client_secret_basic" in endpoints.token_endpoint_auth_methods_supported
-        method = "client_secret_basic" if has_basic else "client_secret_post"
-        return ClientAuth(self._client_id, secret, method)
+        methods = ["client_secret_basic"] * has_basic + ["client_secret_post"]
+        return [ClientAuth(self._client_id, secret, method) for method in methods]
 
     def _validate(self, issued: Issued, verifier: str, jwks: bytes) -> Claims:
         """Return the claims of a valid ID token (section 3.1.3.7)."""
@@ -157,16 +175,26 @@ class Provider:
         groups = (
             settings.dashboard_oidc_groups_claim_name or settings.sasl_oauthbearer_groups_claim_name
         )
-        needed = filter(None, (name, groups, "email_verified" if name == "email" else ""))
-        is_partial = any(user_groups.find_claim(claims, one) is None for one in needed)
-        if is_partial and endpoints.userinfo_endpoint:
+        is_partial = any(user_groups.find_claim(claims, x) is None for x in (name, groups) if x)
+        is_trusted = name != "email" or _is_verified(claims)
+        if (is_partial or not is_trusted) and endpoints.userinfo_endpoint:
             headers = _JSON | {"Authorization": f"Bearer {issued.access_token}"}
             more = await self._ask(Claims, endpoints.userinfo_endpoint, headers)
             if more.get("sub") != claims["sub"]:
                 raise AuthenticationFailed("the provider's UserInfo describes another user")
-            claims = claims | more
-        if name == "email" and claims.get("email_verified") not in (True, "true"):
-            raise AuthenticationFailed("the provider has not verified the user's email address")
+            if name == "email" and more.get("email") not in (None, claims.get("email")):
+                claims = claims | {"email_verified": None, "xms_edov": None}
+            claims = claims | {key: value for key, value in more.items() if value is not None}
+        if user_groups.find_claim(claims, name) is None:
+            raise AuthenticationFailed(
+                f"the provider has sent no claim {name!r}: add its scope to dashboard.oidc.scopes, "
+                "or change dashboard.oidc.sub.claim.name"
+            )
+        if name == "email" and not _is_verified(claims):
+            raise AuthenticationFailed(
+                "the provider has not verified the user's email address: it must send "
+                "email_verified (Microsoft Entra ID: xms_edov) with the value true"
+            )
         return oauth.identify(claims, name, groups)
 
     async def _discover(self) -> Endpoints:
@@ -199,7 +227,15 @@ class Provider:
             ) from None
         if (code := _read_error(content)) == "invalid_grant":
             raise AuthenticationFailed("the provider's code has expired or was used: try again")
-        raise AuthenticationUnavailable(f"{url}: status {status}, error {code!r}")
+        is_refusal = status == 401 or code == "invalid_client"
+        failure = _ClientRefused if is_refusal else AuthenticationUnavailable
+        raise failure(f"{url}: status {status}, error {code!r}")
+
+
+def _is_verified(claims: Claims) -> bool:
+    """Whether the email address is verified. Microsoft Entra ID has its own claim for that."""
+    standard = claims.get("email_verified")
+    return (claims.get("xms_edov") if standard is None else standard) in (True, "true", "1")
 
 
 def _nonce_of(verifier: str) -> str:
