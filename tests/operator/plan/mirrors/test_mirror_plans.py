@@ -122,9 +122,11 @@ def test_only_a_declared_initial_role_reaches_the_brokers():
     assert status.build(resource(), report(role="standby"), 0, None, NOW).role == "Standby"
 
 
-def test_the_brokers_accept_the_examples_for_hosted_kafka():
+@pytest.mark.parametrize("line_end", ["", "\n", "\r\n"])
+def test_the_brokers_accept_the_examples_for_hosted_kafka(line_end):
     files = {"clientSecret": "S", "username": "U", "password": "P", "ca.crt": "CA"}
     files |= {"AWS_ACCESS_KEY_ID": "DUMMY", "AWS_SECRET_ACCESS_KEY": "K"}
+    files = {key: text + line_end for key, text in files.items()}
     secret = secrets.read({"metadata": {"name": "s", "uid": "2"}, "data": secrets.encode(files)})
     text = (paths.REPOSITORY / "examples/mirroring/from-hosted.yaml").read_text()
     oauth, msk = (one["spec"] for one in yaml.safe_load_all(text))

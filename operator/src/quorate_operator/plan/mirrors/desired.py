@@ -95,7 +95,10 @@ def build(spec: BrokerMirrorSpec, secrets: Mapping[str, Secret | Problem]) -> De
             message = f"Waiting for a Secret {name} with the key {key}."
             return Problem("SecretNotFound", message, needs_user=False)
         parent, _, field = path.rpartition(".")
-        (source[parent] if parent else source)[field] = secret.files[key]
+        if parent:  # a file's last line break is never part of a key that a provider has issued
+            source[parent][field] = secret.files[key].rstrip("\r\n")
+        else:  # but the source may have taken a SASL password from the same file
+            source[field] = secret.files[key]
         inputs += secret.uid, secret.resource_version
     if spec.initial_role:  # older brokers refuse the field
         selection["initial_role"] = spec.initial_role.lower()
