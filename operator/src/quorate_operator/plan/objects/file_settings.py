@@ -22,7 +22,7 @@ from quorate_operator.model.config import Config
 from quorate_operator.model.node_settings import find_field, is_node_setting
 from quorate_operator.names import ACCEPTED_SETTINGS_ANNOTATION
 from quorate_operator.plan import cluster_state
-from quorate_operator.plan.context import ReconcileContext
+from quorate_operator.plan.context import ReconcileContext, memoize
 
 _CONFIG: Final = pydantic.TypeAdapter[dict[str, str]](Config)
 
@@ -47,6 +47,7 @@ def record_accepted(context: ReconcileContext) -> str:
     return "" if accepted is None else json.dumps(accepted, sort_keys=True, ensure_ascii=False)
 
 
+@memoize
 def _find_accepted(context: ReconcileContext) -> dict[str, str] | None:
     """Returns the brokers' values, or None if the brokers have never reported any."""
     view = cluster_state.derive(context).view
