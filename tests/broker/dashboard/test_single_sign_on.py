@@ -3,9 +3,7 @@
 The brokers have the settings of the guide. The last test restarts a broker.
 """
 
-import json
 import re
-import subprocess
 import types
 
 import httpx
@@ -16,30 +14,12 @@ from playwright.sync_api import expect
 from quorate_testbed import browser, nodejs, pages, paths
 from quorate_testbed.dashboard_page import cells, check_accessibility, click, confirm, review, visit
 from quorate_testkit.broker import processes, sample_shop
-from quorate_testkit.broker.certificates import Authority
 from quorate_testkit.broker.forwarded_port import ForwardedPort
+from quorate_testkit.broker.oidc_provider import SECRET, Provider
 from quorate_testkit.broker.processes import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.full]
 expect.set_options(timeout=30_000)
-
-SECRET = "a secret: with+special/characters"
-
-
-class Provider:
-    def __init__(self, folder, page):
-        self.authority, port = Authority(folder / "ca"), processes.free_port()
-        self.url, self.file = f"https://127.0.0.1:{port}", folder / "provider.json"
-        server = self.authority.issue("server")
-        client = {"client_id": "quorate", "client_secret": SECRET}
-        client |= {"redirect_uris": [page], "post_logout_redirect_uris": [page]}
-        tls = {"certificate": str(server.certificate), "key": str(server.key)}
-        self._config = {"port": port, "client": client, **tls}
-        self.set_ann()
-
-    def set_ann(self, **claims):
-        ann = {"email": "ann@example.com", "email_verified": True, "groups": ["payments"]}
-        self.file.write_text(json.dumps(self._config | {"accounts": {"ann": ann | claims}}))
 
 
 def settings_of_guide(folder, provider, page):
@@ -59,13 +39,11 @@ def settings_of_guide(folder, provider, page):
 def site(tmp_path_factory):
     folder, front = tmp_path_factory.mktemp("site"), ForwardedPort()
     url = f"http://{front.address}/ui/"
-    provider, log = Provider(folder, url), folder / "provider.log"
-    command = ["node", nodejs.program(paths.REPOSITORY / "testbed" / "oidc"), provider.file]
+    provider = Provider(folder, url)
     with (
         processes.cluster(folder, settings=settings_of_guide(folder, provider, url)) as cluster,
         browser.chromium() as chromium,
-        log.open("wb") as output,
-        subprocess.Popen(command, stdout=output, stderr=output) as process,
+        provider.running(nodejs.program(paths.REPOSITORY / "testbed" / "oidc")),
     ):
         try:
             shop = sample_shop.Shop(cluster.bootstrap, 0)
@@ -75,7 +53,6 @@ def site(tmp_path_factory):
                 AclBinding("TOPIC", "pay-out", "LITERAL", "Group:interns", "*", "ALL", "DENY"),
             ]
             sample_shop.wait(shop.admin.create_acls(acls))
-            eventually(lambda: "listening" in log.read_text(), "the provider")
             yield types.SimpleNamespace(
                 cluster=cluster,
                 provider=provider,
@@ -84,7 +61,6 @@ def site(tmp_path_factory):
                 use=lambda node: front.lead_to(cluster.nodes[node].admin_port),
             )
         finally:
-            process.terminate()
             front.close()
     logs = "".join(node.log_file.read_text() for node in cluster.nodes.values())
     assert not re.search("Traceback|a secret|quorate-session", logs)
