@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from quorate_broker.core.metadata import commands
 from quorate_broker.core.security.principal import AllowAll, Operation, ResourceType
 from quorate_broker.core.wire.messages import describe_cluster, metadata
 from quorate_broker.interfaces.kafka.cluster import recent_brokers
@@ -167,8 +168,20 @@ class TestTopics:
         (partition,) = answer.partitions
         assert (partition.error_code, partition.leader_id, partition.leader_epoch) == (0, 2, 7)
         assert partition.replica_nodes == replicas
-        assert tuple(partition.isr_nodes) == (2, 3)
+        assert sorted(partition.isr_nodes) == [2, 3]
         assert partition.offline_replicas == [3]
+
+    @pytest.mark.parametrize(
+        ("in_sync", "listed"), [((2, 3, 4), [4, 2, 3]), ((3, 4), [4, 3]), ((1, 2, 4), [4, 2, 1])]
+    )
+    def test_in_sync_replicas_have_the_order_of_the_replicas(
+        self, in_sync: tuple[int, ...], listed: list[int]
+    ) -> None:
+        node = StubNode(brokers=4)
+        node.decide(commands.CreateTopics((commands.NewTopic("t", assignments={0: (4, 2, 3)}),)))
+        node.leaders[node.image.topics["t"].id, 0] = Leadership(4, 1, in_sync)
+        (partition,) = described(node, "t").topics[0].partitions
+        assert list(partition.isr_nodes) == listed
 
     def test_a_partition_whose_leader_is_not_known_or_not_alive_has_none(self) -> None:
         node = StubNode(brokers=3)

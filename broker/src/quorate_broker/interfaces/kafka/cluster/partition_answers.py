@@ -82,6 +82,14 @@ def _describe(
         # stale leader.
         leader_epoch=max(0, leadership.epoch),
         replica_nodes=replicas,
-        isr_nodes=leadership.isr,
+        isr_nodes=_in_order_of(replicas, leadership.isr),
         offline_replicas=[one for one in replicas if one not in brokers.live],
     )
+
+
+def _in_order_of(replicas: Sequence[int], in_sync: Sequence[int]) -> tuple[int, ...]:
+    """Sorts the in-sync replicas, so that a healthy partition has two equal lists, as in Kafka."""
+    listed = [one for one in replicas if one in in_sync]
+    if len(listed) < len(in_sync):  # during a move, the leader's report and the metadata can differ
+        listed += [one for one in in_sync if one not in replicas]
+    return tuple(listed)
