@@ -10,9 +10,10 @@ from typing import Any
 
 import pytest
 
+from quorate_broker.core.security.principal import AllowAll, Operation, ResourceType
 from quorate_broker.core.wire.messages import init_producer_id, list_offsets, sync_group
 from quorate_broker.shared.errors import ErrorCode
-from quorate_testkit.broker.clients.kafka_client import produce_request, some_batch
+from quorate_testkit.broker.clients.kafka_client import fetch_request, produce_request, some_batch
 from quorate_testkit.broker.fakes.stub_node import StubNode, ask
 
 
@@ -97,3 +98,24 @@ def test_a_special_timestamp_is_refused_before_its_first_version(
     assert code == ErrorCode.UNSUPPORTED_VERSION
     offset = 0 if timestamp > -5 else -1  # nothing is in tiered storage
     assert listed(node, since, listing((0, timestamp))) == [("t", 0, 0, offset)]
+
+
+class NoTopics(AllowAll):
+    def allows(
+        self, client: object, operation: Operation, resource: ResourceType, name: str
+    ) -> bool:
+        return resource != ResourceType.TOPIC
+
+
+@pytest.mark.parametrize(
+    ("version", "code"),
+    [(12, ErrorCode.TOPIC_AUTHORIZATION_FAILED), (13, ErrorCode.UNKNOWN_TOPIC_ID)],
+)
+def test_an_empty_topic_name_is_authorized_like_any_other(
+    node: StubNode, version: int, code: ErrorCode
+) -> None:
+    node.authorizer = NoTopics()
+    produced = asyncio.run(ask(node, produce_request("", memoryview(some_batch(b"a"))), version))
+    assert produced.responses[0].partition_responses[0].error_code == code
+    fetched = asyncio.run(ask(node, fetch_request(""), version))
+    assert fetched.responses[0].partitions[0].error_code == code

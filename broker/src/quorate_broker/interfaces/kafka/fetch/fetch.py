@@ -177,6 +177,9 @@ def _claims_to_be_a_broker(request: fetch.FetchRequest) -> bool:
 
 
 def _may_read(context: FetchContext, call: Call, wanted: fetch.FetchTopic) -> bool:
+    has_ids = call.version >= TOPIC_IDS_SINCE_VERSION
+    if lookup.is_unknown_id(context.image, wanted.topic, wanted.topic_id, has_ids):
+        return True
     return lookup.allowed_named(context, call, Operation.READ, wanted.topic, wanted.topic_id)
 
 

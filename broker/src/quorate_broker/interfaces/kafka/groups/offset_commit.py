@@ -151,7 +151,7 @@ def _find_topic(
 ) -> tuple[Topic | None, ErrorCode]:
     """Return the topic, or None together with the error code."""
     topic = lookup.find_topic(context.image, wanted.name, wanted.topic_id)
-    if topic is None and by_id and not wanted.name:
+    if lookup.is_unknown_id(context.image, wanted.name, wanted.topic_id, by_id):
         return None, ErrorCode.UNKNOWN_TOPIC_ID
     if not lookup.allowed_named(context, call, Operation.READ, wanted.name, wanted.topic_id):
         return None, ErrorCode.TOPIC_AUTHORIZATION_FAILED

@@ -81,9 +81,13 @@ def _append_in_steps(
 ) -> Steps[transactional_produce.Appended]:
     waiting: list[Appending] = []
     responses = []
+    by_id = call.version >= _TOPIC_IDS_SINCE_VERSION
     for data in request.topic_data:
         name, topic_id = data.name, data.topic_id
-        may_write = lookup.allowed_named(context, call, Operation.WRITE, name, topic_id)
+        is_unknown = lookup.is_unknown_id(context.image, name, topic_id, by_id)
+        may_write = is_unknown or lookup.allowed_named(
+            context, call, Operation.WRITE, name, topic_id
+        )
         is_checked = bool(name) or topic_id in context.image.topics_by_id
         answers = []
         for one in data.partition_data:

@@ -94,11 +94,17 @@ def allowed(context: Context, call: Call, operation: Operation, topic: str) -> b
 def allowed_named(
     context: Context, call: Call, operation: Operation, name: str, topic_id: uuid.UUID
 ) -> bool:
-    """Like `allowed`, for a topic name or id. Returns True for an id that matches no topic."""
+    """Like `allowed`, for a topic name or id. An id that matches no topic has the empty name."""
     topic = find_topic(context.image, name, topic_id)
-    if topic is None and not name:
-        return True
     return allowed(context, call, operation, name if topic is None else topic.name)
+
+
+def is_unknown_id(image: Image, name: str, topic_id: uuid.UUID, has_ids: bool) -> bool:
+    """Whether the answer is UNKNOWN_TOPIC_ID, which needs no permission.
+
+    `has_ids` says whether the request's version has topic ids.
+    """
+    return has_ids and not name and topic_id not in image.topics_by_id
 
 
 def is_visible(context: Context, call: Call, topic: str) -> bool:
