@@ -24,6 +24,8 @@ ADAPTER = pathlib.Path(__file__).parent / "adapter"
 POM = ADAPTER / "pom.xml"
 CLASSES = re.compile(r"kafka/server/(\w+(Request(?!Handler)|ProtocolMigration)[\w$]*Test)\.class")
 """Matches the classes that send requests to brokers."""
+SETS_JAAS = re.compile(r"\.(Sasl|DelegationToken)")
+"""Matches the classes that replace the JVM's login configuration, so they cannot run together."""
 EXTENSIONS = "adapter.ClusterTests\nadapter.HarnessTests\n"
 JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xms1g", "-Xmx3g")
 THREADS = 3
@@ -53,7 +55,10 @@ def run(classes: pathlib.Path, system: str, logs: pathlib.Path, only: Sequence[s
     command += [f"-Dadapter.system={system}", f"-Dadapter.port={cluster_server.PORT}"]
     command += ["-Djunit.jupiter.execution.timeout.mode=disabled"]  # the adapter has its own limit
     command += ["-cp", f"{classes}:{jars}/*", "adapter.Run", str(results), str(THREADS)]
-    command += [f"kafka.server.{name}" for name in only or list_classes(jars)]
+    names = [f"kafka.server.{name}" for name in only or list_classes(jars)]
+    if in_turn := ",".join(filter(SETS_JAAS.search, names)):
+        command.append(in_turn)
+    command += [name for name in names if not SETS_JAAS.search(name)]
     with cluster_server.serving(logs / "clusters"), (logs / "output").open("wb") as output:
         subprocess.run(command, cwd=temporary, stdout=output, stderr=output, check=True)
     shutil.rmtree(temporary)
