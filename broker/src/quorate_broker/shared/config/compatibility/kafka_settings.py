@@ -47,10 +47,13 @@ WITHOUT_EFFECT: Mapping[str, str] = {
         socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms
         unclean.leader.election.interval.ms
     """,
+    "A stopping broker always hands over its leaderships": """
+        controlled.shutdown.enable controlled.shutdown.max.retries
+        controlled.shutdown.retry.backoff.ms
+    """,
     "The brokers store the metadata themselves, so there are no separate controllers": """
         broker.heartbeat.interval.ms broker.id.generation.enable broker.session.timeout.ms
-        control.plane.listener.name controlled.shutdown.enable controlled.shutdown.max.retries
-        controlled.shutdown.retry.backoff.ms controller.listener.names
+        control.plane.listener.name controller.listener.names
         controller.performance.always.log.threshold.ms controller.performance.sample.period.ms
         controller.quorum.append.linger.ms controller.quorum.auto.join.enable
         controller.quorum.election.backoff.max.ms controller.quorum.election.timeout.ms
