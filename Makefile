@@ -103,7 +103,7 @@ generate: setup ## Regenerate crds/, the cluster chart's schema, deploy/operator
 docs: setup ## Build the manual as a site with navigation and search, in build/docs/site
 	@.venv/bin/python -m quorate_testbed.docs_site
 
-bench: setup ## Compare Quorate with Apache Kafka, in about an hour: make bench [ARGUMENTS="--kind restarts"]
+bench: setup ## Compare Quorate with Apache Kafka, in about 45 minutes: make bench [ARGUMENTS="--kind restarts"]
 	@.venv/bin/python tests/bench/compare.py $(ARGUMENTS)
 
 bench-commits: setup ## Compare two commits: make bench-commits BASE=main~5 [HEAD=main; the default is the working tree]
