@@ -54,6 +54,13 @@ def test_limits_are_set_changed_and_removed_one_by_one(leader: Leader) -> None:
     assert leader.image.client_quotas == {Entity("ann", "app"): {PRODUCE: 5.0}}
 
 
+@pytest.mark.parametrize("key", [PRODUCE, CONSUMER_BYTE_RATE])
+def test_the_largest_byte_rate_is_accepted_as_a_float(leader: Leader, key: str) -> None:
+    limits = {key: float((1 << 63) - 1)}
+    assert leader.alter(QuotaChange("ann", put=limits)) == [(0, "")]
+    assert leader.image.client_quotas == {Entity("ann"): limits}
+
+
 def test_a_repeated_command_writes_nothing(leader: Leader) -> None:
     change = QuotaChange(client_id=DEFAULT, put={PRODUCE: 5.0})
     leader.alter(change)
