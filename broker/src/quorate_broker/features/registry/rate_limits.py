@@ -11,6 +11,7 @@ from quorate_broker.features.registry.calls import Backend, Call, Caller, Reply
 
 PAUSES_S = (0.5, 1, 2, 4, 8, 16, 32)
 GATEWAY_RETRIES = 3
+"""Fewer retries than for a rate limit, so that a registry that is down is reported in seconds."""
 
 
 class Patient:

@@ -8,6 +8,7 @@ epoch, and the target assignment. Next: `manager`, which runs the planner for ea
 from __future__ import annotations
 
 import hashlib
+import uuid
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -140,18 +141,14 @@ class Planner:
         """
         group, now_ms = self.group, self.result.now_ms
         is_early = bool(group.target_epoch) and now_ms < group.assigned_ms + self.interval_ms
-        topics, previous = self.cluster.topics, self.previous.get(member_id, frozenset())
+        previous = self.previous.get(member_id, frozenset())
         if epoch == group.target_epoch:
             return Target(epoch, previous)
         if is_early:
-            names = topics_of((self.members[member_id].interest,), regexes)
-            wanted = {topics[name].id for name in names if name in topics}
+            wanted = self._topic_ids(self.members[member_id].interest, regexes)
             return Target(group.target_epoch, {one for one in previous if one[0] in wanted})
         group.assigned_ms = now_ms
-        by_interest = {
-            one: frozenset(topics[name].id for name in topics_of((one,), regexes) if name in topics)
-            for one in self.interests
-        }
+        by_interest = {one: self._topic_ids(one, regexes) for one in self.interests}
         ids = {one.member_id: by_interest[one.interest] for one in self.members.values()}
         used = frozenset().union(*by_interest.values())
         counts = {
@@ -166,3 +163,10 @@ class Planner:
         record = record_values.target_epoch(group.group_id, epoch, self.result.wall_ms)
         self.result.records.append(record)
         return Target(epoch, targets[member_id])
+
+    def _topic_ids(
+        self, interest: Interest, regexes: Mapping[str, ResolvedRegex]
+    ) -> frozenset[uuid.UUID]:
+        """Return the ids of the existing topics that a subscription names or matches."""
+        topics, names = self.cluster.topics, topics_of((interest,), regexes)
+        return frozenset(topics[name].id for name in names if name in topics)
