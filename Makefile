@@ -104,13 +104,13 @@ docs: setup ## Build the manual as a site with navigation and search, in build/d
 	@.venv/bin/python -m quorate_testbed.docs_site
 
 bench: setup ## Compare Quorate with Apache Kafka, in about 45 minutes: make bench [ARGUMENTS="--kind restarts"]
-	@.venv/bin/python tests/bench/compare.py $(ARGUMENTS)
+	@.venv/bin/python bench/compare.py $(ARGUMENTS)
 
 bench-commits: setup ## Compare two commits: make bench-commits BASE=main~5 [HEAD=main; the default is the working tree]
-	@.venv/bin/python tests/bench/compare.py --base $(BASE) $(HEAD:%=--head %) $(ARGUMENTS)
+	@.venv/bin/python bench/compare.py --base $(BASE) $(HEAD:%=--head %) $(ARGUMENTS)
 
 bench-quick: setup ## Measure one broker's throughput and CPU usage, in about a minute
-	@.venv/bin/python tests/bench/compare.py --kind costs --load data-path
+	@.venv/bin/python bench/compare.py --kind costs --load data-path
 
 sim: setup ## Run the broker simulator: make sim SEEDS=10000 [SEED=first] [LAYER=whole] [JOBS=1] [TWICE=10]
 	@.venv/bin/python -m quorate_testkit.broker.simulate --layer $(LAYER) --seeds $(SEEDS) \

@@ -137,12 +137,11 @@ def test_no_test_is_skipped() -> None:
 
 
 def test_no_test_waits_by_sleeping() -> None:
-    """Between two looks of a loop it may; on its own it is slow and still a race. Benchmarks
-    measure for a set time."""
+    """Between two looks of a loop it may; on its own it is slow and still a race."""
     found = [
         f"{name(file)}:{call.lineno}"
         for file in (ROOT / "tests").rglob("*.py")
-        if "bench" not in folders(file) and "sleep" in file.read_text()
+        if "sleep" in file.read_text()
         for call in sleeps(parsed(file), in_loop=False)
     ]
     assert found == [], "wait for what is meant, with a deadline (quorate_testkit.waiting)"

@@ -41,5 +41,5 @@ jobs:
       - name: Test the broker, the quorate command and the pytest plugin
         run: |
           make setup
-          .venv/bin/pytest tests/broker/test_portability.py tests/broker/dev/test_without_linux.py \
+          .venv/bin/pytest tests/broker/shared/test_portability.py tests/broker/cli/dev/test_without_linux.py \
             tests/plugin/test_kafka.py

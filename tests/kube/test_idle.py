@@ -1,7 +1,7 @@
 """After clients have disconnected, the pods that served them are idle and hold no connections.
 
 The threads and sockets of a process are read in its own pod, from /proc. The same without
-Kubernetes: `broker/dev/test_idle.py`, which describes how it failed.
+Kubernetes: `broker/cli/dev/test_idle.py`, which describes how it failed.
 """
 
 import functools

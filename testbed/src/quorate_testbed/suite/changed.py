@@ -23,9 +23,10 @@ IMPORT = re.compile(r"^\s*(?:from ([\w.]+) )?import (\([^)]*\)|.*)", re.MULTILIN
 NOT_IMPORTED = {
     "native/": (
         "tests/test_rust.py",
-        "tests/broker/test_native.py",
+        "tests/broker/shared/test_native.py",
         "tests/broker/runtime/data_path/",
     ),
+    "bench/": ("tests/bench/",),
     "docs/": ("tests/docs/",),
     "README.md": ("tests/docs/",),
     "examples/": ("tests/docs/", "tests/charts/", "tests/operator/model/test_definition.py"),

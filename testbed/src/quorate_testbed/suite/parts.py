@@ -119,7 +119,7 @@ SHOW_LEAKS = ("-W", "default::pytest.PytestUnraisableExceptionWarning")
 """Where brokers are separate processes, resources left open in the tests' process are leaks of
 third-party clients, found whenever the garbage collector runs: reported, but no test failure."""
 CHECKS = (("ruff", "check"), ("ruff", "format", "--check"), ("mypy",), ("lint-imports",))
-ALSO_HERE = ("tests/broker/dev/test_idle.py", "tests/broker/processes/test_failover.py")
+ALSO_HERE = ("tests/broker/cli/dev/test_idle.py", "tests/broker/processes/test_failover.py")
 MINUTES = {Tier.TEST: 15, Tier.ALL: 33, Tier.FULL: 300}
 """The budget of each tier, on two cores with the caches that `make demo` fills."""
 

@@ -1,6 +1,6 @@
 """Measures the CPU time of the balancer's rounds with 10,000 partitions on six brokers.
 
-Usage: .venv/bin/python tests/bench/balancer.py
+Usage: .venv/bin/python bench/balancer.py
 """
 
 import gc

@@ -1,4 +1,4 @@
-"""The substitutes for Linux's own calls. `dev/test_without_linux.py` runs brokers with them."""
+"""The substitutes for Linux's own calls. `cli/dev/test_without_linux.py` runs brokers with them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from quorate_broker.core.log.disk import OsDisk
 from quorate_broker.shared import portability
 from quorate_testkit.broker import without_linux
 
-ROOT = pathlib.Path(__file__).parents[2]
+ROOT = pathlib.Path(__file__).parents[3]
 
 
 def record_syncs(monkeypatch: pytest.MonkeyPatch, error: int = 0) -> list[str]:

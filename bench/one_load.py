@@ -1,12 +1,12 @@
 """Runs one everyday load of `make bench` on one system, and prints its figures.
 
-    python tests/bench/one_load.py services --seconds 20 [--client librdkafka] [--highest-rate]
+    python bench/one_load.py services --seconds 20 [--client librdkafka] [--highest-rate]
 
 It prints a line for each window and writes no result file. The brokers' process ids are printed
 before the first window. `--profile` runs a profiler during each window, with `{pid}` replaced by
 the first broker's id and `{pids}` by all of them:
 
-    python tests/bench/one_load.py services --profile 'perf record -g -p {pids} -o /tmp/perf.data'
+    python bench/one_load.py services --profile 'perf record -g -p {pids} -o /tmp/perf.data'
 """
 
 from __future__ import annotations
