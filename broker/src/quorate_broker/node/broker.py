@@ -126,6 +126,7 @@ class Broker:
             features.tiering,
             produce_gate=disk_space.produce_gate,
             memory=resources.memory,
+            conditions=self._view.conditions,
         )
         self.context = NodeContext(parts, resources.authorizer)
         self.users = Users(self.context, source)
@@ -136,9 +137,10 @@ class Broker:
         ranking = Ranking(controller.image, leaders, peers.alive, self._dns.is_resolvable)
         self._hand_over = HandOver(parts, ranking)
         rpc, refresh = resources.settings.rpc_advertised, self._view.refresh_soon
+        address = rpc.host, rpc.port
         self._leader_balancer = LeaderBalancer(parts, ranking)
         self._gossip = GossipService(
-            manager, peers, leaders, clock, self.flanking_nodes, refresh, (rpc.host, rpc.port)
+            manager, peers, leaders, clock, self.flanking_nodes, refresh, parts.conditions, address
         )
         self.config_publisher = ConfigPublisher(
             parts, disks, environment.disk, datadir, self._gossip.send_config_status

@@ -18,6 +18,7 @@ from typing import Protocol, TypeVar
 from prometheus_client.core import Metric
 
 from quorate_broker.core.metadata import commands
+from quorate_broker.core.metadata.conditions import Condition, Conditions
 from quorate_broker.core.metadata.image import Image, Topic
 from quorate_broker.core.metadata.membership.quorum_loss import Findings
 from quorate_broker.core.metadata.next_steps import Finding
@@ -129,6 +130,7 @@ class NodeView:
             version=1, cluster_id="", controller_id=NO_LEADER, term=-1, transitions=0, members=()
         )
         self.serving = False
+        self.conditions = Conditions(self.refresh_soon)
         self._refill = refilling.Refill()
         self.servers: list[Server] = []
         self.factor_planner: FactorPlanner | None = None
@@ -186,6 +188,8 @@ class NodeView:
 
     async def diagnose(self, overview: Overview) -> Sequence[Finding]:
         others = [one for each in self._features for one in await each.gather_findings(overview)]
+        if self._parts is None:
+            overview = dataclasses.replace(overview, conditions=self._list_conditions())
         return rules.diagnose(overview, self.image, self.settings, others)
 
     def nodes_awaiting_dns(self) -> list[int]:
@@ -437,6 +441,7 @@ class NodeView:
             unwritable_partitions=found.unwritable,
             too_many_replicas=replica_limit.find_excess(controller.image),
             failure_points=partition_health.find_failure_points(parts, found.quorums),
+            conditions=self._list_conditions(),
             short_internal_topics=find_short_internal_topics(controller.image, parts.settings),
             feature_level=controller.image.feature_level,
             newest_level=controller.knows,
@@ -453,6 +458,13 @@ class NodeView:
         others = [one for feature in self._features for one in feature.findings(overview)]
         findings = rules.diagnose(overview, controller.image, parts.settings, others)
         return dataclasses.replace(overview, findings=findings)
+
+    def _list_conditions(self) -> dict[int, tuple[Condition, ...]]:
+        found = {self.settings.node_id: self.conditions.own}
+        if (parts := self._parts) is not None:
+            running = (one for one in parts.controller.members if self._is_alive(parts, one))
+            found = {one.node_id: self.conditions.of(one.node_id) for one in running} | found
+        return {node_id: conditions for node_id, conditions in found.items() if conditions}
 
     def _build_members(
         self, parts: BrokerComponents, behind: Mapping[int, int]

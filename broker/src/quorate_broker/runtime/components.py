@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass, field
 
+from quorate_broker.core.metadata.conditions import Conditions
 from quorate_broker.core.quotas.quota_manager import QuotaManager
 from quorate_broker.interfaces.kafka.request_gate import RequestGate
 from quorate_broker.interfaces.net.peers.peers import Peers
@@ -39,6 +40,7 @@ class BrokerComponents:
     disk_forecast: DiskForecast = field(default_factory=DiskForecast)
     produce_gate: RequestGate = field(default_factory=RequestGate)
     memory: MemoryBudget = field(default_factory=MemoryBudget)
+    conditions: Conditions = field(default_factory=Conditions)
 
     @property
     def settings(self) -> config.Settings:

@@ -9,6 +9,7 @@ from typing import Any, cast
 
 import msgspec
 
+from quorate_broker.core.metadata.conditions import Conditions
 from quorate_broker.core.raft.health import BrokerHealth
 from quorate_broker.core.raft.messages import Peer
 from quorate_broker.core.raft.state import Role
@@ -89,6 +90,7 @@ class Scene:
         self.replica_manager = FakeReplicaManager()
         self.leaders = Leaders()
         self.changes = 0
+        self.conditions = Conditions(self.changed)
         self.gossip = GossipService(
             cast(Any, self.replica_manager),
             cast(Any, self.voice),
@@ -96,6 +98,7 @@ class Scene:
             ClusterClock(self.replica_manager.clock),
             cast(Any, Flankless()),
             self.changed,
+            self.conditions,
         )
 
     def changed(self) -> None:

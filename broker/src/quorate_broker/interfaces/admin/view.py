@@ -19,6 +19,7 @@ from prometheus_client.core import Metric
 
 from quorate_broker.core.groups.group_report import GroupReport
 from quorate_broker.core.metadata.commands import Command, Reassignment, UserChange, UserResult
+from quorate_broker.core.metadata.conditions import Condition
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.next_steps import Finding
 from quorate_broker.core.metadata.replicas.failure_points import FailurePoint
@@ -250,6 +251,8 @@ class Overview:
     too_many_replicas: tuple[Excess, ...] = ()
     balancer: BalancerSummary | None = None
     failure_points: tuple[FailurePoint, ...] = ()
+    conditions: Mapping[int, tuple[Condition, ...]] = dataclasses.field(default_factory=dict)
+    """What this broker and the reachable members report about themselves, by node id."""
     findings: tuple[Finding, ...] = ()
     """The diagnosis of this overview. Only the cluster leader knows the balancer's findings."""
     short_internal_topics: tuple[str, ...] = ()

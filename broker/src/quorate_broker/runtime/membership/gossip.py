@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
+from quorate_broker.core.metadata.conditions import Conditions
 from quorate_broker.core.partition.partition import Partition
 from quorate_broker.core.partition.replica_state import NO_LEADER
 from quorate_broker.core.raft.state import Role
@@ -53,6 +54,7 @@ class GossipService:
         clock: ClusterClock,
         flanking_nodes: FlankingNodes,
         changed: Callable[[], None],
+        conditions: Conditions,
         address: tuple[str, int] | None = None,
     ) -> None:
         self._replica_manager = replica_manager
@@ -61,6 +63,7 @@ class GossipService:
         self._clock = clock
         self._flanking_nodes = flanking_nodes
         self._changed = changed
+        self._conditions = conditions
         self._address = address
         self._loop = asyncio.get_running_loop()
         self._changes: dict[str, LeaderClaim] = {}
@@ -187,6 +190,7 @@ class GossipService:
             self._leaders.store_errors[sender] = error
             self._changed()
         self._leaders.store_ids[sender] = gossip.store_id or ""
+        self._conditions.hear(sender, gossip.conditions or ())
         self._clock.hear(sender, gossip.wall_ms)
         manager.health.require_factor(gossip.timeout_factor, manager.clock.monotonic_ms())
         if gossip.full:
@@ -253,5 +257,6 @@ class GossipService:
             starting=me in self._leaders.starting,
             relocated=me in self._leaders.relocated or msgspec.UNSET,
             wall_ms=self._clock.own.wall_ms(),
+            conditions=self._conditions.own or msgspec.UNSET,
         )
         self._peers.broadcast(msgspec.msgpack.encode(gossip))

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
+from quorate_broker.core.metadata.conditions import Condition
 from quorate_broker.core.metadata.membership.quorum_loss import Extent
 from quorate_broker.interfaces.admin.flanking.flanking_registry import FlankingNode
 from quorate_broker.interfaces.admin.view import AppliedSettings
@@ -62,6 +63,7 @@ class Gossip(msgspec.Struct, frozen=True):
     - `store_id`: the object store in which the broker has found the cluster's marker, if any.
     - `relocated`: whether the broker may run on a snapshot (`tiering.service.relocation`).
     - `wall_ms`: the time on the broker's clock (`shared.cluster_clock`).
+    - `conditions`: all that is wrong with the broker, in its own words (`metadata.conditions`).
     """
 
     leads: tuple[LeaderClaim, ...] = ()
@@ -80,6 +82,7 @@ class Gossip(msgspec.Struct, frozen=True):
     starting: bool = False
     relocated: bool | msgspec.UnsetType = msgspec.UNSET
     wall_ms: int | None = None
+    conditions: tuple[Condition, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 _NO_LEADER = Leadership()

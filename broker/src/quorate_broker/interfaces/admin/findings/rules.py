@@ -1,7 +1,8 @@
 """Derives the findings from a broker's overview. This module does no I/O.
 
 A step never asks for what is already so: a broker that runs is not to be started, and a fault that
-follows from another one repeats the steps of its cause. Read next: `failure_points`.
+follows from another one repeats the steps of its cause. Read next: `reported`, then
+`failure_points`.
 """
 
 from __future__ import annotations
@@ -11,11 +12,10 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from quorate_broker.core.metadata.image import Image
 from quorate_broker.core.metadata.next_steps import Finding, Remedy, Severity, Step
-from quorate_broker.interfaces.admin.findings import failure_points, steps
+from quorate_broker.interfaces.admin.findings import failure_points, reported, steps
 from quorate_broker.interfaces.admin.view import BrokerInfo, Overview
 from quorate_broker.shared.config import Settings
 
-NAMED_PARTITIONS = 3
 TAKE_STORE_HINT = "`quorate store take-ownership`"
 ELECTION = steps.wait("An election takes a few seconds.")
 CATCH_UP = steps.wait("Replicas catch up by themselves. Stop no broker until then.")
@@ -26,7 +26,8 @@ def diagnose(
 ) -> tuple[Finding, ...]:
     """Return all findings, the most urgent first. `others` has those of features."""
     rules = _Rules(overview, settings)
-    found = [one for member in overview.members for one in rules.of_broker(member)]
+    found = [*reported.explain(overview, settings)]
+    found += [one for member in overview.members for one in rules.of_broker(member)]
     found += rules.of_partitions()
     found += failure_points.explain(overview, image, settings)
     found += [*rules.of_nodes(), *others]
@@ -45,12 +46,14 @@ class _Rules:
         self._overview = overview
         self._step = functools.partial(steps.make, settings)
         self._speed_up = steps.speed_up(settings)
+        self._reported_causes = reported.list_causes(overview, settings)
+        self._explained = reported.find_explained(overview)
 
     def of_broker(self, member: BrokerInfo) -> Iterator[Finding]:
         name, step = f"Broker {member.node_id}", self._step
         ids = (member.node_id,)
         if not member.is_alive:
-            yield self._of_absent(member)
+            yield from [self._of_absent(member)] * (member.node_id not in self._explained)
         elif member.disk_hung:
             message = f"The disk of broker {member.node_id} completes no writes."
             repairs = step(Remedy.REPAIR_DISK, ids), step(Remedy.START_EMPTY, ids)
@@ -109,15 +112,16 @@ class _Rules:
 
     def _restore_brokers(self) -> list[Step]:
         """The steps that bring back the brokers whose replicas cannot work."""
-        members, step = self._overview.members, self._step
-        running = [one for one in members if one.is_alive]
+        members = [one for one in self._overview.members if one.node_id not in self._explained]
+        running = [one for one in self._overview.members if one.is_alive]
         causes = {
             Remedy.MATCH_DISKS: [one.node_id for one in members if one.is_forked],
             Remedy.START_BROKER: [one.node_id for one in members if needs_start(one)],
             Remedy.REPAIR_DISK: [one.node_id for one in running if one.disk_hung],
             Remedy.ENLARGE_DISK: [one.node_id for one in running if one.disk_full],
         }
-        return [step(action, ids) for action, ids in causes.items() if ids]
+        seen = [self._step(action, ids) for action, ids in causes.items() if ids]
+        return [*self._reported_causes, *seen]
 
     def of_partitions(self) -> Iterator[Finding]:
         overview, step, causes = self._overview, self._step, self._restore_brokers()
@@ -164,5 +168,5 @@ class _Rules:
 def _about(
     paths: Sequence[str], kind: str, severity: Severity, message: str, ways: Iterable[Step]
 ) -> Finding:
-    named = tuple(one.removeprefix("kafka/") for one in paths[:NAMED_PARTITIONS])
+    named = tuple(one.removeprefix("kafka/") for one in paths[: reported.NAMED_PARTITIONS])
     return Finding(kind, severity, message, tuple(ways), len(paths), named)
