@@ -314,4 +314,4 @@ def test_a_handshake_of_a_newer_version_is_accepted() -> None:
 def test_an_unsupported_version_is_refused_with_the_supported_ones() -> None:
     hello = handshake.Hello(7, 9, "c1", 2, "disk-2", "control")
     welcome = handshake.LocalPeer(Peer(1, "disk-1"), "boot", "c1").welcome(hello)
-    assert welcome.refused == "protocol versions 7-9 are not supported; this broker supports 1-3"
+    assert welcome.refused == "protocol versions 7-9 are not supported; this broker supports 1-4"

@@ -22,9 +22,10 @@ from quorate_broker.interfaces.net.peers import rpc
 from quorate_broker.interfaces.net.peers.rpc import Frame
 
 MIN_VERSION = 1
-VERSION = 3
+VERSION = 4
 """Version 1 sends one Raft message per frame. In version 2, several small messages may share a
-frame (`Kind.BEATS`). In version 3, replies to appends may use the bulk connection."""
+frame (`Kind.BEATS`). In version 3, replies to appends may use the bulk connection. In
+version 4, the bulk connection carries heartbeats."""
 REPLIES_ON_BULK_SINCE = 3
 FORKED = "the disks of the two brokers belong to different histories of this cluster"
 
